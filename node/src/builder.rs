@@ -14,6 +14,8 @@ use gossip_protocol::{
 
 use crate::discovery::{self, ParseSeedError};
 use crate::handle::Handle;
+#[cfg(feature = "async")]
+use crate::handle::asynchronous::AsyncHandle;
 use crate::key::{self, read_keys};
 use crate::runtime::clock::Clock;
 use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
@@ -335,6 +337,17 @@ impl Builder {
     /// See [`SpawnError`].
     pub fn spawn(self) -> Result<Handle, SpawnError> {
         Ok(self.bind()?.spawn()?)
+    }
+
+    /// Like [`Builder::spawn`], for async programs. It still blocks while it binds the ports and
+    /// opens any data directory.
+    ///
+    /// # Errors
+    ///
+    /// See [`SpawnError`].
+    #[cfg(feature = "async")]
+    pub fn spawn_async(self) -> Result<AsyncHandle, SpawnError> {
+        Ok(AsyncHandle::spawn(self.bind()?)?)
     }
 
     /// Like [`Builder::spawn`], but returns the node before it runs.

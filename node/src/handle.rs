@@ -15,13 +15,18 @@ use gossip_protocol::{
 
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
-use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
-use crate::runtime::catch_up::{self, CATCH_UP_TIMEOUT, Goal};
+use crate::runtime::admission::{Submission, WaitPolicy};
+use crate::runtime::catch_up::Goal;
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
-use crate::runtime::{self, Runtime, Stopper, clock, replicas};
+use crate::runtime::{self, Runtime, Stopper};
 use crate::subscription::Subscription;
+
+#[cfg(feature = "async")]
+pub(crate) mod asynchronous;
+mod sending;
 
 /// How long [`Handle::members`] waits for one member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -118,6 +123,16 @@ impl Runtime {
     ///
     /// Fails if the thread cannot be started.
     pub fn spawn(self) -> Result<Handle, runtime::Error> {
+        self.spawn_then(|ended| ended.map_err(ShutdownError::from))
+    }
+
+    /// Like [`Runtime::spawn`]. When the node has stopped, its thread calls `on_end` to get the
+    /// result of [`Handle::wait`]. Not a stable API.
+    #[doc(hidden)]
+    pub fn spawn_then(
+        self,
+        on_end: impl FnOnce(Result<(), runtime::Error>) -> Result<(), ShutdownError> + Send + 'static,
+    ) -> Result<Handle, runtime::Error> {
         let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
         #[cfg(feature = "metrics")]
         let metrics_addr = self.metrics_addr();
@@ -128,7 +143,7 @@ impl Runtime {
             move || {
                 // This sender is dropped when the thread ends, which disconnects `ended`.
                 let _running = running;
-                result.get_or_init(|| self.run(&mut |_, _| {}).map_err(ShutdownError::from));
+                result.get_or_init(|| on_end(self.run(&mut |_, _| {})));
             }
         };
         let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
@@ -159,11 +174,7 @@ impl Handle {
     ///
     /// Fails with [`Error::NotCaughtUp`] at the timeout, or if the node has stopped.
     pub fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
-        self.wait_for(Goal::CaughtUp, timeout)
-    }
-
-    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<(), Error> {
-        catch_up::wait(&self.0.queue, goal, timeout)?.then_some(()).ok_or(Error::NotCaughtUp)
+        self.0.queue.block(|it| it.wait_for(Goal::CaughtUp, timeout))
     }
 
     /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.
@@ -173,13 +184,7 @@ impl Handle {
     /// Fails if the topic or the payload is invalid, the disk is full or hangs, or the node is
     /// stopping.
     pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
-        loop {
-            // Under back-pressure, each attempt blocks for a while and is then refused, so retry.
-            match self.send_one(topic, payload.as_ref(), WaitPolicy::RefuseIfHeld) {
-                Err(Error::Refused(Refused::Full)) => {}
-                result => return result,
-            }
-        }
+        self.0.queue.block(|it| it.send(topic, payload.as_ref(), None))
     }
 
     /// Like [`Handle::send`], but waits at most `timeout` for the send window.
@@ -193,16 +198,7 @@ impl Handle {
         payload: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        let until = clock::monotonic() + timeout;
-        loop {
-            let left = until.since(clock::monotonic());
-            // One request waits at most `ADMISSION_TIMEOUT`, so a longer timeout takes several.
-            let policy = WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT));
-            match self.send_one(topic, payload.as_ref(), policy) {
-                Err(Error::Refused(Refused::Full)) if left > ADMISSION_TIMEOUT => {}
-                result => return result,
-            }
-        }
+        self.0.queue.block(|it| it.send(topic, payload.as_ref(), Some(timeout)))
     }
 
     /// Like [`Handle::send`], but does not wait for the send window. With a data directory, it
@@ -228,12 +224,22 @@ impl Handle {
         replicas: usize,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        let (until, wanted) = (clock::monotonic() + timeout, replicas);
-        let id = self.send_timeout(topic, payload, timeout)?;
-        let (left, mut replicas) = (until.since(clock::monotonic()), 0);
-        // If the node stops or does not answer, report the message as unconfirmed, with its id.
-        let _ = replicas::wait(&self.0.queue, id, wanted, left, &mut replicas);
-        if replicas < wanted { Err(Error::Unconfirmed { id, replicas, wanted }) } else { Ok(id) }
+        self.0.queue.block(|it| it.send_confirmed(topic, payload.as_ref(), replicas, timeout))
+    }
+
+    /// Waits until `replicas` other nodes hold a message that this node has just sent, such as a
+    /// retained one. Returns how many are known to.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Unconfirmed`] at the timeout, or if the node stops.
+    pub fn confirm(
+        &self,
+        id: MessageId,
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<usize, Error> {
+        self.0.queue.block(|it| it.confirm(id, replicas, timeout))
     }
 
     /// Like [`Handle::send`] for each payload in order, and appends their ids to `ids`. It is much
@@ -261,7 +267,7 @@ impl Handle {
                 });
             let submission =
                 Submission::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
-            let (accepted, refused) = self.0.queue.admit(submission)??;
+            let (accepted, refused) = self.0.queue.block(|it| it.admit(submission))??;
             // Limit the next batch to twice what the node accepted. A much larger one would be
             // wasteful, because payloads that the node does not accept have to be copied again.
             batch_messages = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
@@ -289,10 +295,7 @@ impl Handle {
         topic: &str,
         payload: impl AsRef<[u8]>,
     ) -> Result<MessageId, Error> {
-        match payload.as_ref() {
-            [] => Err(Refused::Empty.into()),
-            payload => self.set_retained(topic, payload, None),
-        }
+        self.0.queue.block(|it| it.set_retained(topic, Some(payload.as_ref()), None))
     }
 
     /// Like [`Handle::send_retained`], but waits at most `timeout` for the stamp and the send window.
@@ -306,10 +309,7 @@ impl Handle {
         payload: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        match payload.as_ref() {
-            [] => Err(Refused::Empty.into()),
-            payload => self.set_retained(topic, payload, Some(timeout)),
-        }
+        self.0.queue.block(|it| it.set_retained(topic, Some(payload.as_ref()), Some(timeout)))
     }
 
     /// Deletes the retained value of a topic. The topic still counts against the limit.
@@ -318,7 +318,7 @@ impl Handle {
     ///
     /// The same as [`Handle::send_retained`].
     pub fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
-        self.set_retained(topic, &[], None)
+        self.0.queue.block(|it| it.set_retained(topic, None, None))
     }
 
     /// Like [`Handle::clear_retained`], with a timeout.
@@ -331,37 +331,7 @@ impl Handle {
         topic: &str,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.set_retained(topic, &[], Some(timeout))
-    }
-
-    /// Sets a retained value, or clears it if `payload` is empty. Retries while the send window is
-    /// closed.
-    fn set_retained(
-        &self,
-        topic: &str,
-        payload: &[u8],
-        timeout: Option<Duration>,
-    ) -> Result<MessageId, Error> {
-        let topic: Topic = topic.parse()?;
-        if topic.is_empty() {
-            return Err(RetainError::NoTopic.into());
-        }
-        let until = timeout.map(|timeout| clock::monotonic() + timeout);
-        self.wait_for(Goal::MayRetain, timeout.unwrap_or(CATCH_UP_TIMEOUT))?;
-        loop {
-            let left = until.map(|until| until.since(clock::monotonic()));
-            let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
-            let policy = step.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout);
-            let submission = Submission::new([payload], topic.clone(), RELAYS, policy);
-            let retains = true;
-            // The three errors are: no answer, a value that cannot be retained, and a disk failure.
-            match self.0.queue.admit_as(submission, retains)??? {
-                (ids, _) if !ids.is_empty() => return Ok(ids[0]),
-                (_, None | Some(Refused::Full)) if left.is_none_or(|it| it > ADMISSION_TIMEOUT) => {
-                }
-                (_, refused) => return Err(refused.unwrap_or(Refused::Full).into()),
-            }
-        }
+        self.0.queue.block(|it| it.set_retained(topic, None, Some(timeout)))
     }
 
     /// Returns the retained values that this node has on the topics that begin with `prefix`,
@@ -393,17 +363,6 @@ impl Handle {
     pub fn unknown_retained(&self, prefix: &str) -> Result<Vec<Topic>, Error> {
         let prefix = prefix.to_owned();
         Ok(self.0.queue.call(move |runtime| runtime.node.unknown_retained(&prefix).collect())?)
-    }
-
-    fn send_one(
-        &self,
-        topic: &str,
-        payload: &[u8],
-        policy: WaitPolicy,
-    ) -> Result<MessageId, Error> {
-        let (ids, refused) =
-            self.0.queue.admit(Submission::new([payload], topic.parse()?, RELAYS, policy))??;
-        ids.first().copied().ok_or(refused.unwrap_or(Refused::Full).into())
     }
 
     /// Subscribes to a topic, beginning with the messages that the node retains.
@@ -440,7 +399,8 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        Ok(Reader::new(&self.0.queue, topic.map(str::parse).transpose()?, start, None)?)
+        let topic = topic.map(str::parse).transpose()?;
+        Ok(self.0.queue.block(|it| Reader::new(it, &self.0.queue, topic, start, None))?)
     }
 
     /// Like [`Handle::subscribe_from`], for the topics that begin with `prefix`.
@@ -483,8 +443,8 @@ impl Handle {
     ///
     /// The same as [`Handle::member_table`].
     pub fn follow_members(&self) -> Result<Subscription<members::Event>, Error> {
-        let first = runtime::members::changes(&self.0.queue, members::Cursor::default())??;
-        Subscription::of_members(Arc::clone(&self.0.queue), first).map_err(Error::Thread)
+        let reader = self.0.queue.block(MemberReader::new)??;
+        Subscription::of_members(Arc::clone(&self.0.queue), reader).map_err(Error::Thread)
     }
 
     /// Adds or replaces tags of this node, all at once. They last until the node stops.
@@ -498,8 +458,7 @@ impl Handle {
         tags: impl IntoIterator<Item = (impl Into<String>, impl Into<String>)>,
     ) -> Result<(), Error> {
         let tags = tags.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
-        self.0.queue.call(|runtime| runtime.update_tags(tags, &[]))??;
-        Ok(())
+        self.update_tags(tags, Vec::new()).map(drop)
     }
 
     /// Removes tags of this node. Keys that it does not have are ignored.
@@ -511,9 +470,16 @@ impl Handle {
         &self,
         keys: impl IntoIterator<Item = impl Into<String>>,
     ) -> Result<(), Error> {
-        let keys: Vec<String> = keys.into_iter().map(Into::into).collect();
-        self.0.queue.call(move |runtime| runtime.update_tags(Tags::new(), &keys))??;
-        Ok(())
+        self.update_tags(Tags::new(), keys.into_iter().map(Into::into).collect()).map(drop)
+    }
+
+    /// Removes and sets tags in one step, and returns all tags of this node.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::set_tags`].
+    pub fn update_tags(&self, set: Tags, remove: Vec<String>) -> Result<Tags, Error> {
+        Ok(self.0.queue.call(move |runtime| runtime.update_tags(set, &remove))??)
     }
 
     /// Removes a member that has failed or left from all tables and surveys. If the member was only
@@ -613,6 +579,13 @@ impl Handle {
         self.0.addr
     }
 
+    /// Whether the node has stopped. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.0.queue.is_stopped()
+    }
+
     /// Returns where this host reaches the [metrics endpoint](crate::Builder::metrics), including
     /// the assigned port if 0 was requested.
     #[cfg(feature = "metrics")]
@@ -652,9 +625,12 @@ impl Shared {
         let _ = self.ended.recv();
         // If the thread panicked, `result` is unset, which is reported below.
         let _ = self.thread.try_recv().map(JoinHandle::join);
-        let panicked = || Err(ShutdownError::Failed("the node's thread panicked".into()));
         self.result.get().cloned().unwrap_or_else(panicked)
     }
+}
+
+fn panicked() -> Result<(), ShutdownError> {
+    Err(ShutdownError::Failed("the node's thread panicked".into()))
 }
 
 impl Drop for Shared {

@@ -20,7 +20,7 @@
 //! ```
 //!
 //! [`Builder`] has the options, and [`Handle`] the operations. The library installs no signal
-//! handler and prints nothing. `examples/` has three complete programs.
+//! handler and prints nothing. `examples/` has complete programs.
 //!
 //! # Features
 //!
@@ -28,6 +28,7 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
+//! | `async` | `Builder::spawn_async`: futures and streams for any executor |
 //! | `encryption` | `Builder::encrypt`: datagrams are encrypted as well as authenticated |
 //! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
 //! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node, and its clients in [`control`] |
@@ -124,6 +125,8 @@ pub use gossip_protocol::{
     Batch, Connectivity, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId,
     NodeId, Refused, RetainError, Stamp, StartAt, members, strategy,
 };
+#[cfg(feature = "async")]
+pub use handle::asynchronous::{AsyncHandle, Update};
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};
 #[doc(hidden)]

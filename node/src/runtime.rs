@@ -46,6 +46,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "control")]
 mod activity;
 pub(crate) mod admission;
+pub(crate) mod caller;
 pub(crate) mod catch_up;
 pub mod clock;
 mod cluster;
@@ -69,6 +70,8 @@ pub(crate) mod shutdown;
 mod socket;
 mod sources;
 mod subscribers;
+#[cfg(feature = "async")]
+mod tasks;
 
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
@@ -206,6 +209,9 @@ pub struct Runtime {
     exporters: exporter::Exporters,
     #[cfg(feature = "storage")]
     journal: Option<Box<journal::Journal>>,
+    /// Dropped last, so that the tasks that this wakes find the node stopped.
+    #[cfg(feature = "async")]
+    calls: tasks::Calls,
 }
 
 impl std::fmt::Debug for Runtime {
@@ -301,6 +307,8 @@ impl Runtime {
             exporters: exporter::Exporters::default(),
             #[cfg(feature = "storage")]
             journal: None,
+            #[cfg(feature = "async")]
+            calls: tasks::Calls::default(),
         })
     }
 
@@ -420,6 +428,10 @@ impl Runtime {
         self.commands.close(self.node);
         drop(self.readers);
         self.subscribers.finish(now.wall, clock::monotonic);
+        #[cfg(feature = "control")]
+        if let Some(port) = self.control {
+            port.close();
+        }
         ended.and(finished)
     }
 
@@ -450,6 +462,8 @@ impl Runtime {
             // Reply after flushing: waking a client first would delay the outgoing datagrams.
             self.reply(now, &out.events);
             self.finish_surveys();
+            #[cfg(feature = "async")]
+            self.calls.serve(now.monotonic);
             // The address of an older node that has the same number, if one was found.
             let mut duplicate_addr = None;
             for event in &out.events {
@@ -545,6 +559,8 @@ impl Runtime {
         let waits =
             Monotonic::earliest([self.member_waits.deadline(), self.catch_up_waits.deadline()]);
         let due = Monotonic::earliest([self.confirm_by, admission, replicas, waits, handover]);
+        #[cfg(feature = "async")]
+        let due = Monotonic::earliest([due, self.calls.deadline()]);
         #[cfg(feature = "storage")]
         if let Some(journal) = &self.journal {
             return Monotonic::earliest([due, journal.deadline(&self.node)]);
@@ -707,6 +723,8 @@ impl Runtime {
         if !self.queue.take_waiting() {
             return false;
         }
+        #[cfg(feature = "async")]
+        self.begin_calls();
         for _ in 0..COMMANDS_PER_TURN {
             let Some(command) = self.commands.take() else { return true };
             command(self);

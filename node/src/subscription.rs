@@ -14,12 +14,11 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use gossip_protocol::Item;
-use gossip_protocol::members::{Changes, Event, Follower};
+use gossip_protocol::members::Event;
 
-use crate::control::Unanswered;
 use crate::runtime::command_queue::CommandQueue;
+use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
-use crate::runtime::{clock, members};
 
 /// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
 /// on a busy machine the subscription falls behind the node.
@@ -76,33 +75,28 @@ impl Subscription {
 }
 
 impl Subscription<Event> {
-    pub(crate) fn of_members(queue: Arc<CommandQueue>, first: Changes) -> io::Result<Self> {
+    pub(crate) fn of_members(queue: Arc<CommandQueue>, reader: MemberReader) -> io::Result<Self> {
         // Without a buffer, changes are fetched only as fast as events are read.
-        Self::spawn(0, move |events, alive| forward_members(&queue, first, events, alive))
+        Self::spawn(0, move |events, alive| forward_members(&queue, reader, events, alive))
     }
 }
 
-/// Turns each page of changes to the member table into events and sends them, until the node stops
-/// or the subscription is dropped.
+/// Like [`forward`], for member events.
 fn forward_members(
     queue: &CommandQueue,
-    mut page: Changes,
+    mut reader: MemberReader,
     events: &Sender<Event>,
     alive: &Receiver<Infallible>,
 ) {
-    let mut follower = Follower::default();
-    while alive.try_recv() == Err(TryRecvError::Empty) {
-        for event in follower.apply_at(Duration::from_nanos(clock::monotonic().0), page) {
+    while alive.try_recv() == Err(TryRecvError::Empty)
+        && let Some(page) = queue.block(|caller| reader.read(caller))
+    {
+        for event in page {
             select! {
                 send(events, event) -> sent => if sent.is_err() { return },
                 recv(alive) -> _ => return,
             }
         }
-        page = match members::changes(queue, follower.cursor()) {
-            Ok(Ok(page)) => page,
-            Err(Unanswered::Busy) => Changes::none(follower.cursor()),
-            Ok(Err(_)) | Err(Unanswered::Closed) => return,
-        };
     }
 }
 

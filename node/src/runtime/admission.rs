@@ -15,6 +15,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
@@ -77,6 +78,8 @@ pub(crate) struct Submission {
     /// Present if the messages are sent as retained values. The channel carries the errors that
     /// [`Refused`] has no variant for.
     pub(crate) retain: Option<Sender<RetainError>>,
+    /// Set when the loop takes the request. Until then, none of its messages can be accepted.
+    pub(crate) is_taken: Arc<AtomicBool>,
 }
 
 impl Submission {
@@ -87,7 +90,15 @@ impl Submission {
         policy: WaitPolicy,
     ) -> Self {
         let payloads = payloads.into_iter().take(TEXTS_MAX).map(Into::into).collect();
-        Self { payloads, shared: None, topic, relays, policy, retain: None }
+        Self {
+            payloads,
+            shared: None,
+            topic,
+            relays,
+            policy,
+            retain: None,
+            is_taken: Arc::default(),
+        }
     }
 
     /// Returns the next payload to submit, or `None` if all have been accepted.
@@ -129,7 +140,7 @@ impl QueuedRequest {
                     Err(error) => {
                         // The client may have hung up.
                         let _ = errors.try_send(error);
-                        // This refusal only ends the request. `CommandQueue::admit_as` replaces it
+                        // This refusal only ends the request. `Caller::admit_as` replaces it
                         // when it finds the error.
                         return Some(Refused::Full);
                     }
@@ -219,6 +230,7 @@ impl Admission {
         mut submission: Submission,
         reply: Sender<Admitted>,
     ) {
+        submission.is_taken.store(true, Ordering::SeqCst);
         if !self.is_durable {
             let mut bytes = 0;
             let fitting =

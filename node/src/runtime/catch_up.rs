@@ -1,11 +1,13 @@
 //! Lets other threads wait until the node has caught up, or may set retained values.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{Connectivity, Monotonic, Node};
 
-use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::caller::Caller;
+use super::command_queue::ANSWER_TIMEOUT;
 use crate::control::Unanswered;
 
 /// How long to wait for a node to catch up, unless the caller says. A new cluster waits up to 30 s
@@ -20,16 +22,18 @@ pub(crate) enum Goal {
 }
 
 /// Returns whether the node reaches `goal` within `timeout`.
-pub(crate) fn wait(
-    queue: &CommandQueue,
+pub(crate) async fn wait(
+    caller: Caller<'_>,
     goal: Goal,
     timeout: Duration,
 ) -> Result<bool, Unanswered> {
-    let answer = queue.request(move |runtime, reply| {
+    let waiting = Arc::new(());
+    let waiter = Arc::downgrade(&waiting);
+    let answer = caller.ask(timeout.saturating_add(ANSWER_TIMEOUT), move |runtime, reply| {
         let until = runtime.clock.now().monotonic + timeout;
-        runtime.catch_up_waits.0.push(Wait { goal, until, reply });
-    })?;
-    match (goal, queue.wait(&answer, timeout.saturating_add(ANSWER_TIMEOUT))) {
+        runtime.catch_up_waits.0.push(Wait { goal, until, reply, waiter });
+    });
+    match (goal, answer.await) {
         // The send itself reports this, which ends its client's retries.
         (Goal::MayRetain, Err(Unanswered::Closed)) => Ok(true),
         (_, result) => result,
@@ -41,9 +45,11 @@ struct Wait {
     goal: Goal,
     until: Monotonic,
     reply: Sender<bool>,
+    /// Gone if a task has cancelled the wait.
+    waiter: Weak<()>,
 }
 
-/// One entry per waiting thread.
+/// One entry per waiting caller.
 #[derive(Debug, Default)]
 pub(super) struct CatchUpWaits(Vec<Wait>);
 
@@ -64,7 +70,7 @@ impl CatchUpWaits {
                 // The caller may have given up.
                 let _ = wait.reply.try_send(is_reached);
             }
-            !is_over
+            !is_over && wait.waiter.strong_count() > 0
         });
     }
 }

@@ -11,12 +11,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use gossip_protocol::{Node, Query, RetainError, Survey};
+use gossip_protocol::{Node, Query, Survey};
 use rustix::net::sendto;
 
-use super::admission::{Admitted, SEND_TIMEOUT, Submission};
+use super::Runtime;
 use super::socket::SEND_FLAGS;
-use super::{Runtime, clock};
 use crate::addresses::canonical;
 use crate::control::Unanswered;
 
@@ -37,6 +36,9 @@ pub(crate) struct CommandQueue {
     commands: Sender<Command>,
     /// The loop takes commands from here. After it has stopped, callers use this to discard them.
     receiver: Receiver<Command>,
+    /// The same for async tasks, which must not block. Each of their futures has at most one entry.
+    #[cfg(feature = "async")]
+    calls: (Sender<Command>, Receiver<Command>),
     /// A clone of the node's socket, until the loop stops.
     socket: Weak<UdpSocket>,
     /// The socket loop's own address.
@@ -78,6 +80,8 @@ impl CommandQueue {
         let queue = Arc::new(Self {
             commands,
             receiver,
+            #[cfg(feature = "async")]
+            calls: crossbeam_channel::unbounded(),
             socket: Arc::downgrade(&socket),
             addr,
             waiting: AtomicBool::new(false),
@@ -131,13 +135,26 @@ impl CommandQueue {
         queued.map_err(|_| Unanswered::Busy)
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
+    /// Like [`CommandQueue::submit`], but never blocks.
+    #[cfg(feature = "async")]
+    pub(super) fn submit_call(&self, command: Command) {
+        // This cannot fail, because `self` holds the receiver.
+        let _ = self.calls.0.send(command);
+        if self.is_stopped() {
+            self.discard_commands();
+        }
+        self.wake();
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::SeqCst)
     }
 
     /// Drops the commands that the stopped loop will never run, which disconnects their callers.
     fn discard_commands(&self) {
         self.receiver.try_iter().for_each(drop);
+        #[cfg(feature = "async")]
+        self.calls.1.try_iter().for_each(drop);
     }
 
     /// Queues a command that replies later, and returns the channel of its reply.
@@ -154,9 +171,7 @@ impl CommandQueue {
         &self,
         command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
-        // The caller may have given up.
-        let answer = self.request(|runtime, reply| drop(reply.try_send(command(runtime))))?;
-        self.wait(&answer, ANSWER_TIMEOUT)
+        self.block(|caller| caller.call(command))
     }
 
     /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
@@ -184,34 +199,6 @@ impl CommandQueue {
                 return Err(Unanswered::Busy);
             }
         }
-    }
-
-    /// Submits messages and waits until they are accepted, and synced if the node has storage.
-    pub(crate) fn admit(&self, submission: Submission) -> Result<Admitted, Unanswered> {
-        let answer = self.request(|runtime, reply| {
-            runtime.admission.put(clock::monotonic(), submission, reply);
-        })?;
-        self.wait(&answer, SEND_TIMEOUT)
-    }
-
-    /// Like [`CommandQueue::admit`], but sends the messages as retained values if `retains` is set.
-    ///
-    /// A message that cannot be retained ends the request. If it is the first, its [`RetainError`]
-    /// is returned. Otherwise the reply has the ids accepted so far and no refusal, so the client
-    /// resends the rest and gets the error then.
-    pub(crate) fn admit_as(
-        &self,
-        submission: Submission,
-        retains: bool,
-    ) -> Result<Result<Admitted, RetainError>, Unanswered> {
-        let (retain, errors) = retains.then(|| bounded(1)).unzip();
-        let admitted = self.admit(Submission { retain, ..submission })?;
-        let retain_error = errors.and_then(|errors| errors.try_recv().ok());
-        Ok(match (retain_error, admitted) {
-            (Some(error), Ok((ids, _))) if ids.is_empty() => Err(error),
-            (Some(_), Ok((ids, _))) => Ok(Ok((ids, None))),
-            (_, admitted) => Ok(admitted),
-        })
     }
 
     /// Starts a survey, which puts `query` to every member. The reply is `None` if the node is
@@ -247,6 +234,11 @@ impl CommandQueue {
 impl Commands {
     pub(super) fn take(&self) -> Option<Command> {
         self.queue.receiver.try_recv().ok()
+    }
+
+    #[cfg(feature = "async")]
+    pub(super) fn take_call(&self) -> Option<Command> {
+        self.queue.calls.1.try_recv().ok()
     }
 
     /// Closes the queue, and leaves `node` to the subscriptions that have not finished reading.

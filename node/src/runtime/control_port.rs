@@ -10,11 +10,11 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crossbeam_channel::{RecvTimeoutError, Sender, after, unbounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, after, unbounded};
 use gossip_protocol::{
     Config, Event, Holding, Keys, MemberInfo, MessageId, Node, NodeId, Query, Refused, StartAt,
     Survey, Topic,
@@ -49,6 +49,8 @@ const BATCH_BYTES_MAX: usize = 64 << 10;
 const EVENT_BYTES: usize = 64;
 /// How long to accumulate events between batches.
 const BATCH_PAUSE: Duration = Duration::from_millis(100);
+/// How long a stopped node waits for the clients that send messages to hang up.
+const SENDERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The highest nice value.
 #[cfg(target_os = "linux")]
 const LOWEST_PRIORITY: i32 = 19;
@@ -64,17 +66,28 @@ struct ControlPort {
     /// The permits for large payloads from clients, and to clients.
     uploads: Permits,
     downloads: Permits,
+    exit_guard: Weak<Sender<()>>,
 }
 
 /// The loop's side of the control port, which closes when this is dropped.
 #[derive(Debug)]
 pub(super) struct OpenPort {
-    _accepting: server::Accepting,
+    accepting: server::Accepting,
     /// Sends the accepting thread a new list of valid tokens.
     token_sender: Sender<server::Tokens>,
+    /// Shared with the connections that send messages. `released` disconnects when all drop it.
+    exit_guard: Arc<Sender<()>>,
+    released: Receiver<()>,
 }
 
 impl OpenPort {
+    /// Closes the port after the loop has stopped, and gives senders time to get their answers.
+    pub(super) fn close(self) {
+        drop((self.accepting, self.exit_guard));
+        // An idle client does not hang up.
+        let _ = self.released.recv_timeout(SENDERS_TIMEOUT);
+    }
+
     /// Accepts new connections only with the token of one of these keys.
     pub(super) fn set_keys(&self, keys: &Keys) {
         // This cannot fail, because the accepting thread runs until `self` is dropped.
@@ -90,6 +103,8 @@ impl Runtime {
             Error::PortTaken(addr) => Error::ControlPortTaken(addr),
             error => error,
         })?;
+        let (exit_guard, released) = unbounded();
+        let exit_guard = Arc::new(exit_guard);
         let port = Arc::new(ControlPort {
             queue: Arc::clone(&self.queue),
             connections_max: config.limits.control_connections_max,
@@ -97,6 +112,7 @@ impl Runtime {
             message_bytes_max: config.limits.message_bytes_max(),
             uploads: Permits::default(),
             downloads: Permits::default(),
+            exit_guard: Arc::downgrade(&exit_guard),
         });
         let services = server::Services {
             node: Arc::clone(&port) as _,
@@ -106,8 +122,8 @@ impl Runtime {
         let tokens = [Token::of(&config.key)].into();
         let (token_sender, new_tokens) = unbounded();
         let accepting = server::spawn_services(listener, tokens, new_tokens, services);
-        let _accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
-        self.control = Some(OpenPort { _accepting, token_sender });
+        let accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
+        self.control = Some(OpenPort { accepting, token_sender, exit_guard, released });
         Ok(())
     }
 
@@ -199,6 +215,18 @@ impl Runtime {
 }
 
 impl ControlPort {
+    /// Submits messages. If the loop stops before it takes them, they are refused, so that the
+    /// client knows that it can send them again.
+    fn admit(&self, submission: Submission, retains: bool) -> Result<Sent, Unanswered> {
+        let is_taken = Arc::clone(&submission.is_taken);
+        match self.queue.block(|it| it.admit_as(submission, retains)) {
+            Err(Unanswered::Closed) if !is_taken.load(Ordering::SeqCst) => {
+                Ok(Ok(Ok((Vec::new(), Some(Refused::Leaving)))))
+            }
+            result => result,
+        }
+    }
+
     /// Handles a request on the socket loop. `convert` runs there too, so that it can truncate
     /// large payloads before they leave the loop.
     fn ask<T: Send + 'static>(
@@ -229,8 +257,9 @@ impl ControlPort {
         };
         texts.truncate(SEND_REQUEST_TEXTS_MAX);
         // `Response` has no variant for a storage failure, so it is reported as `Busy`.
-        let admitted =
-            self.queue.admit(Submission::new(texts, Topic::default(), relays, policy))?;
+        let admitted = self
+            .queue
+            .block(|it| it.admit(Submission::new(texts, Topic::default(), relays, policy)))?;
         let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
         Ok(convert(Response::Sent { ids, refused }))
     }
@@ -308,27 +337,34 @@ impl PayloadService for ControlPort {
         Err(Refused::TooLong { bytes, bytes_max })
     }
 
+    fn exit_guard(&self) -> Option<Arc<Sender<()>>> {
+        self.exit_guard.upgrade()
+    }
+
     fn may_retain(&self) -> bool {
-        catch_up::wait(&self.queue, Goal::MayRetain, ADMISSION_TIMEOUT) == Ok(true)
+        self.queue.block(|it| catch_up::wait(it, Goal::MayRetain, ADMISSION_TIMEOUT)) == Ok(true)
     }
 
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {
         let SendOptions { topic, relays, retains } = options;
         let no_payloads =
             Submission::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
-        self.queue.admit_as(Submission { shared: Some(upload), ..no_payloads }, retains)
+        let submission = Submission { shared: Some(upload), ..no_payloads };
+        self.admit(submission, retains)
     }
 
     fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered> {
         let SendOptions { topic, relays, retains } = options;
-        self.queue
-            .admit_as(Submission::new(texts, topic, relays, WaitPolicy::RefuseIfHeld), retains)
+        let submission = Submission::new(texts, topic, relays, WaitPolicy::RefuseIfHeld);
+        self.admit(submission, retains)
     }
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
         let mut count = 0;
-        replicas::wait(&self.queue, id, wanted, timeout, &mut count).map(|()| count as u64)
+        self.queue
+            .block(|it| replicas::wait(it, id, wanted, timeout, &mut count))
+            .map(|()| count as u64)
     }
 
     fn follow(
@@ -337,7 +373,8 @@ impl PayloadService for ControlPort {
         start: StartAt,
         options: &FollowOptions,
     ) -> Result<ReadBatch<'_>, Unanswered> {
-        let mut reader = Reader::new(&self.queue, topic, start, options.since)?;
+        let mut reader =
+            self.queue.block(|it| Reader::new(it, &self.queue, topic, start, options.since))?;
         reader.reports_unknown = options.reports_unknown;
         if options.is_prefix {
             reader.match_prefix();
@@ -367,7 +404,9 @@ impl PayloadService for ControlPort {
         // This request waits for a change, which must not block the loop.
         if name == MEMBER_CHANGES {
             let Some(cursor) = fields.decode() else { return Ok(None) };
-            return members::changes(&self.queue, cursor)
+            return self
+                .queue
+                .block(|it| members::changes(it, cursor))
                 .map(|changes| Some(Fields::of(&Some(changes))));
         }
         let refused = self.refused.swap(0, Ordering::Relaxed);

@@ -75,7 +75,8 @@ impl Exporter {
             }
             _ => ("501 Not Implemented", "only GET and HEAD are supported\n".into()),
         };
-        request.respond(code, &["Content-Type: text/plain; version=0.0.4; charset=utf-8"], &body)
+        let content_type = "Content-Type: text/plain; version=0.0.4; charset=utf-8";
+        request.respond(code, &[content_type, "Allow: GET, HEAD"], &body)
     }
 
     /// Returns the HTTP status and the body for one of the known paths.

@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::members::{Changes, Cursor, Error, Tags};
+use gossip_protocol::members::{Changes, Cursor, Error, Event, Follower, Tags};
 use gossip_protocol::{Monotonic, Node, NodeId, Now};
 
-use super::Runtime;
-use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::caller::Caller;
+use super::command_queue::ANSWER_TIMEOUT;
+use super::{Runtime, clock};
 use crate::control::Unanswered;
 
 /// How long the loop waits for a change before it answers with none. The reader can then check
@@ -19,15 +20,40 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the next page of changes, or an empty page if nothing changes within a second. The outer
 /// error means that the socket loop did not answer, and the inner one comes from the table.
-pub(crate) fn changes(
-    queue: &CommandQueue,
+pub(crate) async fn changes(
+    caller: Caller<'_>,
     cursor: Cursor,
 ) -> Result<Result<Changes, Error>, Unanswered> {
-    let answer = queue.request(move |runtime, reply| {
+    let answer = caller.ask(ANSWER_TIMEOUT, move |runtime, reply| {
         let until = runtime.clock.now().monotonic + CHANGE_TIMEOUT;
         runtime.member_waits.0.push(Wait { cursor, until, reply });
-    })?;
-    queue.wait(&answer, ANSWER_TIMEOUT)
+    });
+    answer.await
+}
+
+/// Turns the changes to the table into events.
+pub(crate) struct MemberReader {
+    follower: Follower,
+    first: Option<Changes>,
+}
+
+impl MemberReader {
+    pub(crate) async fn new(caller: Caller<'_>) -> Result<Result<Self, Error>, Unanswered> {
+        let first = changes(caller, Cursor::default()).await?;
+        Ok(first.map(|first| Self { follower: Follower::default(), first: Some(first) }))
+    }
+
+    /// Returns the next events, which may be none, or `None` once the node has stopped.
+    pub(crate) async fn read(&mut self, caller: Caller<'_>) -> Option<Vec<Event>> {
+        let page = match self.first.take() {
+            Some(first) => first,
+            None => match changes(caller, self.follower.cursor()).await {
+                Err(Unanswered::Busy) => Changes::none(self.follower.cursor()),
+                page => page.ok()?.ok()?,
+            },
+        };
+        Some(self.follower.apply_at(Duration::from_nanos(clock::monotonic().0), page))
+    }
 }
 
 impl Runtime {

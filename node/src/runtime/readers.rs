@@ -10,6 +10,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
 
+use super::caller::Caller;
 use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
@@ -86,14 +87,15 @@ impl Drop for Loan {
 impl Reader {
     /// Subscribes. If `since` is given, messages sent before the host reached that uptime are
     /// skipped.
-    pub(crate) fn new(
+    pub(crate) async fn new(
+        caller: Caller<'_>,
         queue: &Arc<CommandQueue>,
         topic: Option<Topic>,
         start: StartAt,
         since: Option<Duration>,
     ) -> Result<Self, Unanswered> {
         let seen = (start == StartAt::Retained).then(SeenValues::default);
-        let (subscription, first_batch) = queue.call(move |runtime| {
+        let subscribed = caller.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
             // The uptime is read second, so that a delay between the two readings moves the cutoff
@@ -105,7 +107,8 @@ impl Reader {
             let read = || runtime.node.read(now, &mut subscription);
             let first_batch = is_from_now.then(read);
             (Some(subscription), first_batch)
-        })?;
+        });
+        let (subscription, first_batch) = subscribed.await?;
         let (return_to, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
@@ -140,9 +143,35 @@ impl Reader {
     /// the node has stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
         let encodes = false;
-        let mut batch = self.read_raw(timeout, encodes)?.batch;
+        self.read_raw(timeout, encodes).map(|raw| self.filtered(raw.batch))
+    }
+
+    /// Like [`Reader::read`], for a task. The reader is unusable if the future is dropped.
+    #[cfg(feature = "async")]
+    pub(crate) async fn read_async(&mut self) -> Option<Batch> {
+        if let Some(batch) = self.take_start() {
+            return Some(batch);
+        }
+        let (loan, caller) = (self.lend(false)?, Caller::Task(&self.queue));
+        let returned =
+            caller.run(|it| it.readers.0.push(loan), &self.returned, Duration::MAX).await;
+        self.on_returned(returned.ok()?).map(|raw| self.filtered(raw.batch))
+    }
+
+    fn filtered(&mut self, mut batch: Batch) -> Batch {
         self.seen.iter_mut().for_each(|seen| seen.filter(&mut batch.items));
-        Some(batch)
+        batch
+    }
+
+    /// Takes the subscription, unless it is lent already.
+    fn lend(&mut self, encodes: bool) -> Option<Loan> {
+        let mut subscription = self.subscription.take()?;
+        if self.reports_connectivity {
+            subscription.report_connectivity();
+        }
+        let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
+        let (reports_unknown, raw) = (self.reports_unknown, RawBatch::default());
+        Some(Loan { subscription, encodes, reports_unknown, raw, return_to, reader })
     }
 
     /// Like [`Reader::read`]. If `encodes` is set, the loop returns the items already encoded. The
@@ -151,23 +180,21 @@ impl Reader {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
-        if let Some(mut subscription) = self.subscription.take() {
-            if self.reports_connectivity {
-                subscription.report_connectivity();
-            }
-            let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
-            let (reports_unknown, raw) = (self.reports_unknown, RawBatch::default());
-            let loan = Loan { subscription, encodes, reports_unknown, raw, return_to, reader };
+        if let Some(loan) = self.lend(encodes) {
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
-        let (subscription, raw) = match self.queue.wait(&self.returned, timeout) {
+        let returned = match self.queue.wait(&self.returned, timeout) {
             Ok(returned) => returned,
             // The timeout has passed. The subscription stays lent for the next call.
             Err(Unanswered::Busy) => return Some(RawBatch::default()),
             // The loop has stopped, and returns the subscription when it drops its loans.
             Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
         };
+        self.on_returned(returned)
+    }
+
+    fn on_returned(&mut self, (subscription, raw): (Subscription, RawBatch)) -> Option<RawBatch> {
         let subscription = self.subscription.insert(subscription);
         if !raw.is_empty() || !self.queue.is_stopped() {
             return Some(raw);

@@ -10,8 +10,9 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{MessageId, Monotonic, Node, Now, Query, QueryResult, Survey};
 
+use super::caller::Caller;
 use super::clock;
-use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::command_queue::ANSWER_TIMEOUT;
 use crate::control::Unanswered;
 
 /// A *step* is the wait for receipts before each survey. It doubles from the minimum to the
@@ -23,8 +24,8 @@ const SURVEY_STEPS: u32 = 4;
 
 /// Waits until `wanted` other nodes hold the message, or for `timeout`. Raises `count` to the
 /// number that hold it, so that it is known even if the node stops meanwhile.
-pub(crate) fn wait(
-    queue: &CommandQueue,
+pub(crate) async fn wait(
+    caller: Caller<'_>,
     id: MessageId,
     wanted: usize,
     timeout: Duration,
@@ -34,16 +35,18 @@ pub(crate) fn wait(
     let left = || end.since(clock::monotonic());
     loop {
         let until = clock::monotonic() + step.min(left());
-        let answer = queue.request(move |runtime, reply| {
+        let answer = caller.ask(ANSWER_TIMEOUT, move |runtime, reply| {
             runtime.replica_waits.0.push(Wait { id, wanted, until, reply });
-        })?;
-        *count = queue.wait(&answer, ANSWER_TIMEOUT)?.max(*count);
+        });
+        *count = answer.await?.max(*count);
         if *count < wanted && !left().is_zero() {
             // Leave time for the survey to end even if a member is dead.
             let timeout = (step * SURVEY_STEPS).min(left() / 2);
             // Only a member that holds the message can report the length of its payload.
-            let answer = queue.start_survey(Query::PayloadBytes(id), timeout)?;
-            if let Ok(Some(survey)) = queue.wait(&answer, left()) {
+            let answer = caller.ask(left(), move |runtime, reply| {
+                runtime.on_survey(Query::PayloadBytes(id), timeout, reply)
+            });
+            if let Ok(Some(survey)) = answer.await {
                 *count = holders(&survey, id).max(*count);
             }
         }

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
+mod asynchronous;
 mod config_map;
 mod harness;
 mod key_file;

@@ -617,6 +617,16 @@ impl PayloadClient {
         self.read()
     }
 
+    /// Whether the node has closed the connection, so that a request cannot reach it. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        use rustix::net::{RecvFlags, recv};
+        let peeked =
+            recv(&self.client.stream.socket, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+        matches!(peeked, Ok((0, _)) | Err(rustix::io::Errno::CONNRESET))
+    }
+
     /// Returns a connection with this protocol version. It replaces the previous one, so that a
     /// client never takes more than one of the node's connections.
     fn connection(&mut self, version: u32) -> Result<&mut Client, Error> {

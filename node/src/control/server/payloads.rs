@@ -76,6 +76,9 @@ pub(crate) trait PayloadService: Service {
     /// Fails if the node accepts no payload of this length.
     fn check(&self, bytes: u64) -> Result<(), Refused>;
 
+    /// Returns a guard for which a stopping node waits briefly, or `None` if it is too late.
+    fn exit_guard(&self) -> Option<Arc<crossbeam_channel::Sender<()>>>;
+
     /// Waits briefly until the node may set retained values, and returns whether it may.
     fn may_retain(&self) -> bool;
 
@@ -120,9 +123,17 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
     let mut retains_next = false;
     // When to end the retries of a client that would wait for ever to set a retained value.
     let (mut has_own_deadline, mut held_until) = (false, None);
+    // Held from the first send on, because the next one may already be on its way.
+    let mut exit_guard = None;
     loop {
         let retains = std::mem::take(&mut retains_next);
-        let answered = match frame::read(stream)? {
+        let request: PayloadRequest = frame::read(stream)?;
+        if exit_guard.is_none()
+            && matches!(request, PayloadRequest::SendTexts { .. } | PayloadRequest::Send { .. })
+        {
+            exit_guard = service.exit_guard();
+        }
+        let answered = match request {
             // This wait holds neither a permit nor a place in the queue, so it delays no other send.
             request @ (PayloadRequest::SendTexts { .. } | PayloadRequest::Send { .. })
                 if retains && !service.may_retain() =>

@@ -1,0 +1,208 @@
+//! The handle for async programs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_channel::oneshot;
+use futures_util::future::Shared;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
+use gossip_protocol::{Batch, Connectivity, Gap, Item, Message, MessageId, StartAt, members};
+
+use super::{Error, Handle, panicked};
+use crate::runtime::caller::Caller;
+use crate::runtime::catch_up::Goal;
+use crate::runtime::members::MemberReader;
+use crate::runtime::readers::Reader;
+use crate::runtime::shutdown::ShutdownError;
+use crate::runtime::{self, Runtime};
+
+/// A running node whose operations are futures and streams, for any executor; see
+/// [`Builder::spawn_async`](crate::Builder::spawn_async). Clones share the node.
+///
+/// # Cancellation
+///
+/// Dropping the future of a stream's `next` loses nothing.
+///
+/// A send whose future is dropped may still be sent, once, within two seconds. Its id is then
+/// lost, and a retry may duplicate it. [`AsyncHandle::send_timeout`] gives up without that doubt.
+///
+/// Dropping the last clone begins the shutdown, but does not wait for it. Await
+/// [`AsyncHandle::shutdown`] before the process exits, or the handover is cut short.
+#[derive(Clone, Debug)]
+pub struct AsyncHandle(Arc<Owner>);
+
+#[derive(Debug)]
+struct Owner {
+    handle: Handle,
+    ended: Shared<oneshot::Receiver<Result<(), ShutdownError>>>,
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.handle.0.stopper.stop();
+    }
+}
+
+/// What the subscription of an [`AsyncHandle`] yields. It ends once the node has stopped and all
+/// that it stored has been received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Update {
+    /// The next message of its sender.
+    Message(Message),
+    /// Messages that the subscription will not get.
+    Gap(Gap),
+    /// Whether the node is cut off or has caught up: once at the start, and then at each change.
+    /// `CaughtUp` comes after the messages and gaps of the catch-up.
+    Connectivity(Connectivity),
+}
+
+impl AsyncHandle {
+    pub(crate) fn spawn(runtime: Runtime) -> Result<Self, runtime::Error> {
+        let (end, ended) = oneshot::channel();
+        let handle = runtime.spawn_then(|result| {
+            let result = result.map_err(ShutdownError::from);
+            if let Err(Err(error)) = end.send(result.clone()) {
+                tracing::error!("the node did not stop cleanly: {error}");
+            }
+            result
+        })?;
+        // Detach the thread, so that no drop waits for it.
+        drop(handle.0.thread.try_recv());
+        Ok(Self(Arc::new(Owner { handle, ended: ended.shared() })))
+    }
+
+    /// Returns the blocking handle, whose clones do not keep the node running. Its methods that only
+    /// read or set the node's state, such as [`Handle::set_tags`], block for one turn of its loop.
+    #[must_use]
+    pub fn blocking(&self) -> &Handle {
+        &self.0.handle
+    }
+
+    fn caller(&self) -> Caller<'_> {
+        Caller::Task(&self.0.handle.0.queue)
+    }
+
+    /// See [`Handle::wait_caught_up`].
+    pub async fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
+        self.caller().wait_for(Goal::CaughtUp, timeout).await
+    }
+
+    /// See [`Handle::send`].
+    pub async fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
+        self.caller().send(topic, payload.as_ref(), None).await
+    }
+
+    /// See [`Handle::send_timeout`].
+    pub async fn send_timeout(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        self.caller().send(topic, payload.as_ref(), Some(timeout)).await
+    }
+
+    /// See [`Handle::send_confirmed`].
+    pub async fn send_confirmed(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        self.caller().send_confirmed(topic, payload.as_ref(), replicas, timeout).await
+    }
+
+    /// See [`Handle::send_retained`].
+    pub async fn send_retained(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<MessageId, Error> {
+        self.caller().set_retained(topic, Some(payload.as_ref()), None).await
+    }
+
+    /// See [`Handle::clear_retained`].
+    pub async fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
+        self.caller().set_retained(topic, None, None).await
+    }
+
+    /// See [`Handle::subscribe`].
+    pub async fn subscribe(&self, topic: &str) -> Result<BoxStream<'static, Update>, Error> {
+        self.subscribe_from(Some(topic), StartAt::Beginning).await
+    }
+
+    /// See [`Handle::subscribe_from`].
+    pub async fn subscribe_from(
+        &self,
+        topic: Option<&str>,
+        start: StartAt,
+    ) -> Result<BoxStream<'static, Update>, Error> {
+        self.batches(topic, start).await.map(updates)
+    }
+
+    /// See [`Handle::subscribe_prefix`].
+    pub async fn subscribe_prefix(
+        &self,
+        prefix: &str,
+        start: StartAt,
+    ) -> Result<BoxStream<'static, Update>, Error> {
+        let mut reader = self.reader(Some(prefix), start).await?;
+        reader.match_prefix();
+        Ok(updates(batches(reader)))
+    }
+
+    /// Like [`Handle::reader`], for a consumer that saves a [`Cursor`](crate::Cursor).
+    pub async fn batches(
+        &self,
+        topic: Option<&str>,
+        start: StartAt,
+    ) -> Result<BoxStream<'static, Batch>, Error> {
+        self.reader(topic, start).await.map(batches)
+    }
+
+    async fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
+        let topic = topic.map(str::parse).transpose()?;
+        Ok(Reader::new(self.caller(), &self.0.handle.0.queue, topic, start, None).await?)
+    }
+
+    /// See [`Handle::follow_members`].
+    pub async fn follow_members(&self) -> Result<BoxStream<'static, members::Event>, Error> {
+        let state = (MemberReader::new(self.caller()).await??, Arc::clone(&self.0.handle.0.queue));
+        let pages = stream::unfold(state, |(mut reader, queue)| async {
+            Some((reader.read(Caller::Task(&queue)).await?, (reader, queue)))
+        });
+        Ok(pages.flat_map(stream::iter).fuse().boxed())
+    }
+
+    /// See [`Handle::shutdown`]. Once the future has been polled, the node stops in any case.
+    pub async fn shutdown(&self) -> Result<(), ShutdownError> {
+        self.0.handle.0.stopper.stop();
+        self.wait().await
+    }
+
+    /// See [`Handle::wait`].
+    pub async fn wait(&self) -> Result<(), ShutdownError> {
+        self.0.ended.clone().await.unwrap_or_else(|_| panicked())
+    }
+}
+
+/// The stream owns the read in progress, so a cancelled `next` leaves it to the next one.
+fn batches(mut reader: Reader) -> BoxStream<'static, Batch> {
+    reader.report_connectivity();
+    stream::unfold(reader, |mut reader| async { Some((reader.read_async().await?, reader)) })
+        .fuse()
+        .boxed()
+}
+
+fn updates(batches: BoxStream<'static, Batch>) -> BoxStream<'static, Update> {
+    let unpack = |batch: Batch| {
+        let items = batch.items.into_iter().map(|item| match item {
+            Item::Message(message) => Update::Message(message),
+            Item::Gap(gap) => Update::Gap(gap),
+        });
+        stream::iter(items.chain(batch.connectivity.map(Update::Connectivity)))
+    };
+    batches.flat_map(unpack).boxed()
+}

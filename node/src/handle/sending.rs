@@ -1,0 +1,97 @@
+//! The steps of a send, for blocking and async handles alike.
+
+use std::time::Duration;
+
+use gossip_protocol::{MessageId, Monotonic, Refused, RetainError, Topic};
+
+use super::{Error, RELAYS};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
+use crate::runtime::caller::Caller;
+use crate::runtime::catch_up::{self, CATCH_UP_TIMEOUT, Goal};
+use crate::runtime::{clock, replicas};
+
+impl Caller<'_> {
+    pub(super) async fn wait_for(self, goal: Goal, timeout: Duration) -> Result<(), Error> {
+        catch_up::wait(self, goal, timeout).await?.then_some(()).ok_or(Error::NotCaughtUp)
+    }
+
+    pub(super) async fn send(
+        self,
+        topic: &str,
+        payload: &[u8],
+        timeout: Option<Duration>,
+    ) -> Result<MessageId, Error> {
+        let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), false);
+        self.submit(topic.parse()?, payload, retains, until).await
+    }
+
+    /// Sets a retained value, or clears it with `None`.
+    pub(super) async fn set_retained(
+        self,
+        topic: &str,
+        value: Option<&[u8]>,
+        timeout: Option<Duration>,
+    ) -> Result<MessageId, Error> {
+        if value == Some(&[]) {
+            return Err(Refused::Empty.into());
+        }
+        let topic: Topic = topic.parse()?;
+        if topic.is_empty() {
+            return Err(RetainError::NoTopic.into());
+        }
+        let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), true);
+        self.wait_for(Goal::MayRetain, timeout.unwrap_or(CATCH_UP_TIMEOUT)).await?;
+        self.submit(topic, value.unwrap_or_default(), retains, until).await
+    }
+
+    /// Retries while the send window is closed, because one request waits only briefly.
+    async fn submit(
+        self,
+        topic: Topic,
+        payload: &[u8],
+        retains: bool,
+        until: Option<Monotonic>,
+    ) -> Result<MessageId, Error> {
+        loop {
+            let left = until.map(|until| until.since(clock::monotonic()));
+            let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
+            let policy = step.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout);
+            let submission = Submission::new([payload], topic.clone(), RELAYS, policy);
+            let has_time = left.is_none_or(|it| it > ADMISSION_TIMEOUT);
+            // The three errors are: no answer, a value that cannot be retained, and a disk failure.
+            match self.admit_as(submission, retains).await??? {
+                (ids, _) if !ids.is_empty() => return Ok(ids[0]),
+                (_, None | Some(Refused::Full)) if has_time => {}
+                (_, refused) => return Err(refused.unwrap_or(Refused::Full).into()),
+            }
+        }
+    }
+
+    pub(super) async fn send_confirmed(
+        self,
+        topic: &str,
+        payload: &[u8],
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        let until = clock::monotonic() + timeout;
+        let id = self.send(topic, payload, Some(timeout)).await?;
+        self.confirm(id, replicas, until.since(clock::monotonic())).await.map(|_| id)
+    }
+
+    pub(super) async fn confirm(
+        self,
+        id: MessageId,
+        wanted: usize,
+        timeout: Duration,
+    ) -> Result<usize, Error> {
+        let mut replicas = 0;
+        // If the node stops or does not answer, report the message as unconfirmed, with its id.
+        let _ = replicas::wait(self, id, wanted, timeout, &mut replicas).await;
+        if replicas < wanted {
+            Err(Error::Unconfirmed { id, replicas, wanted })
+        } else {
+            Ok(replicas)
+        }
+    }
+}

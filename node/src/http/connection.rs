@@ -1,0 +1,129 @@
+//! Reads the requests of one connection. `ureq-proto` parses their heads and frames their bodies.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::time::Duration;
+
+use gossip_protocol::Monotonic;
+use ureq_proto::http;
+use ureq_proto::server::{RecvRequestResult, Reply};
+
+use crate::runtime::clock;
+
+/// The most bytes in one read, and in a chunk's header or trailers.
+const READ_BYTES: usize = 16 << 10;
+/// How long a closing connection discards input. A reset would destroy the unread response.
+const LINGER: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) stream: TcpStream,
+    /// What has arrived and is not parsed yet.
+    input: Vec<u8>,
+}
+
+/// A request's head, and the state from which its body is read.
+pub(super) type Head = (http::Request<()>, RecvRequestResult);
+
+impl Connection {
+    pub(super) fn new(stream: TcpStream, write_timeout: Duration) -> io::Result<Self> {
+        stream.set_write_timeout(Some(write_timeout))?;
+        stream.set_nodelay(true)?;
+        Ok(Self { stream, input: Vec::new() })
+    }
+
+    /// Waits for more input.
+    fn fill(&mut self, deadline: Monotonic) -> io::Result<()> {
+        let (left, mut buffer) = (deadline.since(clock::monotonic()), [0; READ_BYTES]);
+        if left.is_zero() {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        self.stream.set_read_timeout(Some(left))?;
+        match self.stream.read(&mut buffer) {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Ok(length) => self.input.write_all(&buffer[..length]),
+            Err(it) if matches!(it.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the bytes of the next head, or `None` if there are more than `bytes_max`.
+    pub(super) fn read_head(
+        &mut self,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> io::Result<Option<Vec<u8>>> {
+        let (deadline, mut searched) = (clock::monotonic() + timeout, 0);
+        loop {
+            let input = &self.input[..self.input.len().min(bytes_max)];
+            let ends_head = |end: &usize| {
+                matches!(input[..*end], [.., b'\n', b'\r', b'\n'] | [.., b'\n', b'\n'])
+            };
+            match (searched..=input.len()).find(ends_head) {
+                Some(end) => return Ok(Some(self.input.drain(..end).collect())),
+                None if input.len() == bytes_max => return Ok(None),
+                None => searched = input.len(),
+            }
+            self.fill(deadline)?;
+        }
+    }
+
+    /// Returns the body, or `None` as soon as it is known to exceed `bytes_max`.
+    pub(super) fn read_body(
+        &mut self,
+        state: RecvRequestResult,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> io::Result<Option<Vec<u8>>> {
+        let (deadline, mut part) = (clock::monotonic() + timeout, [0; READ_BYTES]);
+        let (continue_bytes, mut reader) = match state {
+            RecvRequestResult::ProvideResponse(_) => return Ok(Some(Vec::new())),
+            RecvRequestResult::Send100(reply) => reply.accept(&mut part).map_err(invalid)?,
+            RecvRequestResult::RecvBody(reader) => (0, reader),
+        };
+        if reader.remaining() > Some(bytes_max as u64) {
+            return Ok(None);
+        }
+        self.stream.write_all(&part[..continue_bytes])?;
+        let mut body = Vec::new();
+        while !reader.is_ended() && body.len() <= bytes_max {
+            match reader.read(&self.input, &mut part).map_err(invalid)? {
+                (0, _) if self.input.len() > READ_BYTES => return Err(invalid("invalid chunk")),
+                (0, _) => self.fill(deadline)?,
+                (used, length) => {
+                    self.input.drain(..used);
+                    body.extend_from_slice(&part[..length]);
+                }
+            }
+        }
+        Ok((body.len() <= bytes_max).then_some(body))
+    }
+
+    /// Closes the connection although the client may still be sending.
+    pub(super) fn linger(mut self) {
+        let deadline = clock::monotonic() + LINGER;
+        // The client may have hung up.
+        let _ = self.stream.shutdown(Shutdown::Write);
+        while self.fill(deadline).is_ok() {
+            self.input.clear();
+        }
+    }
+}
+
+pub(super) fn parse(head: &[u8]) -> io::Result<Head> {
+    let mut reply = Reply::new().map_err(invalid)?;
+    let (_, request) = reply.try_request(head).map_err(invalid)?;
+    request.zip(reply.proceed()).ok_or_else(|| invalid("the request line is missing"))
+}
+
+/// Takes only the first two words of a head, as its method and target.
+pub(super) fn parse_loosely(head: &[u8]) -> io::Result<Head> {
+    let words: Vec<_> = str::from_utf8(head).map_err(invalid)?.split_whitespace().take(2).collect();
+    parse(format!("{} HTTP/1.0\r\n\r\n", words.join(" ")).as_bytes())
+}
+
+fn invalid(why: impl ToString) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why.to_string())
+}

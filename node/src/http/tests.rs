@@ -1,0 +1,145 @@
+//! Tests the server over real connections.
+
+use std::io::Read;
+use std::net::Shutdown;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+
+/// A server that replies with the path and the number of `Host` headers. For `/hold`, it
+/// instead keeps the connection open until the client closes it.
+fn echo_server(connections_max: usize) -> Server {
+    let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
+    let echo = |request: Request| {
+        let echo = format!("{} {}", request.path, request.headers("host").count());
+        if request.path == "/hold" {
+            let mut stream = request.stream("200 OK", &["A: b"])?;
+            stream.set_read_timeout(None)?;
+            return stream.read(&mut [0]).map(drop);
+        }
+        request.respond("200 OK", &[], &echo)
+    };
+    Server::spawn("test", TcpListener::bind("127.0.0.1:0").unwrap(), limits, echo).unwrap()
+}
+
+/// Sends a request, and returns the connection and the result of one read.
+fn exchange(server: &Server, request: &str) -> (TcpStream, String) {
+    let (mut stream, mut response) = (TcpStream::connect(server.addr()).unwrap(), [0; 200]);
+    stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let read = stream.write_all(request.as_bytes()).and_then(|()| stream.read(&mut response));
+    (stream, String::from_utf8_lossy(&response[..read.unwrap_or(0)]).into())
+}
+
+#[test]
+fn malformed_requests_are_served_without_their_headers() {
+    let server = echo_server(16);
+    // Only the first is valid. The others lack the version or have a stray space.
+    for (request, body) in [
+        ("GET /a?b HTTP/1.1\r\nHOST: x\r\n\r\n", "/a 1"),
+        ("GET /a\r\n\r\n", "/a 0"),
+        ("GET /a HTTP/1.0 \nHost: x\n\n", "/a 0"),
+        ("GET /a HTTP/1.1\r\nHost : x\r\n\r\n", "/a 0"),
+    ] {
+        assert!(exchange(&server, request).1.ends_with(body), "{request}");
+    }
+    let long = format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(999));
+    assert!(exchange(&server, &long).1.starts_with("HTTP/1.1 431"));
+}
+
+#[test]
+fn connections_beyond_the_limit_are_refused() {
+    let server = echo_server(3);
+    let held = [(); 4].map(|()| exchange(&server, "GET /hold HTTP/1.1\r\n\r\n"));
+    assert_eq!(
+        held.each_ref().map(|(_, response)| response.is_empty()),
+        [false, false, false, true]
+    );
+}
+
+const CHUNKED: &str = "POST http://host/b HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n\
+                       2\r\nde\r\n1;x=y\r\nf\r\n0\r\nTrailer: t\r\n\r\n";
+const SIZED: &str = "POST /a HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc";
+
+/// Replies with `<PATH BODY>`, for bodies of up to three bytes. `/ignore` does not read its body.
+fn persistent_server() -> Server {
+    let limits = Limits { connections_max: 1_000, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
+    let echo = |mut request: Request| {
+        let body = if request.path == "/ignore" { None } else { request.body(3)? };
+        let body = body.map_or("-".into(), |it| String::from_utf8_lossy(&it).into_owned());
+        let echo = format!("<{} {body}>", request.path);
+        request.respond("200 OK", &[], &echo)
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    Server::spawn_persistent("test", listener, limits, |_| "<refused>".into(), echo).unwrap()
+}
+
+/// Sends all `parts`, and returns the bodies of the responses.
+fn bodies<'a>(server: &Server, parts: impl IntoIterator<Item = &'a [u8]>) -> Vec<String> {
+    let (mut stream, mut responses) = (TcpStream::connect(server.addr()).unwrap(), String::new());
+    stream.set_nodelay(true).unwrap();
+    parts.into_iter().for_each(|part| stream.write_all(part).unwrap());
+    stream.shutdown(Shutdown::Write).unwrap();
+    stream.read_to_string(&mut responses).unwrap();
+    responses.split(['<', '>']).skip(1).step_by(2).map(String::from).collect()
+}
+
+#[test]
+fn pipelined_requests_may_be_split_anywhere() {
+    let (server, requests) = (persistent_server(), [SIZED, CHUNKED, SIZED].concat());
+    for size in 1..=requests.len() {
+        assert_eq!(
+            bodies(&server, requests.as_bytes().chunks(size)),
+            ["/a abc", "/b def", "/a abc"]
+        );
+    }
+}
+
+#[test]
+fn unread_body_is_never_taken_for_a_request() {
+    let (server, length) = (persistent_server(), content_length(SIZED));
+    for (head, expected) in [
+        (format!("POST /ignore HTTP/1.1\r\n{length}"), "/ignore -"),
+        (format!("POST /long HTTP/1.1\r\n{length}"), "/long -"),
+        (format!("POST /c HTTP/1.1\r\n{length}\r\nTransfer-Encoding: chunked"), "refused"),
+        ("POST /c HTTP/1.1\r\nContent-Length : 0".into(), "refused"),
+    ] {
+        assert_eq!(bodies(&server, [format!("{head}\r\n\r\n{SIZED}").as_bytes()]), [expected]);
+    }
+}
+
+#[test]
+fn only_a_wanted_body_gets_continue() {
+    let server = persistent_server();
+    for (path, length, status) in [("/a", 3, 100), ("/a", 4, 200), ("/ignore", 3, 200)] {
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: {length}\r\n\r\n"
+        );
+        assert!(exchange(&server, &head).1.starts_with(&format!("HTTP/1.1 {status}")), "{head}");
+    }
+}
+
+/// A panic would end the whole node.
+#[test]
+fn mutated_requests_are_read_or_rejected() {
+    let (listener, mut rng) =
+        (TcpListener::bind("127.0.0.1:0").unwrap(), Xoshiro256PlusPlus::seed_from_u64(1));
+    let (timeout, mut accepted) = (Duration::from_secs(60), 0);
+    for request in [SIZED, CHUNKED].repeat(500) {
+        let (mut bytes, alphabet) = (request.as_bytes().to_vec(), b"\r\n :;f0\0\xff");
+        let (at, byte) =
+            (rng.random_range(0..bytes.len()), alphabet[rng.random_range(0..alphabet.len())]);
+        bytes.splice(at..=at, vec![byte; [0, 1, 20][rng.random_range(0..3)]]);
+        TcpStream::connect(listener.local_addr().unwrap()).unwrap().write_all(&bytes).unwrap();
+        let mut connection = Connection::new(listener.accept().unwrap().0, timeout).unwrap();
+        if let Ok(Some(head)) = connection.read_head(1_000, timeout)
+            && let Ok((_, state)) = connection::parse(&head)
+            && let Ok(Some(body)) = connection.read_body(state, 3, timeout)
+        {
+            assert!(body.len() <= 3);
+            accepted += 1;
+        }
+    }
+    assert!((100..900).contains(&accepted), "{accepted}");
+}

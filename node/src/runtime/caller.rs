@@ -1,0 +1,97 @@
+//! Asks the socket loop for something, on behalf of a thread or of an async task.
+//!
+//! An operation of several steps is written once, as an `async fn` on a [`Caller`]. A thread blocks
+//! inside each step, so its future is complete after one poll and needs no executor.
+
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+use gossip_protocol::RetainError;
+
+use super::admission::{Admitted, SEND_TIMEOUT, Submission};
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::{Runtime, clock};
+use crate::control::Unanswered;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Caller<'a> {
+    Thread(&'a CommandQueue),
+    #[cfg(feature = "async")]
+    Task(&'a CommandQueue),
+}
+
+impl CommandQueue {
+    /// Runs an operation on the current thread.
+    pub(crate) fn block<'a, F: Future>(
+        &'a self,
+        operation: impl FnOnce(Caller<'a>) -> F,
+    ) -> F::Output {
+        match pin!(operation(Caller::Thread(self))).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => unreachable!("a thread blocks instead of yielding"),
+        }
+    }
+}
+
+impl Caller<'_> {
+    /// Runs `command` on the loop, and waits until the loop has put something in `answer`.
+    pub(super) async fn run<T: Send + 'static>(
+        self,
+        command: impl FnOnce(&mut Runtime) + Send + 'static,
+        answer: &Receiver<T>,
+        timeout: Duration,
+    ) -> Result<T, Unanswered> {
+        match self {
+            Self::Thread(queue) => queue.submit(command).and_then(|()| queue.wait(answer, timeout)),
+            #[cfg(feature = "async")]
+            Self::Task(queue) => super::tasks::run(queue, Box::new(command), answer, timeout).await,
+        }
+    }
+
+    /// Runs a command that replies later, and returns its reply.
+    pub(crate) async fn ask<T: Send + 'static>(
+        self,
+        timeout: Duration,
+        command: impl FnOnce(&mut Runtime, Sender<T>) + Send + 'static,
+    ) -> Result<T, Unanswered> {
+        let (reply, answer) = bounded(1);
+        self.run(|runtime| command(runtime, reply), &answer, timeout).await
+    }
+
+    /// Runs a command and returns its result.
+    pub(crate) async fn call<T: Send + 'static>(
+        self,
+        command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
+    ) -> Result<T, Unanswered> {
+        // The caller may have given up.
+        self.ask(ANSWER_TIMEOUT, |runtime, reply| drop(reply.try_send(command(runtime)))).await
+    }
+
+    /// Submits messages and waits until they are accepted, and synced if the node has storage.
+    pub(crate) async fn admit(self, submission: Submission) -> Result<Admitted, Unanswered> {
+        self.ask(SEND_TIMEOUT, |it, reply| it.admission.put(clock::monotonic(), submission, reply))
+            .await
+    }
+
+    /// Like [`Caller::admit`], but sends the messages as retained values if `retains` is set.
+    ///
+    /// A message that cannot be retained ends the request. If it is the first, its [`RetainError`]
+    /// is returned. Otherwise the reply has the ids accepted so far and no refusal, so the client
+    /// resends the rest and gets the error then.
+    pub(crate) async fn admit_as(
+        self,
+        submission: Submission,
+        retains: bool,
+    ) -> Result<Result<Admitted, RetainError>, Unanswered> {
+        let (retain, errors) = retains.then(|| bounded(1)).unzip();
+        let admitted = self.admit(Submission { retain, ..submission }).await?;
+        let retain_error = errors.and_then(|errors| errors.try_recv().ok());
+        Ok(match (retain_error, admitted) {
+            (Some(error), Ok((ids, _))) if ids.is_empty() => Err(error),
+            (Some(_), Ok((ids, _))) => Ok(Ok((ids, None))),
+            (_, admitted) => Ok(admitted),
+        })
+    }
+}
