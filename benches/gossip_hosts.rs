@@ -109,7 +109,7 @@ impl<'a> Nodes<'a> {
         let path = self.directory.join("texts");
         let lines = (0..count).map(|number| format!("{number:0>bytes$}\n"));
         fs::write(&path, lines.collect::<String>())?;
-        let mut command = self.command(1, "send-message 1 - -q")?;
+        let mut command = self.command(1, "send-message local - -q")?;
         let start = clock::now().wall;
         self.sender = Some(command.stdin(File::open(path)?).stdout(Stdio::null()).spawn()?);
         Ok(start)
@@ -216,9 +216,9 @@ impl<'a> Nodes<'a> {
         Ok([("chunks presumed lost", lost / sent), ("chunks duplicated", dropped / sent)])
     }
 
-    /// The CPU time of all nodes' socket loops so far, in seconds.
+    /// The CPU time of all nodes so far, in seconds.
     pub(crate) fn processor_time(&self) -> f64 {
-        self.processes.iter().filter_map(|process| system::processor_time(process.id())).sum()
+        self.processes.iter().filter_map(|process| system::total_processor_time(process.id())).sum()
     }
 
     fn ask(&mut self, host: u8, request: Request) -> Outcome<Response> {

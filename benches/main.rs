@@ -27,6 +27,7 @@ mod table;
 mod tcp_flow;
 mod testbed;
 mod parts {
+    pub(super) mod api;
     pub(super) mod cluster;
     pub(super) mod costs;
     pub(super) mod datagrams;
@@ -55,8 +56,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    cluster, costs, datagrams, durable, encryption, hosts, import, latency, lossy, members, page,
-    paths, retention, serf, simulator, stream, throughput,
+    api, cluster, costs, datagrams, durable, encryption, hosts, import, latency, lossy, members,
+    page, paths, retention, serf, simulator, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -81,6 +82,7 @@ fn run(options: Options) -> Outcome<()> {
     let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
     if let Some(part) = &site.options.inside {
         let measure = match part.as_str() {
+            "api" => api::measure,
             "hosts" => hosts::measure,
             "loss" => lossy::measure,
             "paths" => paths::measure,
@@ -107,6 +109,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     latency::measure(site, report)?;
     throughput::measure(site, report)?;
     hosts::measure(site, report)?;
+    api::measure(site, report)?;
     stream::measure(site, report)?;
     encryption::measure(site, report)?;
     costs::memory(site, report)?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 19] = [
+const PARTS: [&str; 20] = [
     "latency",
     "throughput",
     "stream",
@@ -25,6 +25,7 @@ const PARTS: [&str; 19] = [
     "members",
     "paths",
     "hosts",
+    "api",
 ];
 
 /// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.

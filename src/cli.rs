@@ -18,6 +18,7 @@ mod event_stream;
 mod faults;
 mod follow;
 mod help;
+mod http_api;
 mod interrupt;
 mod key_changes;
 mod key_file;

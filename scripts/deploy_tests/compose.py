@@ -2,10 +2,12 @@
 
 import json
 import subprocess
+import sys
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 from .harness import (
@@ -49,6 +51,7 @@ class Project:
         self.command += ["-p", lab.name, f"--file={DEPLOY}/docker/compose.yaml"]
         self.command += [f"--file={override}"]
         self.lab = lab
+        self.app_image = f"{lab.name}:empty"
         self.network = f"{lab.name}_default"
         # Compose leaves the volumes of the containers that it removes when scaling down.
         self.volumes: set[str] = set()
@@ -64,10 +67,30 @@ class Project:
         self.command += [f"--file={override}"]
         run("docker", "rm", "--force", *self.nodes())
 
-    def nodes(self) -> list[str]:
+    def add_application(self) -> None:
+        """Makes the next `scale` start the example, with this host's Python in an empty image."""
+        empty = self.lab.directory / "empty.tar"
+        empty.write_bytes(bytes(1024))
+        run("docker", "import", empty, self.app_image)
+        python = Path(sys.executable).resolve()
+        paths = (Path(sys.base_prefix, "lib"), Path("/lib"), Path("/lib64"), python)
+        app = {
+            "image": self.app_image,
+            "command": [str(python), "/cache.py"],
+            "volumes": [f"{path}:{path}:ro" for path in paths if path.exists()],
+            "dns": ["127.0.0.1"],
+            "dns_search": ["."],
+        }
+        override = self.lab.directory / "compose.app.json"
+        override.write_text(json.dumps({"services": {"app": app}}))
+        self.command += [f"--file={DEPLOY}/docker/compose.api.yaml", f"--file={override}"]
+        self.compose("run", "--rm", "-T", "new-token")
+
+    def nodes(self, service: str = "node") -> list[str]:
         """The running containers, in Compose's order."""
-        label = f"--filter=label=com.docker.compose.project={self.lab.name}"
-        names = run("docker", "ps", label, "--format={{.Names}}").split()
+        labels = (f"project={self.lab.name}", f"service={service}")
+        filters = (f"--filter=label=com.docker.compose.{label}" for label in labels)
+        names = run("docker", "ps", *filters, "--format={{.Names}}").split()
         return sorted(names, key=lambda name: (len(name), name))
 
     def scale(self, count: int) -> list[str]:
@@ -224,6 +247,7 @@ def exercise(project: Project) -> None:
 def roll_without_disks(project: Project) -> None:
     step("a rolling restart without data directories keeps 16 MiB of values")
     project.drop_data_directories()
+    project.add_application()
     nodes = project.scale(3)
     values = {str(number): str(number) * VALUE_BYTES for number in range(VALUES)}
     for topic, value in values.items():
@@ -239,14 +263,37 @@ def roll_without_disks(project: Project) -> None:
         check(found == values, f"{node} has other values, on the topics {list(found)}")
 
 
+def check_application(project: Project) -> None:
+    step("the example in its own container gets a message from each host")
+    nodes, [app] = project.nodes(), project.nodes("app")
+
+    def check_state(expected: dict[str, Any]) -> None:
+        log = attempt("docker", "logs", "--tail=1", app)
+        state = json.loads(log.stdout or "{}")
+        has_members = len(state.pop("members", [])) == len(nodes)
+        check(has_members and state == expected, f"the example shows {log.stdout}{log.stderr}")
+
+    # The values of the rolling restart have left no room for a setting.
+    gossip(nodes[0], "send-message", "local", "--retain", "--clear", "--topic=0")
+    gossip(nodes[0], "send-message", "local", "--retain", "--topic=config/colour", "blue")
+    cache, config = {"user:42": "stale", "user:43": "fresh"}, {"config/colour": "blue"}
+    eventually(lambda: check_state({"cache": cache, "config": config}))
+    for node in nodes[1:]:
+        gossip(node, "send-message", "local", "--topic=cache", cache.popitem()[0])
+        eventually(lambda: check_state({"cache": cache, "config": config}))
+    check(not run("docker", "logs", nodes[0]), "the node prints events")
+
+
 def test(lab: Lab) -> None:
     project = Project(lab)
     try:
         exercise(project)
         roll_without_disks(project)
+        check_application(project)
     except CheckError:
         show_logs(project.nodes()[:5])
         raise
     finally:
         project.compose("down", "--volumes", "--timeout", "1")
         attempt("docker", "volume", "rm", *project.volumes)
+        attempt("docker", "rmi", project.app_image)

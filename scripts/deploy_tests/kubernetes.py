@@ -241,6 +241,15 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     pods = plane.await_pods("app.kubernetes.io/name=gossip", 5)
     check_admission(plane, pods[0])
 
+    step("the patch adds an application that cannot read the key")
+    patch = ["patch", "statefulset", "gossip", f"--patch-file={DEPLOY}/kubernetes/api-patch.yaml"]
+    patched = json.loads(
+        plane.kubectl(*patch, "--dry-run=server", "--warnings-as-errors", "-ojson")
+    )
+    specs = patched["spec"]["template"]["spec"]["containers"]
+    mounts = [{mount["name"] for mount in spec["volumeMounts"]} for spec in specs]
+    check(mounts == [{"key", "data", "token"}, {"token", "app"}], f"they mount {mounts}")
+
     step("their containers form a cluster and answer the probes over IPv4 and IPv6")
     service = pods[0]["spec"]["subdomain"]
     check(plane.get("service", service)["spec"]["clusterIP"] == "None", "no headless Service")

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use gossip_protocol::members::{EventKind, Tags};
+use gossip_protocol::members::{self, EventKind, Tags};
 use gossip_protocol::{NodeId, SecurityStatus, Statistics, Status};
 use gossip_sim::analysis::trace::NodeState;
 use schemars::JsonSchema;
@@ -82,6 +82,13 @@ pub(crate) struct MemberEvent {
     pub(crate) version: String,
     /// All of the member's tags.
     pub(crate) tags: Tags,
+}
+
+impl From<members::Event> for MemberEvent {
+    fn from(event: members::Event) -> Self {
+        let members::Member { node, name, addr, version, tags, .. } = event.member;
+        Self { event: event.kind, node, name, addr, version, tags }
+    }
 }
 
 /// The end of the first listing. It is printed once, among the member events.

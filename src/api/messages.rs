@@ -37,6 +37,10 @@ pub(crate) struct LinesSent {
     /// absent without `--replicas` or messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) replicas: Option<u64>,
+    /// The first and last number of each range of lines that may or may not have been sent, because
+    /// the node went away; absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unknown_lines: Vec<[u64; 2]>,
 }
 
 /// The messages that a node retains.

@@ -109,14 +109,18 @@ impl Error {
         match self.kind {
             Kind::ReaderLeft => {}
             _ if self.what.is_empty() => {}
-            _ if is_for_program => output::error_document(&api::Failure {
-                error: self.what.clone(),
-                why: self.why.clone(),
-                next: self.next.clone(),
-                exit_code: self.kind as u8,
-                message_ids: self.message_ids.iter().map(ToString::to_string).collect(),
-            }),
+            _ if is_for_program => output::error_document(&self.document()),
             _ => output::error(&self.to_string()),
+        }
+    }
+
+    pub(super) fn document(&self) -> api::Failure {
+        api::Failure {
+            error: self.what.clone(),
+            why: self.why.clone(),
+            next: self.next.clone(),
+            exit_code: self.kind as u8,
+            message_ids: self.message_ids.iter().map(ToString::to_string).collect(),
         }
     }
 

@@ -8,6 +8,7 @@ use super::args::node_choice::NodeChoice;
 use super::{Error, Global};
 use crate::network::{Record, StateDir};
 
+pub(super) mod cursor_format;
 mod handler;
 mod stop;
 

@@ -136,7 +136,10 @@ impl Site {
                 Some((media_type, text)) => respond(request, "200 OK", media_type, text),
                 None => refuse(request, "404 Not Found", "no such file"),
             },
-            _ => refuse(request, "405 Method Not Allowed", "unsupported method"),
+            _ => {
+                let allow = if name == Some("ask") { "Allow: POST" } else { "Allow: GET" };
+                request.respond("405 Method Not Allowed", &with_headers(allow), "")
+            }
         }
     }
 

@@ -150,8 +150,8 @@ fn survives_invalid_and_idle_clients() {
     assert_eq!([get(port, "/").0, get(port, "/ready?verbose").0], [404, 200]);
     assert!(answer(b"POST /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 501 "));
     assert!(answer(b"HEAD /metrics HTTP/1.1\r\n\r\n").ends_with("close\r\n\r\n"));
-    // An oversized or malformed request gets no answer.
-    assert_eq!([answer(&[b'x'; 20_000]), answer(b"\xff\r\n\r\n")], ["", ""]);
+    assert!(answer(&[b'x'; 20_000]).starts_with("HTTP/1.1 431 "));
+    assert!(answer(b"\xff\r\n\r\n").starts_with("HTTP/1.1 400 "));
 
     // Idle clients must neither block the node nor get a thread each.
     let _idle: Vec<TcpStream> = (0..64).map(|_| connect()).collect();

@@ -13,6 +13,8 @@ use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
 mod crashes;
 mod directories;
 mod handover;
+mod http_api;
+mod pipe;
 
 /// A `run-node` process, which is killed when it is dropped.
 struct NodeProcess {

@@ -75,11 +75,11 @@ struct Report {
 }
 
 impl Report {
-    fn of(Event { kind, member, .. }: Event) -> Self {
-        let (node, name, addr, tags) = (member.node, member.name, member.addr, member.tags);
-        let document = MemberEvent { event: kind, node, name, addr, version: member.version, tags };
+    fn of(event: Event) -> Self {
+        let document = MemberEvent::from(event);
         let json = escape::json(&document.written());
-        let (name, addr, tags) = (document.name, addr.map(|it| it.to_string()), document.tags);
+        let MemberEvent { event: kind, node, name, addr, tags, .. } = document;
+        let addr = addr.map(|it| it.to_string());
         let shown = [&name, &addr].map(|it| escape::text(it.as_deref().unwrap_or("-")));
         let text = format!("{node}  {}  {}", shown.join("  "), tags_text(&tags));
         let tags = Vec::from_iter(tags.iter().map(|(key, value)| format!("{key}={value}")));

@@ -18,7 +18,6 @@ use crate::cli::render::time::{self, TimeZone};
 use crate::cli::{Error, Global, output, stopping};
 
 mod cursor_file;
-mod cursor_format;
 pub(crate) mod job;
 mod source;
 

@@ -71,7 +71,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let caught_up = check(node, args, is_cut_off, &unknown);
     if global.json {
         let unknown_topics = unknown.iter().map(Topic::to_string).collect();
-        let retained_values = values.iter().map(document).collect();
+        let retained_values = values.iter().map(item::value_json).collect();
         output::json(&api::RetainedList {
             node,
             caught_up: caught_up.is_ok(),
@@ -120,17 +120,4 @@ fn row(value: &Message) -> [String; 3] {
         Err(_) => Payload::whole(&value.payload).label().into_owned(),
     };
     [escape::text(value.topic.as_str()), value.id.to_string(), text]
-}
-
-fn document(value: &Message) -> api::RetainedValue {
-    let (text, payload_base64) = item::payload_json(&value.payload);
-    api::RetainedValue {
-        topic: value.topic.to_string(),
-        text,
-        payload_base64,
-        id: value.id.to_string(),
-        origin: value.id.origin.node,
-        stamp: value.stamp.to_string(),
-        sent_at: time::rfc3339(value.sent_at),
-    }
 }

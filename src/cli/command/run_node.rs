@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, bounded};
 use gossip_node::Builder;
 use gossip_node::discovery::{ParseSeedError, SEEDS_MAX, Seed};
 use gossip_node::runtime::{self, Runtime};
@@ -23,8 +23,8 @@ use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
 use crate::cli::render::escape;
 use crate::cli::{
-    Error, Global, args, interrupt, key_changes, key_file, limit_options, member_table, output,
-    stopping,
+    Error, Global, args, http_api, interrupt, key_changes, key_file, limit_options, member_table,
+    output, stop, stopping,
 };
 use crate::experiment::node_options;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
@@ -82,6 +82,8 @@ pub(crate) struct Args {
     listen: Option<SocketAddr>,
     /// Address at which others reach this node, if a port mapping changes it
     #[arg(long, value_name = "IP:PORT")]
+    // A released abbreviation that `--api` would make ambiguous.
+    #[arg(alias = "a")]
     advertise: Option<SocketAddr>,
     /// Name in member lists [default: the host name]
     #[arg(long, value_name = "NAME", value_parser = name)]
@@ -103,11 +105,17 @@ pub(crate) struct Args {
     // Released abbreviations that `--member-table` would make ambiguous.
     #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
-    /// Print each event on stdout, including the text of each message
+    /// Serve the HTTP API: PORT on loopback, or IP:PORT
+    #[arg(long, value_name = "ADDR", value_parser = args::metrics, requires = "api_token_file")]
+    api: Option<SocketAddr>,
+    /// File with the API's bearer token, which `gossip new-key` can create
+    #[arg(long, value_name = "FILE")]
+    api_token_file: Option<PathBuf>,
+    /// Print each event on stdout, with message texts
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     events: OnOff,
     /// Pass bursts of datagrams through the kernel as one, where the system can
-    #[arg(long, value_name = "on|off", default_value_t, value_enum)]
+    #[arg(long, value_name = "on|off", default_value_t, value_enum, hide_short_help = true)]
     offload: OnOff,
     /// What to log on stderr: off, error, warn, info or debug [default: info, or error with -q]
     #[arg(long, value_name = "LEVEL", ignore_case = true)]
@@ -117,6 +125,7 @@ pub(crate) struct Args {
     seed: Option<u64>,
     /// Incarnation number; must increase with each restart [default: from the clock, plus random bits]
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
+    #[arg(hide_short_help = true)]
     incarnation: Option<Incarnation>,
     #[command(flatten)]
     options: NodeOptionFlags<true>,
@@ -176,6 +185,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let seed = args::seed(args.seed)?;
     let mut node = args.node.unwrap_or_else(|| runtime::draw_number(seed));
     let (builder, keys, stop_timeout) = configure(args, node)?;
+    let api = args.api.zip(args.api_token_file.as_deref());
+    let api =
+        api.map(|(addr, token_file)| http_api::Port::bind(addr, token_file, &keys)).transpose()?;
     let state = StateDir::from_env()?;
     // Another node on this host may have been given the same seed.
     let is_taken = |node| state.load(&global.network).is_ok_and(|it| it.find_up(node).is_ok());
@@ -212,7 +224,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let numbers = runtime.redrawn_numbers();
         registrar = Some(record_numbers(state.clone(), global.network.clone(), process, numbers)?);
     }
-    let done = live(args, json, node, runtime, &log);
+    let done = live(&Global { json, ..global.clone() }, args, runtime, api, &log);
     let redrawn = registrar.and_then(|registrar| registrar.join().ok().flatten());
     let _ = state.unregister(&global.network, redrawn.unwrap_or(node));
     done
@@ -220,12 +232,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
 /// Runs a node that is registered.
 fn live(
+    global: &Global,
     args: &Args,
-    json: bool,
-    node: NodeId,
     mut runtime: Runtime,
+    api: Option<http_api::Port>,
     log: &Log,
 ) -> Result<(), Error> {
+    let (json, node) = (global.json, runtime.origin().node);
     log.note(&format!(
         "node {node} listens on {}, with a receive buffer of {} KiB; press Ctrl-C to leave",
         runtime.local_addr(),
@@ -237,15 +250,20 @@ fn live(
     let printer = (args.events == OnOff::On).then(print).transpose()?;
     // The error of a `Handle` has no room for these peers.
     runtime.name_unserved_peers();
-    let running =
-        thread::Builder::new().name("gossip".into()).spawn(|| runtime.run(&mut |_, _| {}));
-    let ended = running.map_err(|error| Error::no_thread(CANNOT_RUN, &error))?.join();
+    let (explain, explained) = bounded(1);
+    let handle = runtime.spawn_then(move |ended| {
+        let Err((error, why)) = ended.map_err(stop::explain) else { return Ok(()) };
+        // The channel has room for this one.
+        let _ = explain.try_send(why);
+        Err(error)
+    })?;
+    let _api = api.map(|port| port.serve(global, &handle)).transpose()?;
+    let ended = handle.wait();
     // The node may have stopped without a signal.
     stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
     let _ = printer.map(JoinHandle::join);
-    let panicked = |_| Error::failed("the node cannot run", "its thread panicked", "run it again");
-    ended.map_err(panicked)?.map_err(error::stopped)
+    ended.map_err(|error| error::stopped(&error, explained.try_recv().unwrap_or(error.to_string())))
 }
 
 fn json_variable() -> Result<bool, Error> {

@@ -9,6 +9,7 @@ mod file;
 mod limit;
 mod options;
 mod replicas;
+mod restart;
 mod stdin_lines;
 mod wait_note;
 
@@ -44,6 +45,10 @@ command prints each id, then the count and rate on stderr. With --json, it print
 document at the end instead of the ids. Sending slows down if the network cannot keep up. An
 invalid line (not UTF-8, or too long) stops the command with an error that gives the line number;
 all earlier lines have been sent.
+
+If the node restarts meanwhile, the command waits for it, up to --timeout or 5min, and goes on.
+Lines whose ids were lost with the node may or may not have been sent. They are not sent again:
+each gets an empty line in place of its id, a warning names them, and the exit code is 1.
 
 With --file, any bytes are sent as one message, and `get-messages --output` writes them back. A
 message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
@@ -87,7 +92,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let text = text(args)?;
     let node = sender(global, &args.node, text)?;
     if text == "-" {
-        return stdin_lines::run(global, node, &args.options);
+        return stdin_lines::run(global, &args.node, node, &args.options);
     }
     if text.is_empty() && !args.clear {
         return Err(Error::refused(node, &Refused::Empty));

@@ -153,7 +153,10 @@ fn why(error: &E) -> String {
         E::ByHand(_) => "its nodes were started with run-node, so their addresses cannot be \
             assigned automatically"
             .into(),
-        E::AllEnded(_) => "all nodes have exited, and their messages are lost".into(),
+        E::AllEnded(_) => {
+            "all nodes have exited, and their messages are lost unless they had a data directory"
+                .into()
+        }
         E::TooManyWatches(limit) => {
             format!("this user has reached the inotify limit {limit}")
         }
@@ -178,6 +181,8 @@ fn not_running(hosts: &[String], running: &[String]) -> String {
     )
 }
 
+const BY_HAND: &str = "for a node of run-node, repeat that command instead";
+
 /// The next step after a failed start that was rolled back.
 const NOTHING_LEFT: &str = "nothing was left running; try again";
 
@@ -195,10 +200,11 @@ fn next(error: &E) -> String {
     match error {
         E::Name(_) => "choose another --network".into(),
         E::NoHome => "set HOME or XDG_STATE_HOME to an absolute path".into(),
-        E::NotRunning(..) | E::AllEnded(_) => {
-            "`gossip start-network` starts it; `gossip list-networks` lists the running networks"
-                .into()
-        }
+        E::NotRunning(..) => "`gossip start-network` starts it; `gossip list-networks` lists the \
+            running networks. Commands cannot see a node in another container: use its HTTP API \
+            (run-node --api)"
+            .into(),
+        E::AllEnded(_) => format!("`gossip start-network` starts it; {BY_HAND}"),
         E::AlreadyRunning(..) => {
             "`gossip stop-network` stops it; use --network NAME to start a second network".into()
         }
@@ -209,7 +215,7 @@ fn next(error: &E) -> String {
         E::UnknownNode(..) | E::NoPeers(_) => nodes.into(),
         E::UnknownFault(..) => "`gossip list-faults` lists the faults with their numbers".into(),
         E::NodeDown(node, _) | E::NodeRemoved(node) => {
-            format!("`gossip start-node {node}` restarts it; {nodes}")
+            format!("`gossip start-node {node}` restarts it; {BY_HAND}; {nodes}")
         }
         E::NodePaused(node) => format!("`gossip resume-node {node}` resumes it; {nodes}"),
         E::NodeUp(node, _) => {

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use gossip_protocol::{Cursor, MessageId, Position, Topic};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::args::topics::Topics;
 
 /// The maximum size of a file. It holds at least 350,000 senders, and a cursor has up to
 /// 275,000 at the default limits.
-pub(super) const BYTES_MAX: usize = 32 << 20;
+pub(crate) const BYTES_MAX: usize = 32 << 20;
 
 const FORMAT: u64 = 1;
 /// Distinguishes a cursor from other JSON documents, including those of `--json`.
@@ -17,7 +18,7 @@ const KIND: &str = "gossip-cursor";
 
 /// Why a file is not a usable cursor.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum FormatError {
+pub(crate) enum FormatError {
     #[error("it is empty")]
     Empty,
     #[error("it exceeds the limit of {} MiB", BYTES_MAX >> 20)]
@@ -37,10 +38,15 @@ struct Header {
     format: u64,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Contents {
+/// A position in every sender's messages. Pass it back unchanged.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Cursor")]
+pub(crate) struct Contents {
+    #[schemars(extend("const" = KIND))]
     kind: String,
+    #[schemars(extend("const" = FORMAT))]
     format: u64,
+    #[schemars(with = "Option<String>")]
     topic: Option<Topic>,
     /// Whether `topic` is a prefix. Release 0.1.1 then resumes only for that exact topic, of which
     /// the cursor has skipped nothing.
@@ -53,24 +59,25 @@ struct Contents {
 
 /// When `--from now` began. No wall clock is used, because one that is set back would make the
 /// follower skip new messages.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Since {
-    pub(super) boot_id: String,
-    pub(super) uptime_us: u64,
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Since {
+    pub(crate) boot_id: String,
+    pub(crate) uptime_us: u64,
 }
 
 /// The topics that a cursor follows, its positions, and its beginning.
-pub(super) type Saved = (Topics, Cursor, Option<Since>);
+pub(crate) type Saved = (Topics, Cursor, Option<Since>);
 
 /// Both fields are text, because many JSON tools round 64-bit integers.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Position")]
 struct Entry {
     id: String,
     /// 16 hexadecimal digits, as at the start of a stamp.
     stamp_time: Option<String>,
 }
 
-pub(super) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) -> String {
+pub(crate) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
         stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
@@ -87,7 +94,7 @@ pub(super) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) ->
     serde_json::to_string(&contents).expect("a cursor is plain data") + "\n"
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
     if bytes.len() > BYTES_MAX {
         return Err(FormatError::TooLarge);
     }

@@ -152,8 +152,21 @@ fn document(item: &Item) -> api::Followed {
     }
 }
 
+pub(crate) fn value_json(value: &Message) -> api::RetainedValue {
+    let (text, payload_base64) = payload_json(&value.payload);
+    api::RetainedValue {
+        topic: value.topic.to_string(),
+        text,
+        payload_base64,
+        id: value.id.to_string(),
+        origin: value.id.origin.node,
+        stamp: value.stamp.to_string(),
+        sent_at: time::rfc3339(value.sent_at),
+    }
+}
+
 /// Returns a payload as text, and also in Base64 if that text is not exact.
-pub(crate) fn payload_json(payload: &[u8]) -> (api::Text, Option<String>) {
+fn payload_json(payload: &[u8]) -> (api::Text, Option<String>) {
     let text = Payload::whole(payload).json();
     let base64 = (!text.text_exact).then(|| BASE64_STANDARD.encode(payload));
     (text, base64)

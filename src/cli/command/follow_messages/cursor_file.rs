@@ -10,9 +10,9 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Cursor, Monotonic};
 use rustix::io::Errno;
 
-use super::cursor_format::{self, BYTES_MAX, FormatError, Since};
 use crate::cli::Error;
 use crate::cli::args::topics::Topics;
+use crate::cli::follow::cursor_format::{self, BYTES_MAX, FormatError, Since};
 use crate::platform::{self, boot_id};
 
 /// How often positions that only skip other topics are saved.

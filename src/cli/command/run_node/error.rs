@@ -47,10 +47,9 @@ fn unusable_directory(error: &StorageError) -> Error {
     Error::usage(CANNOT_RUN, why, next)
 }
 
-pub(super) fn stopped(error: runtime::Error) -> Error {
-    let (error, why) = crate::cli::stop::explain(error);
+pub(super) fn stopped(error: &ShutdownError, why: String) -> Error {
     match error {
-        ShutdownError::NumberTaken(addr) => runtime::Error::NumberTaken(addr).into(),
+        ShutdownError::NumberTaken(addr) => runtime::Error::NumberTaken(*addr).into(),
         ShutdownError::Undelivered(_) => Error::failed(
             "the node stopped with messages that may be lost",
             why,

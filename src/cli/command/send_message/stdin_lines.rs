@@ -1,7 +1,8 @@
 //! `send-message N -`: each line of stdin is a message.
 //!
 //! The available lines are sent in one request; a single line is sent immediately. The node responds
-//! once it has accepted some, which applies backpressure to a fast sender.
+//! once it has accepted some, which applies backpressure to a fast sender. If the node goes away, the
+//! lines of an unanswered request are *unknown*, and the rest wait for its return.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
@@ -15,10 +16,13 @@ use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 
 use super::backlog::Backlog;
 use super::limit::Limit;
+use super::restart::{self, Restart};
 use super::wait_note::WaitNote;
 use super::{Options, error, replicas};
 use crate::api;
+use crate::cli::args::node_choice::NodeChoice;
 use crate::cli::error::reason;
+use crate::cli::follow::RECONNECT_MIN;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
 use crate::cli::render::{self, time};
@@ -60,7 +64,8 @@ type Accepted = (Vec<MessageId>, Option<Refused>);
 /// The state of a transfer to one node.
 struct Sending<'a> {
     global: &'a Global,
-    record: &'a Record,
+    choice: &'a NodeChoice,
+    record: Record,
     node: NodeId,
     limit: Limit,
     wait_note: WaitNote,
@@ -68,8 +73,9 @@ struct Sending<'a> {
     interrupt: &'a Interrupt,
     progress: Progress,
     count: u64,
-    /// The number of the last line that was accepted, or 0.
+    /// The number of the last line that was accepted or is unknown, or 0.
     last_line: u64,
+    unknown_lines: Vec<[u64; 2]>,
     first: Option<MessageId>,
     last: Option<MessageId>,
     /// The fewest holders of a message so far, with `--replicas`.
@@ -77,7 +83,12 @@ struct Sending<'a> {
 }
 
 /// Sends all lines, and prints their ids and the rate.
-pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<(), Error> {
+pub(super) fn run(
+    global: &Global,
+    choice: &NodeChoice,
+    node: NodeId,
+    options: &Options,
+) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut client = options.connect(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
@@ -86,7 +97,8 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
     let batches = read_stdin(limit.bytes_max().max(EXCERPT_BYTES_MAX))?;
     let mut sending = Sending {
         global,
-        record: &record,
+        choice,
+        record,
         node,
         limit,
         wait_note: WaitNote::default(),
@@ -95,12 +107,13 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
         progress: Progress::of_messages(),
         count: 0,
         last_line: 0,
+        unknown_lines: Vec::new(),
         first: None,
         last: None,
         replicas: None,
     };
     let result = sending.send_all(&mut client, &batches);
-    let Sending { progress, count, first, last, replicas, .. } = sending;
+    let Sending { node, progress, count, first, last, replicas, unknown_lines, .. } = sending;
     let took = progress.time();
     drop(progress);
     let seconds = took.as_secs_f64();
@@ -118,9 +131,20 @@ pub(super) fn run(global: &Global, node: NodeId, options: &Options) -> Result<()
             elapsed_us: time::micros(took),
             rate,
             replicas,
+            unknown_lines: unknown_lines.clone(),
         })?;
     }
-    result
+    if unknown_lines.is_empty() {
+        return result;
+    }
+    let error = result.err().filter(|it| !it.is_stdout_closed()).unwrap_or_else(|| {
+        Error::failed(
+            "the fate of some lines is unknown",
+            "the node went away before it answered",
+            "`gossip get-messages` on a node shows what arrived",
+        )
+    });
+    Err(error.maybe_sent(&Vec::from_iter(unknown_lines.into_iter().map(range_text)).join(", ")))
 }
 
 impl Sending<'_> {
@@ -133,9 +157,14 @@ impl Sending<'_> {
                     Err(_) => return Ok(()),
                 },
                 recv(self.interrupt.signals) -> _ => {}
-                default(KEEP_ALIVE) => {
-                    client.ask(&Request::Confirm).map_err(|error| self.unanswered(&error))?;
-                }
+                default(KEEP_ALIVE) => match client.ask(&Request::Confirm) {
+                    Err(error) if !client.is_closed() => return Err(self.unanswered(&error)),
+                    // The next line waits for the node. Only a launched network ends for good.
+                    Err(_) if self.record.kind.is_some() => {
+                        StateDir::from_env()?.load(&self.record.name)?;
+                    }
+                    _ => {}
+                },
             }
             if self.interrupt.seen() {
                 return Err(Error::failed(
@@ -167,6 +196,11 @@ impl Sending<'_> {
                 backlog.extend(batch.lines);
                 bad = batch.bad;
             }
+            if backlog.first().is_some() && client.is_closed() {
+                self.reconnect(client)?;
+                began = clock::monotonic();
+                continue;
+            }
             let Some((ids, refused)) = self.send_some(client, &mut backlog, began)? else { break };
             self.on_accepted(client, &ids, began)?;
             if !ids.is_empty() {
@@ -175,9 +209,19 @@ impl Sending<'_> {
             let number = backlog.first().map_or(0, |(number, _)| *number);
             match refused {
                 None => {}
-                Some(Refused::Full)
-                    if self.wait_note.keep_waiting(self.record, self.node, self.options, began) => {
+                // An offer could lose its answer, so wait until the node has stopped.
+                Some(Refused::Leaving) => {
+                    self.wait_until_stopped(client, number)?;
+                    self.reconnect(client)?;
+                    began = clock::monotonic();
                 }
+                Some(Refused::Full)
+                    if self.wait_note.keep_waiting(
+                        &self.record,
+                        self.node,
+                        self.options,
+                        began,
+                    ) => {}
                 Some(Refused::Full) => {
                     return Err(self.wait_note.error(self.node, &format!("line {number}")));
                 }
@@ -214,7 +258,7 @@ impl Sending<'_> {
         let offered = texts.len().max(1);
         let sent = if texts.is_empty() {
             let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
-                self.wait_note.keep_waiting(self.record, self.node, self.options, began)
+                self.wait_note.keep_waiting(&self.record, self.node, self.options, began)
                     && !self.interrupt.seen()
             });
             sent.map(|id| (vec![id], None))
@@ -224,6 +268,10 @@ impl Sending<'_> {
         let (ids, refused) = match sent {
             Ok(accepted) => accepted,
             Err(SendError::Refused(refused)) => (Vec::new(), Some(refused)),
+            Err(SendError::Control(_)) if client.is_closed() => {
+                self.on_unknown(backlog, offered)?;
+                return Ok(Some((Vec::new(), None)));
+            }
             Err(SendError::Control(error)) => {
                 return Err(self.unanswered(&error).maybe_sent(&lines_text(*number, offered)));
             }
@@ -244,6 +292,46 @@ impl Sending<'_> {
         Ok(Some((ids, refused)))
     }
 
+    /// Skips the first `count` lines, and prints an empty line for each, to keep later ids in place.
+    fn on_unknown(&mut self, backlog: &mut Backlog, count: usize) -> Result<(), Error> {
+        let first = backlog.first().map_or(0, |(number, _)| *number);
+        self.last_line = backlog.on_accepted(count, count).unwrap_or(first);
+        let lines = [first, self.last_line];
+        self.unknown_lines.push(lines);
+        output::warn(&format!("{} may or may not have been sent", range_text(lines)));
+        let blanks = vec![b'\n'; if self.global.json { 0 } else { count }];
+        output::result_unless(&blanks, &|| self.interrupt.seen()).map(drop)
+    }
+
+    /// Waits for a leaving node that has refused line `number`, unless a signal comes first.
+    fn wait_until_stopped(&self, client: &mut Client, number: u64) -> Result<(), Error> {
+        let timeout = self.options.timeout.unwrap_or(restart::TIMEOUT);
+        let deadline = clock::monotonic() + timeout;
+        while client.ask(&Request::Confirm).is_ok() && !self.interrupt.seen() {
+            if deadline <= clock::monotonic() {
+                return Err(Error::failed(
+                    format!("node {} did not accept line {number}", self.node),
+                    format!("it was still stopping after {}", time::exact(timeout)),
+                    format!("once it has restarted, resend from line {number}"),
+                ));
+            }
+            thread::park_timeout(RECONNECT_MIN);
+        }
+        Ok(())
+    }
+
+    /// Replaces a lost connection, unless a signal comes first.
+    fn reconnect(&mut self, client: &mut Client) -> Result<(), Error> {
+        let Self { global, choice, options, interrupt, node, .. } = *self;
+        output::note(&format!("lost node {node}; waiting for it to return"));
+        let restart = Restart { global, choice, options, interrupt, next_line: self.last_line + 1 };
+        if let Some(found) = restart.wait(&self.record, node)? {
+            (self.record, self.node, *client, self.limit) = found;
+            output::note(&format!("sending through node {} again", self.node));
+        }
+        Ok(())
+    }
+
     /// Waits for any replicas, and prints the ids whether or not there are enough.
     fn on_accepted(
         &mut self,
@@ -251,7 +339,7 @@ impl Sending<'_> {
         ids: &[MessageId],
         began: Monotonic,
     ) -> Result<(), Error> {
-        let Self { record, node, options, interrupt, .. } = *self;
+        let Self { ref record, node, options, interrupt, .. } = *self;
         let wait = replicas::Wait { record, node, options, interrupt };
         let confirmation = wait.confirm(client, ids, began);
         let printed = self.note(ids);
@@ -284,13 +372,17 @@ impl Sending<'_> {
     fn unanswered(&self, error: &client::Error) -> Error {
         // The record is as old as this command: the node may have left meanwhile.
         let now = StateDir::from_env().and_then(|state| state.load(&self.record.name));
-        let record = now.as_ref().unwrap_or(self.record);
+        let record = now.as_ref().unwrap_or(&self.record);
         match record.find_up(self.node) {
             Err(gone) => gone.into(),
             Ok(there) if record.is_paused(there) => network::Error::NodePaused(self.node).into(),
             Ok(_) => Error::no_answer(self.node, error),
         }
     }
+}
+
+fn range_text([first, last]: [u64; 2]) -> String {
+    if first == last { format!("line {first}") } else { format!("lines {first} to {last}") }
 }
 
 /// Describes an unknown prefix of the `offered` lines that begin with line `number`.
@@ -403,11 +495,11 @@ impl LineError {
 
 /// The error for a line that the node rejected.
 fn refused_line(node: NodeId, number: u64, refused: &Refused) -> Error {
-    let next = match refused {
-        Refused::Leaving => "send this line and the rest from another node",
-        _ => FIX_AND_RESEND,
-    };
-    Error::failed(format!("node {node} did not accept line {number}"), refused.to_string(), next)
+    Error::failed(
+        format!("node {node} did not accept line {number}"),
+        refused.to_string(),
+        FIX_AND_RESEND,
+    )
 }
 
 #[cfg(test)]

@@ -1,0 +1,113 @@
+//! The HTTP API beside the commands, on two hosts.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::Stdio;
+use std::time::Duration;
+
+use super::costs::timed;
+use crate::embedded::PAYLOAD;
+use crate::environment::Site;
+use crate::gossip_hosts::Nodes;
+use crate::namespace;
+use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
+use crate::system::Children;
+use crate::testbed::{self, Testbed};
+
+const TOKEN: &str = "a token for the bench";
+const PORT: u16 = 7080;
+const SENDS: usize = 2_000;
+/// With those sends, they fit the default retention.
+const BACKLOG: usize = 90_000;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
+    if !["api/send", "api/follow"].iter().any(|name| site.options.wants_slow(name)) {
+        return Ok(());
+    }
+    if site.options.inside.is_none() {
+        return namespace::run_inside("api", testbed::PROBE, report);
+    }
+    fs::write(site.state_home.join("token"), TOKEN)?;
+    let (testbed, mut sends, mut follows) = (Testbed::bridged(2)?, Vec::new(), Vec::new());
+    for _ in 0..site.options.rounds_or(3, 1) {
+        let mut nodes =
+            Nodes::join(site, &testbed, &format!("--api {PORT} --api-token-file ../token"))?;
+        sends.push(send(&nodes, &connect(&testbed, 1)?)?);
+        nodes.send_texts(BACKLOG as u64, PAYLOAD.len())?;
+        nodes.wait_for([2], (BACKLOG + 2 * SENDS) as u64)?.ok_or("the messages did not arrive")?;
+        follows.push(follow(&nodes, &connect(&testbed, 2)?)?);
+    }
+    for (name, unit, rounds) in
+        [("api/send", "µs", sends), ("api/follow", MESSAGES_PER_SECOND, follows)]
+    {
+        let (http, command) = rounds.into_iter().unzip();
+        report.add(name.into(), unit, http, command);
+    }
+    Ok(())
+}
+
+/// The samples over HTTP, and with the command.
+type Round = (Vec<f64>, Vec<f64>);
+
+/// Sends one message at a time, over HTTP and through the pipe in turn, and waits for each id.
+fn send(nodes: &Nodes<'_>, mut http: &TcpStream) -> Outcome<Round> {
+    let mut command = nodes.command(1, "send-message local - -q")?;
+    let mut pipe = Children(vec![command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?]);
+    let (mut stdin, stdout) =
+        pipe.0[0].stdin.take().zip(pipe.0[0].stdout.take()).ok_or("no pipes")?;
+    let (mut ids, mut responses) = (BufReader::new(stdout), BufReader::new(http));
+    let (request, line) = (request("POST", &PAYLOAD), [&PAYLOAD[..], b"\n"].concat());
+    let micros = |to: &mut dyn Write, bytes: &[u8], from: &mut dyn BufRead, start: &[u8]| {
+        let exchange = || to.write_all(bytes).map(|()| skip_lines(from, start, 1))?;
+        timed(exchange).map(|(seconds, ())| seconds * 1e6)
+    };
+    let both = |_| {
+        Ok((
+            micros(&mut http, &request, &mut responses, br#"{"format":1,"id""#)?,
+            micros(&mut stdin, &line, &mut ids, b"")?,
+        ))
+    };
+    (0..SENDS).map(both).collect()
+}
+
+/// Reads stored messages, so that no publisher limits the rate.
+fn follow(nodes: &Nodes<'_>, mut http: &TcpStream) -> Outcome<Round> {
+    let rate = |from: &mut dyn Read| -> Outcome<Vec<f64>> {
+        let (mut lines, start) =
+            (BufReader::with_capacity(1 << 16, from), br#"{"format":1,"event":"delivered""#);
+        skip_lines(&mut lines, start, 1)?;
+        Ok(vec![BACKLOG as f64 / timed(|| skip_lines(&mut lines, start, BACKLOG))?.0])
+    };
+    http.write_all(&request("GET", &[]))?;
+    let over_http = rate(&mut http)?;
+    let mut command = nodes.command(2, "follow-messages local --json -q --timeout 60s")?;
+    let mut follower = Children(vec![command.stdout(Stdio::piped()).spawn()?]);
+    Ok((over_http, rate(follower.0[0].stdout.as_mut().ok_or("no pipe")?)?))
+}
+
+fn connect(testbed: &Testbed, host: u8) -> Outcome<TcpStream> {
+    let stream = testbed.host(host).enter(|| TcpStream::connect(("127.0.0.1", PORT)))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    Ok(stream)
+}
+
+fn request(method: &str, body: &[u8]) -> Vec<u8> {
+    let headers = format!("Authorization: Bearer {TOKEN}\r\nContent-Length: {}", body.len());
+    [format!("{method} /v1/messages?timeout=60s HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes(), body]
+        .concat()
+}
+
+/// Reads past `count` lines that begin with `start`.
+fn skip_lines(from: &mut dyn BufRead, start: &[u8], mut count: usize) -> Outcome<()> {
+    let mut line = Vec::new();
+    while count > 0 {
+        line.clear();
+        if from.read_until(b'\n', &mut line)? == 0 {
+            return Err("the output ended early".into());
+        }
+        count -= usize::from(line.starts_with(start));
+    }
+    Ok(())
+}

@@ -1,0 +1,43 @@
+"""A cache with invalidation, a retained setting and the member list, over the HTTP API."""
+
+import json
+import os
+import signal
+import sys
+import time
+from contextlib import suppress
+from http.client import HTTPException
+from pathlib import Path
+from typing import Any
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+API = os.environ.get("API_URL", "http://127.0.0.1:7080")
+TOKEN = Path(os.environ.get("API_TOKEN_FILE", "api.token")).read_text().strip()
+
+
+def call(path: str, body: bytes | None = None) -> Any:
+    request = Request(f"{API}/v1/{path}", body, {"Authorization": f"Bearer {TOKEN}"})
+    with urlopen(request, timeout=60) as response:
+        return json.load(response)
+
+
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # PID 1 has no default handler.
+cache, config, cursor = {"user:42": "stale", "user:43": "fresh"}, {}, None
+while True:
+    try:
+        batch = call("reads?from=now", json.dumps(cursor).encode())
+        for item in batch["items"]:
+            if item["event"] == "gap":  # Any key may have changed.
+                cache.clear()
+            elif item["topic"] == "cache":
+                cache.pop(item["text"], None)
+        cursor = batch["cursor"]
+        with suppress(HTTPError):  # 503 until the node has caught up: keep the last config.
+            values = call("retained?topic-prefix=config/&timeout=100ms")["retained_values"]
+            config = {value["topic"]: value["text"] for value in values}
+        members = [it["name"] for it in call("members")["members"] if it["state"] == "alive"]
+        print(json.dumps({"cache": cache, "config": config, "members": members}), flush=True)
+    except (OSError, HTTPException) as error:  # The cursor continues after the node's restart.
+        print(json.dumps({"waiting": str(error)}), flush=True)
+        time.sleep(1)

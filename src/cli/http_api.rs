@@ -1,0 +1,153 @@
+//! The HTTP API of `run-node`: a thin layer over the library's [`Handle`]. See `docs/http-api.md`.
+//!
+//! This module admits requests and writes responses. [`routes`] says what each route takes and
+//! returns, from which both the checks of its parameters and the OpenAPI document are made.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::Handle;
+use gossip_node::http::{Limits, Request, Server};
+use gossip_node::runtime::clock;
+use gossip_protocol::Keys;
+
+use super::error::not_listening;
+use super::{Error, Global};
+use crate::platform::tool;
+use query::Query;
+use reply::{Refusal, Reply, Status};
+use route::Route;
+use routes::ROUTES;
+use token::Token;
+
+mod members;
+mod messages;
+mod openapi;
+mod query;
+mod reply;
+mod route;
+mod routes;
+mod token;
+
+const LIMITS: Limits =
+    Limits { connections_max: 256, head_bytes_max: 16 << 10, stack_bytes: 1 << 20 };
+/// How long the responses in progress may take once the node has stopped.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+const CANNOT_SERVE: &str = "cannot serve the HTTP API";
+
+/// The API's port, before the node runs.
+pub(super) struct Port {
+    addr: SocketAddr,
+    listener: TcpListener,
+    token: Token,
+}
+
+/// The running API. Dropping it waits for the responses in progress, which may have message ids.
+pub(super) struct Serving {
+    _server: Server,
+    /// Each request in progress holds a clone.
+    requests: Arc<()>,
+}
+
+struct Api {
+    node: Handle,
+    network: String,
+    token: Token,
+    message_bytes_max: usize,
+}
+
+impl Port {
+    pub(super) fn bind(addr: SocketAddr, token_file: &Path, keys: &Keys) -> Result<Self, Error> {
+        let token = Token::read(token_file, keys)?;
+        let listener = TcpListener::bind(addr).map_err(|error| {
+            let next =
+                concat!("choose another --api; `", tool!(list_tcp_ports), "` shows ports in use");
+            Error::failed(CANNOT_SERVE, not_listening(addr, &error), next)
+        })?;
+        Ok(Self { addr, listener, token })
+    }
+
+    pub(super) fn serve(self, global: &Global, node: &Handle) -> Result<Serving, Error> {
+        let Self { addr, listener, token } = self;
+        tracing::info!(%addr, "serving the HTTP API");
+        if !addr.ip().to_canonical().is_loopback() {
+            tracing::warn!(
+                "the HTTP API has no TLS, so the network can read its token and messages"
+            );
+        }
+        // A node that has stopped already refuses every send.
+        let message_bytes_max = node.status().map_or(0, |it| it.limits.message_bytes_max());
+        let api =
+            Api { node: node.clone(), network: global.network.clone(), token, message_bytes_max };
+        let requests = Arc::new(());
+        let counter = Arc::downgrade(&requests);
+        let handle = move |request| {
+            let _counted = counter.upgrade();
+            api.serve(request)
+        };
+        let refusal = |why: &str| {
+            let next = "send valid HTTP/1.1 within the limits, and reuse or close connections";
+            reply::json(&Error::failed("cannot take the request", why, next).document())
+        };
+        let server = Server::spawn_persistent("api", listener, LIMITS, refusal, handle);
+        Ok(Serving { _server: server.map_err(|it| Error::no_thread(CANNOT_SERVE, &it))?, requests })
+    }
+}
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        let deadline = clock::monotonic() + FINISH_TIMEOUT;
+        while Arc::strong_count(&self.requests) > 1 && clock::monotonic() < deadline {
+            thread::park_timeout(FINISH_TIMEOUT / 100);
+        }
+    }
+}
+
+impl Api {
+    fn serve(&self, mut request: Request) -> io::Result<()> {
+        const JSON: &str = "Content-Type: application/json";
+        const NO_STORE: &str = "Cache-Control: no-store";
+        match self.answer(&mut request) {
+            Ok(Reply::Json(body)) => request.respond("200 OK", &[JSON, NO_STORE], &body),
+            Ok(Reply::Lines(mut lines)) => {
+                let headers = ["Content-Type: application/x-ndjson", NO_STORE];
+                request.respond_in_chunks("200 OK", &headers, &mut lines)
+            }
+            Err(Refusal(status, error)) => {
+                let header = match status {
+                    Status::UNAUTHORIZED => "WWW-Authenticate: Bearer".into(),
+                    Status::METHOD_NOT_ALLOWED => format!("Allow: {}", methods(&request.path)),
+                    _ => NO_STORE.into(),
+                };
+                request.respond(status.line, &[JSON, &header], &reply::json(&error.document()))
+            }
+        }
+    }
+
+    fn answer(&self, request: &mut Request) -> Result<Reply, Refusal> {
+        // A stranger must not keep one of the connections.
+        self.token.admit(request).inspect_err(|_| request.close_after_response())?;
+        let route = route(request)?;
+        (route.handle)(self, &Query::parse(&request.query, route.parameters)?, request)
+    }
+}
+
+fn route(Request { method, path, .. }: &Request) -> Result<&'static Route, Refusal> {
+    let method = if method == "HEAD" { "GET" } else { method };
+    ROUTES.iter().find(|it| it.path == path && it.method == method).ok_or_else(|| {
+        match &*methods(path) {
+            "" => Status::NOT_FOUND.refuse("unknown route", format!("there is no {path}")),
+            allowed => Status::METHOD_NOT_ALLOWED
+                .refuse("unsupported method", format!("{path} takes {allowed}")),
+        }
+    })
+}
+
+fn methods(path: &str) -> String {
+    let methods = ROUTES.iter().filter(|route| route.path == path).map(|route| route.method);
+    Vec::from_iter(methods).join(", ").replace("GET", "GET, HEAD")
+}

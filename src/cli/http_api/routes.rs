@@ -1,0 +1,121 @@
+//! The routes, with their parameters and the types of their bodies.
+
+use schemars::json_schema;
+
+use super::query::{
+    CONNECTIVITY, FOLLOW, FROM, Parameter, REPLICAS, RETAIN, TIMEOUT, TOPIC, TOPIC_PREFIX,
+};
+use super::reply::Reply;
+use super::route::{Content, Route, json, lines};
+use super::{members, messages, openapi};
+use crate::api;
+use crate::cli::follow::cursor_format::Contents;
+
+const BYTES: Content =
+    ("application/octet-stream", |_| json_schema!({ "type": "string", "format": "binary" }));
+
+const ONLY_TOPIC: (Parameter, &str) = (TOPIC, "Only this topic.");
+const ONLY_PREFIX: (Parameter, &str) = (TOPIC_PREFIX, "Only the topics that begin with this.");
+const SEND_REPLICAS: (Parameter, &str) = (REPLICAS, "Answer once this many other nodes hold it.");
+const SEND_TIMEOUT: (Parameter, &str) =
+    (TIMEOUT, "The time to accept and confirm it: 10s by default, or 40s for a retained value.");
+const STREAM_TIMEOUT: (Parameter, &str) = (TIMEOUT, "End the stream after this time.");
+
+pub(super) const ROUTES: &[Route] = &[
+    Route {
+        method: "POST",
+        path: "/v1/messages",
+        name: "sendMessage",
+        summary: "Sends the body's bytes as a message",
+        parameters: &[
+            (TOPIC, "The topic by which followers filter."),
+            (RETAIN, "Make it the retained value of the topic, which is then required."),
+            SEND_REPLICAS,
+            SEND_TIMEOUT,
+        ],
+        takes: Some((BYTES, true)),
+        returns: &[json::<api::MessageSent>()],
+        handle: messages::send,
+    },
+    Route {
+        method: "GET",
+        path: "/v1/messages",
+        name: "followMessages",
+        summary: "Streams messages and gaps as JSON lines",
+        parameters: &[
+            ONLY_TOPIC,
+            ONLY_PREFIX,
+            (FROM, "Where to begin."),
+            (CONNECTIVITY, "Also report when the node is cut off, and when it has caught up."),
+            STREAM_TIMEOUT,
+        ],
+        takes: None,
+        returns: &[lines::<api::Followed>()],
+        handle: messages::follow,
+    },
+    Route {
+        method: "POST",
+        path: "/v1/reads",
+        name: "readMessages",
+        summary: "Waits for the messages and gaps after a cursor, and returns the next cursor",
+        parameters: &[
+            ONLY_TOPIC,
+            ONLY_PREFIX,
+            (FROM, "Where to begin without a cursor: start or now."),
+            (TIMEOUT, "Answer without items after this time: 10s by default."),
+        ],
+        takes: Some((json::<Option<Contents>>(), false)),
+        returns: &[json::<messages::Read>()],
+        handle: messages::read,
+    },
+    Route {
+        method: "GET",
+        path: "/v1/retained",
+        name: "getRetained",
+        summary: "Lists the retained values, once the node has caught up",
+        parameters: &[ONLY_PREFIX, (TIMEOUT, "How long to wait for that: 40s by default.")],
+        takes: None,
+        returns: &[json::<api::RetainedList>()],
+        handle: messages::retained,
+    },
+    Route {
+        method: "DELETE",
+        path: "/v1/retained",
+        name: "clearRetained",
+        summary: "Clears a retained value",
+        parameters: &[(TOPIC, "The topic, which is required."), SEND_REPLICAS, SEND_TIMEOUT],
+        takes: None,
+        returns: &[json::<api::MessageSent>()],
+        handle: messages::clear,
+    },
+    Route {
+        method: "GET",
+        path: "/v1/members",
+        name: "getMembers",
+        summary: "Lists the members in the node's table, or streams their changes as JSON lines",
+        parameters: &[(FOLLOW, "Stream the live members, and then each change."), STREAM_TIMEOUT],
+        takes: None,
+        returns: &[json::<api::MemberList>(), lines::<api::MemberEvent>()],
+        handle: members::get,
+    },
+    Route {
+        method: "PATCH",
+        path: "/v1/tags",
+        name: "setTags",
+        summary: "Sets tags of this node until it stops, and removes those that are null",
+        parameters: &[],
+        takes: Some((json::<members::TagChanges>(), true)),
+        returns: &[json::<api::NodeChanged>()],
+        handle: members::set_tags,
+    },
+    Route {
+        method: "GET",
+        path: "/v1/openapi.json",
+        name: "getOpenApi",
+        summary: "Describes the routes",
+        parameters: &[],
+        takes: None,
+        returns: &[("application/json", |_| json_schema!({ "type": "object" }))],
+        handle: |_, _, _| Ok(Reply::Json(openapi::document(ROUTES).to_string())),
+    },
+];

@@ -1,0 +1,159 @@
+//! The HTTP API. `scripts/test-api` tests it with other clients, and against its schema.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+
+use super::{NodeProcess, addr, command_line, lab, start, texts};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT};
+
+const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
+/// The offset of the API's port.
+const API: u16 = 9;
+
+fn api_options(lab: &Lab) -> String {
+    format!("--api {} --api-token-file token", addr(lab, API))
+}
+
+fn serve(lab: &Lab, options: &str) -> NodeProcess {
+    fs::write(lab.directory().join("token"), "\u{feff}0123456789abcdef\r\n").unwrap();
+    start(lab, 1, &format!("1 --incarnation 1 {} {options}", api_options(lab)))
+}
+
+fn open(lab: &Lab, line: &str, headers: &str, body: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(addr(lab, API)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    let headers = format!("{headers}\r\nConnection: close\r\nContent-Length: {}", body.len());
+    stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes()).unwrap();
+    stream
+}
+
+fn ask_with(lab: &Lab, line: &str, headers: &str, body: &str) -> (u16, Value) {
+    let mut response = String::new();
+    open(lab, line, headers, body).read_to_string(&mut response).unwrap();
+    let (_, body) = response.split_once("\r\n\r\n").unwrap();
+    (response[9..12].parse().unwrap(), serde_json::from_str(body).unwrap())
+}
+
+#[track_caller]
+fn ask(lab: &Lab, line: &str, body: &str, status: u16) -> Value {
+    let (found, document) = ask_with(lab, line, AUTHORIZED, body);
+    assert_eq!(found, status, "{line}: {document}");
+    document
+}
+
+fn next_event(stream: &mut Lines) -> Value {
+    // Chunk sizes and signs of life come in between.
+    let event = (0..30).map(|_| stream.next("an event")).find(|line| line.starts_with('{'));
+    serde_json::from_str(&event.unwrap()).unwrap()
+}
+
+#[test]
+fn status_says_whether_the_message_was_sent() {
+    let lab = lab();
+    let _node = serve(&lab, &format!("--limit text-bytes-max=2000 --join {}", addr(&lab, 2)));
+    for (line, body, status) in [
+        ("POST /v1/messages?topik=a", "x", 400),
+        ("POST /v1/messages?topic=a&topic=b", "x", 400),
+        ("POST /v1/messages?replicas=0", "x", 400),
+        ("POST /v1/messages?timeout=5", "x", 400),
+        ("POST /v1/messages?timeout=6min", "x", 400),
+        ("POST /v1/message", "x", 404),
+        ("PUT /v1/messages", "x", 405),
+        ("POST /v1/messages", &"x".repeat(2_001), 413),
+        ("POST /v1/messages", "", 422),
+        ("POST /v1/messages?retain=true", "x", 422),
+        ("POST /v1/reads", "{}", 422),
+        ("POST /v1/messages?retain=true&topic=a&timeout=10ms", "x", 503),
+        ("GET /v1/retained?timeout=10ms", "", 503),
+    ] {
+        assert!(ask(&lab, line, body, status)["next"].is_string());
+    }
+    for (headers, status) in [
+        ("Accept: */*".into(), 401),
+        (format!("{AUTHORIZED}0"), 401),
+        (format!("{AUTHORIZED}\r\nOrigin: null"), 403),
+        (format!("{AUTHORIZED}\r\nA: {}", "a".repeat(16 << 10)), 431),
+    ] {
+        assert_eq!(ask_with(&lab, "POST /v1/messages", &headers, "x").0, status);
+    }
+    let unconfirmed = ask(&lab, "POST /v1/messages?replicas=1&timeout=50ms", "sent", 504);
+    assert_eq!(unconfirmed["message_ids"], json!(["1.1"]));
+    assert_eq!(texts(&lab, "1 all"), ["sent"]);
+    assert_eq!(ask(&lab, "GET /v1/members", "", 200)["complete"], false);
+}
+
+#[test]
+fn values_and_members_match_the_commands() {
+    let lab = lab();
+    let (node, _other) =
+        (serve(&lab, "--tag old=x"), start(&lab, 2, &format!("2 --join {}", addr(&lab, 1))));
+    let sent = ask(&lab, "POST /v1/messages?topic=a+%C3%A9&retain=true&replicas=1", "v", 200);
+    assert_eq!(sent, json!({ "format": 1, "id": "1.1", "replicas": 1 }));
+    assert_eq!(ask(&lab, "GET /v1/retained?topic-prefix=a", "", 200), lab.json("get-retained 1"));
+    let mut values =
+        Lines::of(open(&lab, "GET /v1/messages?from=retained&connectivity=true", AUTHORIZED, ""));
+    assert_eq!(next_event(&mut values), lab.json("follow-messages 1 --count 1"));
+    assert_eq!(next_event(&mut values)["event"], "caught_up");
+    ask(&lab, "DELETE /v1/retained?topic=a%20%C3%A9", "", 200);
+    assert_eq!(next_event(&mut values)["event"], "cleared");
+
+    let mut members = Lines::of(open(&lab, "GET /v1/members?follow=true", AUTHORIZED, ""));
+    assert_eq!(next_event(&mut members), lab.json("follow-members 1 --count 1"));
+    let tags = json!({ "role": "db" });
+    assert_eq!(ask(&lab, "PATCH /v1/tags", r#"{"old":null,"role":"db"}"#, 200)["tags"], tags);
+    while next_event(&mut members)["tags"] != tags {}
+    assert_eq!(ask(&lab, "GET /v1/members", "", 200)["members"][0]["tags"], tags);
+
+    values.until("a sign of life", |line| line.trim_end_matches('\r') == " ");
+    assert_eq!(node.stop().0, Some(0));
+    assert!(values.rest().iter().all(|line| line.trim() != "0"), "the stream seems complete");
+}
+
+#[test]
+fn stalled_follower_holds_up_nobody_and_gets_a_gap() {
+    let lab = lab();
+    let _node = serve(&lab, "--events off --limit messages-max=16");
+    let mut stalled = open(&lab, "GET /v1/messages", AUTHORIZED, "");
+    stalled.read_exact(&mut [0]).unwrap();
+    let cursor = ask(&lab, "POST /v1/reads?topic=&from=now", "", 200)["cursor"].to_string();
+    (0..200).for_each(|_| _ = ask(&lab, "POST /v1/messages", &"x".repeat(200_000), 200));
+    Lines::of(stalled).until("a gap", |line| line.contains(r#""event":"gap""#));
+    let gap = &ask(&lab, "POST /v1/reads", &cursor, 200)["items"][0];
+    assert_eq!((&gap["first"], &gap["last"]), (&json!("1.1"), &json!("1.184")));
+    ask(&lab, "POST /v1/reads?topic=other", &cursor, 422);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn full_disk_has_its_own_statuses() {
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+    let lab = lab();
+    let node = serve(&lab, "--events off --data-dir data");
+    prlimit(Pid::from_raw(node.pid()), Resource::Fsize, Rlimit { current: Some(1), maximum: None })
+        .unwrap();
+    let mut relayed = 0;
+    crate::harness::wait_for("a refusal", || {
+        let (status, failure) = ask_with(&lab, "POST /v1/messages", AUTHORIZED, "x");
+        assert_eq!(status, if failure["message_ids"].is_null() { 507 } else { 504 });
+        relayed += usize::from(status == 504);
+        status == 507
+    });
+    assert_eq!(texts(&lab, "1 all").len(), relayed);
+}
+
+#[test]
+fn unusable_token_is_a_configuration_error() {
+    let lab = lab();
+    let key = fs::read_to_string(lab.directory().join("my.key")).unwrap();
+    for token in ["0123456789abcde", "0123456789\nabcdefgh", &key, &key.to_uppercase()] {
+        fs::write(lab.directory().join("token"), token).unwrap();
+        assert_eq!(lab.run(&command_line(&lab, 1, &api_options(&lab))).code, Some(2), "{token}");
+    }
+    assert_eq!(
+        lab.run(&command_line(&lab, 1, &format!("--api {}", addr(&lab, API)))).code,
+        Some(2)
+    );
+}

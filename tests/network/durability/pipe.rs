@@ -1,0 +1,89 @@
+//! `send-message local -` across restarts of its node.
+
+use std::io::Write;
+use std::process::{Child, ChildStdin, Stdio};
+
+use rustix::process::Signal;
+
+use super::{lab, start, texts};
+use crate::harness::{Lab, Lines, finish, signal};
+
+fn pipe(lab: &Lab, options: &str) -> (Child, ChildStdin, Lines) {
+    let mut command = lab.command(&format!("send-message local - {options}"));
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let (mut stdin, mut ids) =
+        (child.stdin.take().unwrap(), Lines::of(child.stdout.take().unwrap()));
+    writeln!(stdin, "1").unwrap();
+    ids.next("the first id");
+    (child, stdin, ids)
+}
+
+/// Without a data directory, the node has a new number each time.
+#[test]
+fn lines_wait_for_a_node_that_restarts() {
+    let lab = lab();
+    let mut node = start(&lab, 1, "");
+    let (child, mut stdin, mut ids) = pipe(&lab, "");
+    for (how, text) in [(Signal::TERM, "2"), (Signal::KILL, "3")] {
+        signal(node.pid(), how);
+        node.finish();
+        writeln!(stdin, "{text}").unwrap();
+        node = start(&lab, 1, "");
+        assert_ne!(ids.next("an id"), "");
+        assert_eq!(texts(&lab, "local all"), [text]);
+    }
+    drop(stdin);
+    assert_eq!(finish(child).code, Some(0));
+}
+
+/// Its seed never answers, so the node holds a retained line until it is killed.
+#[test]
+fn line_without_an_answer_is_named_and_not_repeated() {
+    let lab = lab();
+    let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));
+    let mut command = lab.command("send-message local - --retain --topic t");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let (mut stdin, mut log) =
+        (child.stdin.take().unwrap(), Lines::of(child.stderr.take().unwrap()));
+    writeln!(stdin, "held").unwrap();
+    log.next("the note that the line waits");
+    signal(node.pid(), Signal::STOP);
+    assert_eq!(lab.run("check-node --live").code, Some(1));
+    drop(node);
+    log.until("the line to be named", |line| line.contains("line 1 "));
+    let _node = start(&lab, 1, "7 --incarnation 1");
+    writeln!(stdin, "next").unwrap();
+    drop(stdin);
+    let run = finish(child);
+    assert_eq!((run.code, &*run.stdout), (Some(1), "\n7.1\n"));
+    assert_eq!(texts(&lab, "local all"), ["next"]);
+}
+
+#[test]
+fn held_line_is_sent_after_a_clean_restart() {
+    let lab = lab();
+    let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));
+    let mut command = lab.command("send-message local - --retain --topic t");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let mut log = Lines::of(child.stderr.take().unwrap());
+    writeln!(child.stdin.take().unwrap(), "held").unwrap();
+    log.next("the note that the line waits");
+    signal(node.pid(), Signal::TERM);
+    node.finish();
+    let _node = start(&lab, 1, "7 --incarnation 1");
+    let run = finish(child);
+    assert_eq!((run.code, &*run.stdout), (Some(0), "7.1\n"));
+    assert_eq!(texts(&lab, "local all"), ["held"]);
+}
+
+#[test]
+fn wait_for_the_node_times_out() {
+    let lab = lab();
+    let node = start(&lab, 1, "");
+    let (child, mut stdin, _ids) = pipe(&lab, "--timeout 1s");
+    drop(node);
+    writeln!(stdin, "2").unwrap();
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stderr.contains("from line 2"), "{}", run.stderr);
+    assert!(!run.stderr.contains("start-node"), "{}", run.stderr);
+}
