@@ -233,6 +233,7 @@ fn skips_same_extensions_as_node() {
         "gossip.store_ack",
         "gossip.catching_up",
         "gossip.caught_up",
+        "gossip.ack_delay",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());
