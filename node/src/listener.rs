@@ -69,6 +69,7 @@ impl Drop for Listening {
 }
 
 /// Returns a reader that fails once `time` has passed.
+#[cfg_attr(not(feature = "control"), allow(dead_code, reason = "only the control port uses it"))]
 pub(crate) fn timed(stream: &mut impl Read, time: Duration) -> impl Read {
     DeadlineStream { stream, expired: crossbeam_channel::after(time) }
 }
