@@ -59,7 +59,8 @@ impl Checker {
     pub(super) fn gap_timeout_max(&self, options: &NodeOptions) -> Duration {
         // An acknowledgement of chunks may be delayed.
         let rtt = self.observed.transit_max * 2 + Duration::from_millis(25);
-        options.gap_timeout.max(rtt * 8) + self.pauses_max
+        let pauses = if self.is_flood { Duration::ZERO } else { self.pauses_max };
+        options.gap_timeout.max(rtt * 8) + pauses
     }
 
     /// delivery.md: "A message within both bounds may have been delivered, so it is refused and

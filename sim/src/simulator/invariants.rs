@@ -174,7 +174,7 @@ pub(super) struct Checker {
     /// counted.
     pub(super) nodes_duplicate_or_corrupt: bool,
     /// Whether the current strategy is the flood, whose copies per link are limited.
-    is_flood: bool,
+    pub(super) is_flood: bool,
     /// The most that any strategy so far may add to the gap timeout.
     pub(super) pauses_max: Duration,
     /// Whether any retained message has been sent.
