@@ -247,7 +247,7 @@ impl Effects {
                 outbox.reset();
             }
         }
-        sessions.release(config, *now, outbox);
+        sessions.release(config, *now, outbox, counters);
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
             let in_directory = |node| {

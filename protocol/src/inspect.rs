@@ -24,7 +24,7 @@ use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
 use crate::membership::peers::Peer;
 use crate::node::Node;
-use crate::report::Counters;
+use crate::report::{Counters, PeerState};
 use crate::time::Monotonic;
 
 /// One rumor inside a datagram.
@@ -336,6 +336,12 @@ impl Node {
     /// Returns the number of copies of messages received.
     pub fn rumors_received(&self) -> u64 {
         self.fx.counters.rumors_received
+    }
+
+    /// Returns the state of a present or former neighbour, and its last known incarnation or 0.
+    pub fn belief_about(&self, node: NodeId) -> Option<(PeerState, Incarnation)> {
+        let peer = self.membership.peers.get(node)?;
+        Some((peer.state()?, peer.incarnation))
     }
 
     /// Returns the memory ranges that most datagrams touch, so that a driver can prefetch them.

@@ -188,6 +188,13 @@ pub mod observation {
     pub use crate::report::observation::{Arrival, Datagram, FrameGroup, Purpose};
 }
 mod report;
+/// The state of a settled network, from which the simulator starts a study. Not a stable API.
+#[doc(hidden)]
+pub mod settled {
+    pub use crate::datagram::sessions::settled::Incarnations;
+    pub use crate::membership::partition::root_rank;
+    pub use crate::membership::settled::Profile;
+}
 mod subscription;
 mod survey;
 #[cfg(any(test, feature = "testing"))]

@@ -23,6 +23,7 @@
 //! | `seeds` | polling seed addresses |
 //! | `cluster` | joining through seeds, random neighbours, fixed peers |
 //! | `names` | the names of neighbours |
+//! | `settled` | the state from which a simulated study starts |
 //! | `peer_list` | compact peer lists |
 
 use std::collections::BTreeSet;
@@ -45,11 +46,12 @@ mod cluster;
 mod liveness;
 pub(crate) mod names;
 mod overlay;
-mod partition;
+pub(crate) mod partition;
 mod peer_list;
 pub(crate) mod peers;
 mod sample;
 pub(crate) mod seeds;
+pub(crate) mod settled;
 
 /// The state machine that manages a node's links.
 #[derive(Debug)]
@@ -102,17 +104,6 @@ impl Membership {
         }
         membership.due.at(membership.trickle.next());
         membership
-    }
-
-    /// Marks all peers as alive and their links as confirmed, as if the first heartbeats had
-    /// already been exchanged.
-    pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
-        self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
-        for peer in self.peers.iter_mut() {
-            (peer.status, peer.incarnation) = (PeerStatus::Alive, fx.config.start.incarnation);
-            (peer.last_heard, peer.unconfirmed_since) = (Some(fx.now), None);
-        }
-        self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
     }
 
     /// Runs the expired timers. Returns false, and does nothing, if no timer has expired.

@@ -50,6 +50,7 @@ mod queries;
 mod report_once;
 mod retained;
 mod security;
+mod settled;
 mod statistics;
 mod transport;
 
@@ -116,16 +117,6 @@ impl Node {
         node.sync_layers();
         node.update_catch_up();
         node
-    }
-
-    /// Treats the links to all neighbours as established, skipping the initial heartbeats.
-    ///
-    /// This is for simulators of large networks whose nodes were launched together and can all
-    /// reach each other. Call it right after [`Node::new`]. Nodes learn their neighbours' links a
-    /// few tenths of a second later, and cannot reconnect around a failed node until then.
-    pub fn skip_greetings(&mut self) {
-        self.membership.skip_greetings(&mut self.fx);
-        self.sync_layers();
     }
 
     /// Handles an incoming datagram.

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_protocol::settled::{Incarnations, Profile};
 use gossip_protocol::{
     self as protocol, Buffers, Config, Counters, FaultRule, Key, Limits, MessageId, Node, NodeId,
     NodeOptions, Now, Outputs, PartnerChoice, Refused, Spreading, Start, Topic, TrafficCounters,
@@ -34,6 +35,7 @@ mod application;
 mod arrival;
 mod cluster;
 mod departure;
+mod detection;
 mod disk;
 mod drain;
 mod drops;
@@ -53,6 +55,7 @@ mod regions;
 mod retained;
 mod secrecy;
 mod security;
+mod settled;
 mod subscriber;
 mod tap;
 mod virtual_network;
@@ -190,6 +193,11 @@ pub struct Simulation {
     /// The launch ID shared by the nodes that start at time zero. It gives them sessions without a
     /// handshake.
     launch: [u8; 16],
+    /// The state in which each node starts, while a settled network is being started.
+    profiles: Vec<Profile>,
+    /// What spares random partners their handshakes in a settled network.
+    incarnations: Option<Incarnations>,
+    detections: detection::Detections,
     /// The event log, if enabled.
     trace: Option<Vec<String>>,
     rng: Xoshiro256PlusPlus,
@@ -279,6 +287,9 @@ impl Simulation {
             held_up: Duration::ZERO,
             numbers_taken: Vec::new(),
             launch: u128::from(options.seed).to_le_bytes(),
+            profiles: Vec::new(),
+            incarnations: None,
+            detections: Default::default(),
             trace: options.traced.then(Vec::new),
             rng,
             drain_after: nanos(options.drain_after),
@@ -452,7 +463,8 @@ impl Simulation {
         member.note_incarnation();
         for event in &out.events {
             log_event(trace, *time, || format!("{} {event:?}", members[index].id));
-            checker.on_event(*time, &members[index], event);
+            checker.on_event(*time, (members, index), event);
+            self.detections.on_event(*time, members, &members[index], event);
             if matches!(event, protocol::Event::IncarnationRaised { .. }) {
                 self.last_raise_at = Some(*time);
             }

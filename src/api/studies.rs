@@ -65,6 +65,8 @@ pub(crate) struct Workload {
     pub(crate) churn: Option<Churn>,
     /// The nodes that pass on no messages but their own; null if all relay.
     pub(crate) non_relaying: Option<NodeSelection>,
+    /// The idle time of `--settle`; 0 without it.
+    pub(crate) settle_us: u64,
     /// How long nodes hold frames; 0 if they do not.
     pub(crate) batch_us: u64,
     /// The node options that differ from their defaults. The names of durations end in `_us`.
@@ -222,6 +224,18 @@ pub(crate) struct Simulated {
     /// The nodes that coverage lacks, summed over messages, by cause: `down`, `cut_off`, `lost`,
     /// `queue`, `never_sent` and `pending`.
     pub(crate) missed: BTreeMap<&'static str, u64>,
+    /// The mean time from a crash until a neighbour declared the node dead; null if there was none,
+    /// or if the run ended first.
+    pub(crate) first_detection_us: Option<u64>,
+    /// The same until all its running neighbours had.
+    pub(crate) last_detection_us: Option<u64>,
+    /// How often a node suspected a neighbour that was running or paused.
+    pub(crate) false_suspicions: u64,
+    /// How often it declared such a neighbour dead.
+    pub(crate) false_deaths: u64,
+    /// The fraction of deliveries whose last hop is no link of the topology; null without
+    /// deliveries, or with partners from all nodes.
+    pub(crate) off_topology_share: Option<f64>,
     /// One entry per measured message.
     pub(crate) spreads: Vec<Spread>,
 }

@@ -6,7 +6,7 @@ pub(crate) mod comparison_page;
 pub(crate) mod comparison_table;
 mod cost_plot;
 pub(crate) mod coverage_plot;
-mod description;
+pub(crate) mod description;
 pub(crate) mod error;
 pub(crate) mod fault_options;
 pub(crate) mod folder_error;

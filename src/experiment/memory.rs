@@ -120,13 +120,21 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
     let (nodes, messages) = (u64::from(topology.nodes()), messages(scenario));
     let is_flood = scenario.strategy == StrategyChoice::default();
-    let sessions = match is_flood && topology.partners == PartnerChoice::Everybody {
-        true => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
-        false => 0,
+    let sessions = match topology.partners {
+        PartnerChoice::Neighbours => 0,
+        _ if is_flood => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
+        _ => nodes * idle_partners(scenario).min(nodes) * SESSION_BYTES,
     };
     sessions
         + nodes_bytes(scenario, topology.nodes())
         + links_bytes(topology.graph.edge_count() as u64)
+}
+
+/// Roughly how many nodes each node contacts, or is contacted by, even without messages.
+fn idle_partners(Scenario { strategy, workload, interval, messages, .. }: &Scenario) -> u64 {
+    let round = strategy.round().filter(|_| strategy.calls_at_rest());
+    let time = workload.settle + *interval * messages.saturating_sub(1);
+    2 * time.div_duration_f64(round.unwrap_or(workload.timing.shuffle_interval)) as u64
 }
 
 /// Available memory plus free swap, or `u64::MAX` if the kernel does not report them.

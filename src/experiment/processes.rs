@@ -96,13 +96,13 @@ fn run_one(
     let experiment = case.experiment(planned.seed)?;
     let workload = case.workload(&experiment);
     let mut network = Network::start(case, &experiment, &workload, observer, ports_origin)?;
-    network.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
+    network.settle(&experiment)?;
     let plan = Plan::with_workload(&experiment, &workload, case.topology.nodes());
     for node in plan.warm_up.iter().filter(|_| workload.sends_warm_up(&experiment)) {
         network.send(*node, "warm-up", experiment.relays)?;
         network.wait_until_quiet(&experiment);
     }
-    network.begin(plan.warm_up.is_empty());
+    network.begin();
     for (after, action) in &plan.actions {
         network.wait_for(*after);
         network.act(action)?;
@@ -251,9 +251,30 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// Starts measuring. Without a warm-up, costs count from the start, as in the simulator.
-    fn begin(&mut self, from_start: bool) {
-        self.before = if from_start { Snapshot::default() } else { Snapshot::of(&self.record) };
+    /// Runs idle for `--settle`, applies the link faults, and lets neighbours measure their RTTs.
+    fn settle(&mut self, experiment: &Experiment) -> Result<(), Error> {
+        if !self.workload.settle.is_zero() {
+            self.set_links(experiment.latency, Vec::new())?;
+            self.observer.sleep(self.workload.settle);
+        }
+        self.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
+        self.observer.sleep(self.quiet_period(experiment));
+        Ok(())
+    }
+
+    /// Two RTTs of the slowest link, or the poll interval if that is longer.
+    fn quiet_period(&self, experiment: &Experiment) -> Duration {
+        let own = experiment.links.iter().filter_map(|(_, it)| Some(it.latency? + it.jitter));
+        let of_regions = self.region_rules.iter().map(|rule| rule.effect.delay);
+        let latency = own.chain(of_regions).fold(self.latency, Duration::max)
+            + self.workload.node_options.batch;
+        let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
+        POLL_INTERVAL.max(slowest * 4)
+    }
+
+    /// Starts measuring.
+    fn begin(&mut self) {
+        self.before = Snapshot::of(&self.record);
         self.sent.clear();
         self.began = clock::now().monotonic;
     }
@@ -356,12 +377,7 @@ impl<'a> Network<'a> {
     /// Gives up at the time limit. Returns whether the network was quiet in the end.
     fn wait_until_quiet(&self, experiment: &Experiment) -> bool {
         let began = clock::now().monotonic;
-        let own = experiment.links.iter().filter_map(|(_, it)| Some(it.latency? + it.jitter));
-        let of_regions = self.region_rules.iter().map(|rule| rule.effect.delay);
-        let latency = own.chain(of_regions).fold(self.latency, Duration::max)
-            + self.workload.node_options.batch;
-        let slowest = latency + experiment.effect.jitter + experiment.effect.delay;
-        let quiet_period = POLL_INTERVAL.max(slowest * 4);
+        let quiet_period = self.quiet_period(experiment);
         let _connections = KeptConnections::new();
         let (mut last, mut differing_summaries, mut settles_at) = (None, 0, began);
         loop {

@@ -35,7 +35,7 @@ const TOPOLOGY_KEYS: [&str; 12] = [
 ];
 
 /// The keys about messages and crashes, which a script replaces.
-const SCRIPTED_KEYS: [&str; 5] = ["messages", "from", "interval", "warm-up", "churn"];
+const SCRIPTED_KEYS: [&str; 6] = ["messages", "from", "interval", "warm-up", "settle", "churn"];
 
 /// A key of a [`Scenario`] with one or more values. With several, it is an axis of the sweep.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
-pub(crate) const OWN_KEYS: [&str; 12] = [
+pub(crate) const OWN_KEYS: [&str; 13] = [
     "size",
     "uplink",
     "downlink",
@@ -40,6 +40,7 @@ pub(crate) const OWN_KEYS: [&str; 12] = [
     "placement",
     "churn",
     "downtime",
+    "settle",
     "non-relaying",
     "limit",
     "timing",
@@ -79,6 +80,8 @@ pub(crate) struct WorkloadSpec {
     /// The crashes per running node and second.
     pub(crate) churn_per_second: f64,
     pub(crate) downtime: Option<Duration>,
+    /// The idle time before any message or fault.
+    pub(crate) settle: Duration,
     pub(crate) non_relaying: Option<Chosen>,
     pub(crate) node_options: NodeOptions,
     pub(crate) limits: Limits,
@@ -111,6 +114,7 @@ impl WorkloadSpec {
             "placement" => self.placement = Some(syntax::placement(text)?),
             "churn" => self.churn_per_second = syntax::churn(text)?,
             "downtime" => self.downtime = Some(value::simulated_time(text)?),
+            "settle" => self.settle = value::event_time(text)?,
             "non-relaying" => {
                 let nodes = syntax::non_relaying(text)?;
                 self.non_relaying = (nodes != Chosen::Share(0.0)).then_some(nodes);
@@ -184,7 +188,7 @@ impl WorkloadSpec {
         })
     }
 
-    /// Whether runs are the same as without a workload.
+    /// Whether runs are the same as without a workload, apart from idle time before them.
     pub(crate) fn is_default(&self, topology: &BuiltTopology) -> bool {
         self.size.is_none()
             && self.script.is_empty()
@@ -194,15 +198,6 @@ impl WorkloadSpec {
             && self.non_relaying.is_none()
             && self.node_options == NodeOptions::default()
             && (&self.limits, &self.timing) == (&Limits::default(), &Timing::default())
-    }
-
-    /// Whether links start established, without handshakes.
-    pub(crate) fn skips_greetings(
-        &self,
-        experiment: &Experiment,
-        topology: &BuiltTopology,
-    ) -> bool {
-        experiment.skips_handshakes_on(topology.nodes()) && self.is_default(topology)
     }
 
     /// Validates the workload for an experiment that starts with `nodes` nodes.
@@ -265,6 +260,7 @@ impl WorkloadSpec {
         (workload.payload_bytes, workload.node_options) = (self.size, self.node_options.clone());
         (workload.limits, workload.timing) = (self.limits.clone(), self.timing.clone());
         (workload.churn, workload.script) = (self.churn(), self.script.to_vec());
+        workload.settle = self.settle;
         if self.bandwidth_source(topology).is_some() {
             workload.hosts = Some(self.hosts(topology, nodes, seed ^ BANDWIDTH_STREAM));
         }

@@ -34,12 +34,10 @@ fn ring_copies_match_theory() {
     simulation.check_paths().unwrap();
 }
 
-/// Above 10,000 nodes, an experiment skips the handshakes that set up links. The message must still
-/// cost exactly 2E datagrams.
+/// A message costs exactly 2E datagrams, and no traffic goes into setting up links.
 #[test]
-fn large_network_skips_only_idle_traffic() {
+fn large_network_has_no_startup_traffic() {
     let experiment = Experiment::default();
-    assert!(!experiment.skips_handshakes_on(10_000));
     let graph = graph(Kind::Random { degree: Some(4) }, 10_001, 1);
     let mut running = experiment.begin(&graph);
     while running.go_on().unwrap().is_none() {}

@@ -35,6 +35,7 @@ mod repair;
 mod replays;
 mod retained;
 mod send_window;
+mod settled;
 mod soak;
 mod strategies;
 mod surveys;

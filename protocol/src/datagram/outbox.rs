@@ -132,9 +132,33 @@ pub(crate) struct Encoded {
     batching: Batching,
     /// Whether the bytes are a run of several frames, which may be split across datagrams.
     is_run: bool,
+    /// The number of copies to count if the frames are sent.
+    copies: u8,
+    has_payload: bool,
 }
 
 impl Encoded {
+    /// Marks the frames as this many copies of messages.
+    pub(crate) fn of_copies(self, copies: usize, has_payload: bool) -> Self {
+        Self { copies: copies.try_into().expect("a run is short"), has_payload, ..self }
+    }
+
+    /// Counts the copies as sent. Until then, they may be dropped in a batch or for lack of a session.
+    pub(super) fn count_copies(&self, counters: &mut Recorded) {
+        match (u64::from(self.copies), self.purpose) {
+            (0, _) => {}
+            (copies, Purpose::Repair) => {
+                counters.repairs_sent += copies;
+                counters.repair_bytes_sent += self.len() as u64;
+            }
+            (copies, _) => {
+                counters.rumors_sent += copies;
+                counters.rumor_bytes_sent += self.len() as u64;
+                counters.rumor_payloads_sent += if self.has_payload { copies } else { 0 };
+            }
+        }
+    }
+
     /// Returns how the frame is batched. Repairs do not wait, because they are already late.
     /// Periodic signals ([`Purpose::Idle`]) do not wait either, because they have their own timers.
     pub(super) fn batching(&self) -> Batching {
@@ -196,7 +220,8 @@ impl Encoded {
         // An empty datagram without room takes exactly one frame.
         let (room, is_datagram_empty) = (0, true);
         let frame = self.take_front(buffer, room, is_datagram_empty);
-        (!frame.is_empty()).then_some(Self { start, end: self.start, is_run: false, ..*self })
+        let (end, copies) = (self.start, self.copies.min(1));
+        (!frame.is_empty()).then_some(Self { start, end, is_run: false, copies, ..*self })
     }
 }
 
@@ -269,7 +294,17 @@ impl Outbox {
             _ => Batching::Flush,
         };
         let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
-        Encoded { start, end, rumor, summary, purpose, batching, is_run: false }
+        Encoded {
+            start,
+            end,
+            rumor,
+            summary,
+            purpose,
+            batching,
+            is_run: false,
+            copies: 0,
+            has_payload: false,
+        }
     }
 
     /// Encodes a run of rumors for relaying: increments their hop count and appends this node to
@@ -352,7 +387,17 @@ impl Outbox {
             _ => (Purpose::Signal, Batching::Flush),
         };
         let end = self.bytes.len();
-        Encoded { start, end, rumor: true, summary: false, purpose, batching, is_run: false }
+        Encoded {
+            start,
+            end,
+            rumor: true,
+            summary: false,
+            purpose,
+            batching,
+            is_run: false,
+            copies: 0,
+            has_payload: false,
+        }
     }
 
     /// Queues an encoded frame for one receiver.
@@ -372,7 +417,17 @@ impl Outbox {
         self.bytes.extend_from_slice(frames);
         let end = self.bytes.len();
         let (summary, batching) = (false, Batching::Flush);
-        let frame = Encoded { start, end, rumor, summary, purpose, batching, is_run: false };
+        let frame = Encoded {
+            start,
+            end,
+            rumor,
+            summary,
+            purpose,
+            batching,
+            is_run: false,
+            copies: 0,
+            has_payload: false,
+        };
         self.items.insert(0, Item { to, explicit_addr: None, frame, is_first_copy: rumor });
     }
 

@@ -53,6 +53,7 @@ mod replay_window;
 mod rtt;
 mod security;
 mod session;
+pub(crate) mod settled;
 mod waiting;
 
 /// The minimum interval between hellos to a peer while frames wait for the session.
@@ -114,6 +115,8 @@ pub(crate) struct Sessions {
     overall_rtt: RoundTrip,
     /// When this node's process last resumed after being suspended or stalled.
     resumed_at: Monotonic,
+    /// Set only by a simulator.
+    pub(crate) incarnations: Option<settled::Incarnations>,
 }
 
 /// The sessions with one peer.
@@ -347,6 +350,7 @@ impl Sessions {
             summaries_owed: Vec::new(),
             overall_rtt: RoundTrip::default(),
             resumed_at: Monotonic::default(),
+            incarnations: None,
         };
         if let Some(launch) = config.launch {
             sessions.peers.reserve_exact(config.neighbours.len());
@@ -372,11 +376,15 @@ impl Sessions {
         let configured = self.keys(config).find(|(serial, _)| *serial == KeySerial::default());
         let key = configured.map_or(&config.key, |(_, key)| key);
         let secret = handshake::launched(key, launch, ends, incarnation);
-        let mut session = Session::new(secret, incarnation, peer.addr, None, now);
+        let session = Session::new(secret, incarnation, peer.addr, None, now);
+        self.add_without_handshake(peer.node, session);
+    }
+
+    fn add_without_handshake(&mut self, node: NodeId, mut session: Session) {
         // Nodes of one launch run the same program, so they have the same features.
         session.features = Some(SUPPORTED);
-        let index = self.index_of(peer.node).unwrap_or_else(|index| {
-            self.peers.insert(index, Entry::new(peer.node));
+        let index = self.index_of(node).unwrap_or_else(|index| {
+            self.peers.insert(index, Entry::new(node));
             index
         });
         self.peers[index].add_session(session);
@@ -409,6 +417,7 @@ impl Sessions {
     /// Returns the index of a peer's entry, creating it if necessary, or `None` if the table is
     /// full.
     fn find_or_insert(&mut self, config: &Config, now: Monotonic, node: NodeId) -> Option<usize> {
+        self.introduce(config, now, node);
         let known = self.index_of(node).ok();
         if let Some(index) = known.or_else(|| self.add_from_directory(config, now, node)) {
             return Some(index);
@@ -416,7 +425,10 @@ impl Sessions {
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
         let kept_min = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
         let kept = kept_min.max(config.timing.suspect_after * 10);
-        self.peers.retain(|entry| now.since(entry.last_active()) < kept);
+        // `introduce` would recreate a forgotten session, with counters that the peer has seen.
+        if self.incarnations.is_none() {
+            self.peers.retain(|entry| now.since(entry.last_active()) < kept);
+        }
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
         }
@@ -447,6 +459,7 @@ impl Sessions {
         let mut arrival = Incoming { sessions: self, config, now, from, datagram, counters };
         match datagram.header {
             Header::Session { sender, session, counter } => {
+                arrival.sessions.introduce(config, now, sender);
                 let index = arrival.sessions.index_of(sender).or_else(|_| {
                     arrival.sessions.add_from_directory(config, now, sender).ok_or(Dropped::Session)
                 })?;
@@ -496,12 +509,19 @@ impl Sessions {
     }
 
     /// Puts frames that no longer need to wait into the outbox.
-    pub(crate) fn release(&mut self, config: &Config, now: Monotonic, outbox: &mut Outbox) {
+    pub(crate) fn release(
+        &mut self,
+        config: &Config,
+        now: Monotonic,
+        outbox: &mut Outbox,
+        counters: &mut Recorded,
+    ) {
         for node in std::mem::take(&mut self.released) {
             let Ok(index) = self.index_of(node) else { continue };
             self.drop_late_frames(config, now, index);
             let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
+                waited.count_copies(counters);
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
                 self.peers[index].handshake_state().released_at = now;
                 self.keep_if_clear(index, now, waited);

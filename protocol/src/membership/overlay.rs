@@ -32,6 +32,8 @@
 //!
 //! After a change of links, [`Membership::reset_trickle`] makes rounds more frequent for a while.
 
+use smallvec::SmallVec;
+
 use super::Membership;
 use super::peer_list::PeerList;
 use super::peers::{LinkHistory, Peer, PeerStatus, rtt_allowance};
@@ -74,6 +76,24 @@ impl Overlay {
     pub(super) fn new(configured_degree: usize) -> Self {
         Self { configured_degree, ..Self::default() }
     }
+
+    pub(super) fn set_list(&mut self, list: PeerList, version: u32) {
+        (self.list, self.version) = (list, version);
+    }
+}
+
+/// Sorts neighbours, each given with its degree, into the order of the advertised list.
+pub(super) fn ordered_for_healing(
+    links: impl Iterator<Item = (usize, PeerAddr)>,
+) -> SmallVec<[(usize, PeerAddr); 8]> {
+    let mut links: SmallVec<[_; 8]> = links.collect();
+    // Highest degree first. Node numbers break ties, so that the list is stable.
+    links.sort_by_key(|(degree, peer)| (std::cmp::Reverse(*degree), peer.node));
+    // The two with the highest degree go at the ends, where healing does not raise a node's degree.
+    if links.len() > 2 {
+        links[1..].rotate_left(1);
+    }
+    links
 }
 
 impl Membership {

@@ -89,6 +89,11 @@ impl PartitionDetection {
         }
     }
 
+    /// Returns the view of a node that has long followed `root`.
+    pub(super) fn stable(root: Origin, beat: u32, now: Monotonic) -> Self {
+        Self { beat, own_beat: beat, adopted_at: now - STABLE_AFTER, ..Self::new(root, now) }
+    }
+
     /// Follows `root`, and records that its beat has just advanced to `beat`.
     fn adopt(&mut self, root: Origin, beat: u32, now: Monotonic) {
         if root != self.root {
@@ -122,12 +127,18 @@ impl PartitionDetection {
     }
 }
 
-/// Whether root `a` precedes root `b`. Of two incarnations of a node, the later one comes first.
+/// The node with the lowest rank becomes the root.
 ///
 /// Node numbers are hashed. They are consecutive along a ring, so without hashing a node far from
 /// node 1 would adopt every node in between as its root. With hashing it adopts about a dozen.
+#[must_use]
+pub fn root_rank(node: NodeId) -> u64 {
+    mix(node.0.into())
+}
+
+/// Whether root `a` precedes root `b`. Of two incarnations of a node, the later one comes first.
 fn precedes(a: Origin, b: Origin) -> bool {
-    let key = |root: Origin| (mix(root.node.0.into()), Reverse(root.incarnation));
+    let key = |root: Origin| (root_rank(root.node), Reverse(root.incarnation));
     key(a) < key(b)
 }
 

@@ -56,7 +56,7 @@ impl SessionPeer {
         // Only the handshake matters, so ignore the frames, and the error if the datagram is
         // dropped.
         let _ = self.sessions.open(&self.config, now, from, bytes, &mut Vec::new(), &mut counters);
-        self.sessions.release(&self.config, now, &mut Outbox::default());
+        self.sessions.release(&self.config, now, &mut Outbox::default(), &mut Default::default());
         self.sessions.flush(&self.config, &mut out, &mut counters);
         out.datagrams().map(|(_, bytes)| bytes.to_vec()).collect()
     }

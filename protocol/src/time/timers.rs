@@ -77,7 +77,34 @@ pub(crate) struct Trickle {
     ends: Monotonic,
 }
 
+/// A moment in the life of a [`Trickle`] timer whose interval no longer grows.
+#[derive(Debug)]
+pub(crate) struct TricklePhase {
+    /// The time since the timer last fired.
+    pub(crate) since_last: Duration,
+    fires_in: Option<Duration>,
+    ends_in: Duration,
+}
+
+impl TricklePhase {
+    /// Draws a uniformly random moment.
+    pub(crate) fn draw(interval: Duration, rng: &mut impl Rng) -> Self {
+        let elapsed = between(rng, Duration::ZERO, interval);
+        let [previous, current] = [(); 2].map(|()| between(rng, interval / 2, interval));
+        Self {
+            since_last: elapsed.checked_sub(current).unwrap_or(elapsed + interval - previous),
+            fires_in: current.checked_sub(elapsed),
+            ends_in: interval - elapsed,
+        }
+    }
+}
+
 impl Trickle {
+    /// Continues from a phase that was drawn for this interval.
+    pub(crate) fn in_phase(now: Monotonic, interval: Duration, phase: &TricklePhase) -> Self {
+        Self { interval, fires: phase.fires_in.map(|time| now + time), ends: now + phase.ends_in }
+    }
+
     /// Starts with the shortest interval, and fires at once.
     pub(crate) fn start(now: Monotonic, min: Duration) -> Self {
         Self { interval: min, fires: Some(now), ends: now + min }

@@ -33,6 +33,26 @@ pub struct Accounting {
     /// Whether all nodes went down before the messages had reached them all. Coverage is then
     /// unknown, because it is defined by the nodes that are left.
     pub is_extinct: bool,
+    /// The fraction of deliveries whose last hop is no link of the given topology; `None` unless
+    /// simulated with neighbours as partners.
+    pub off_topology_share: Option<f64>,
+    /// How well failures were detected; `None` unless simulated.
+    pub detection: Option<Detection>,
+}
+
+/// The speed and accuracy of failure detection. A node's neighbours *detect* its crash by declaring
+/// it dead. A time is `None` if no crash was detected, or if the run ended before all were.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Detection {
+    /// The mean time from a crash until the first neighbour detected it.
+    pub first: Option<Duration>,
+    /// The mean time until the last running neighbour did.
+    pub last: Option<Duration>,
+    /// How often a node suspected a neighbour that was running or paused.
+    pub false_suspicions: u64,
+    /// How often it declared such a neighbour dead.
+    pub false_deaths: u64,
 }
 
 impl Accounting {

@@ -9,7 +9,7 @@
 use gossip_protocol::{Spreading, TrafficCounters, Volume};
 
 use super::accounting::Accounting;
-use super::metrics::{Cost, Message};
+use super::metrics::{Cost, Message, micros};
 use super::misses::Cause;
 use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
 use super::summary::{
@@ -20,7 +20,7 @@ use super::summary::{
 type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 22] = [
+const ADDED: [(Figure, Formula); 27] = [
     (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
         accounting.repaired_share
     }),
@@ -96,6 +96,21 @@ const ADDED: [(Figure, Formula); 22] = [
     }),
     (figure("missed_pending", "missed: run ended first", Unit::Share), |run, accounting| {
         missed(run, accounting, Cause::Pending)
+    }),
+    (figure("first_detection_us", "first detection", Unit::Time), |_, accounting| {
+        accounting.detection?.first.map(micros)
+    }),
+    (figure("last_detection_us", "last detection", Unit::Time), |_, accounting| {
+        accounting.detection?.last.map(micros)
+    }),
+    (figure("false_suspicions", "false suspicions", Unit::Number(1)), |_, accounting| {
+        Some(accounting.detection?.false_suspicions as f64)
+    }),
+    (figure("false_deaths", "false deaths", Unit::Number(1)), |_, accounting| {
+        Some(accounting.detection?.false_deaths as f64)
+    }),
+    (figure("off_topology_share", "delivered off the topology", Unit::Share), |_, accounting| {
+        accounting.off_topology_share
     }),
 ];
 

@@ -196,6 +196,7 @@ impl Simulation {
         if self.members[index].is_alive() {
             return;
         }
+        self.detections.on_start(&self.members, &self.members[index]);
         let saved_incarnation = self.open_disk(index);
         let member = &mut self.members[index];
         // Each start draws a new seed, which also makes its nonce unique.
@@ -252,7 +253,8 @@ impl Simulation {
         if self.tags_each_start {
             member_tables::tag_start(&mut started, member);
         }
-        member.node = Some(Box::new(started));
+        self.settle(index, &mut started);
+        self.members[index].node = Some(Box::new(started));
         self.live_nodes += 1;
         self.start_application(index);
         self.arm(index);
@@ -276,6 +278,7 @@ impl Simulation {
     /// Kills a node.
     pub fn crash(&mut self, node: u32) {
         if self.members[node as usize - 1].is_alive() {
+            self.detections.on_crash(self.at, &self.members, &self.members[node as usize - 1]);
             self.end(node as usize - 1, Life::Crashed);
         }
     }
@@ -329,7 +332,10 @@ impl Simulation {
             let peers: Vec<u32> = peers.map(|position| up[position as usize - 1]).collect();
             let index = *node as usize - 1;
             let addresses: Vec<_> = peers.iter().map(|node| self.addresses.peer(*node)).collect();
-            self.members[index].neighbours = peers.into();
+            let former = std::mem::replace(&mut self.members[index].neighbours, peers.into());
+            self.checker
+                .former_links
+                .extend(former.iter().flat_map(|it| [(*node, *it), (*it, *node)]));
             self.drive(index, |node, now, _| node.rewire(now, &addresses));
         }
     }

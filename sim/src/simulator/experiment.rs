@@ -3,15 +3,18 @@
 //! [`Experiment::run`] runs to completion and returns an [`Outcome`]. [`Experiment::begin`] returns
 //! a [`Running`] experiment instead, for showing progress or stopping early. A [`Workload`] adds
 //! message sizes, bandwidths, regions and churn.
+//!
+//! Every experiment starts from a *settled* network: nodes know their neighbours' links and RTTs,
+//! heartbeats have their idle rate, and a random partner needs no handshake.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Effect, Limits, Spreading, StrategyChoice};
+use gossip_protocol::{Effect, Limits, RoundPhase, Spreading};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
-use super::{Checks, Options, Simulation, Violation};
+use super::{Action, Checks, Options, Simulation, Violation, nanos};
 use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
@@ -41,7 +44,7 @@ pub struct Experiment {
     /// The number of messages to measure.
     pub messages: u32,
     /// The number of unmeasured messages to send first, one at a time, so that adaptive strategies
-    /// can settle. Other strategies idle briefly instead.
+    /// can learn their routes; see [`Workload::sends_warm_up`].
     pub warm_up: u32,
     /// The origin of all messages. `None` picks a random origin for each.
     pub from: Option<u32>,
@@ -91,18 +94,15 @@ impl Seeds {
     }
 }
 
-/// The most nodes whose handshakes are always simulated; see [`Experiment::skips_handshakes_on`].
-const HANDSHAKE_NODES_MAX: u32 = 10_000;
-
 /// The stop condition of an experiment, checked after the last incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
     /// Every live node has every message and no copies or acknowledgements are outstanding, so all
-    /// costs are counted. Without repair, it does not wait for nodes that were missed.
+    /// costs are counted. Without repair, it does not wait for nodes that were missed. It does
+    /// wait until the neighbours of each crashed node have declared it dead.
     #[default]
     Quiet,
-    /// Every live node has every message. Copies not yet sent are not counted, and the handshakes
-    /// may be skipped: see [`Experiment::skips_handshakes_on`].
+    /// Every live node has every message. Copies not yet sent are not counted.
     Covered,
 }
 
@@ -151,27 +151,16 @@ impl Experiment {
         }
     }
 
-    /// Like [`Experiment::skips_handshakes_on`], for a small network.
+    /// Whether links start established, which they always do.
     #[must_use]
     pub fn skips_greetings(&self) -> bool {
-        self.skips_handshakes_on(0)
+        true
     }
 
-    /// Whether the handshakes are skipped on this many nodes, so that links start established.
-    ///
-    /// Handshakes are most of the traffic of a short run. They are skipped only if they cannot
-    /// affect the spread, which needs a flood without faults or warm-up. The run must also end at
-    /// [`Until::Covered`], or have more than 10,000 nodes.
+    /// The same as [`Experiment::skips_greetings`], for any number of nodes.
     #[must_use]
-    pub fn skips_handshakes_on(&self, nodes: u32) -> bool {
-        let are_links_plain = self.links.is_empty() && self.hop_times.is_empty();
-        let is_faultless = self.effect == Effect::default() && self.incidents.is_empty();
-        let is_flood = self.spreading.strategy == StrategyChoice::default();
-        (self.until == Until::Covered || nodes > HANDSHAKE_NODES_MAX)
-            && self.warm_up == 0
-            && is_flood
-            && are_links_plain
-            && is_faultless
+    pub fn skips_handshakes_on(&self, _nodes: u32) -> bool {
+        self.skips_greetings()
     }
 
     /// Prepares the experiment without running it.
@@ -205,6 +194,32 @@ impl Experiment {
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.network.scripted_drops = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
-        Running::new(self, workload, simulation)
+        simulation.plan_settled_start();
+        let idle_time = self.idle_time(workload, &simulation);
+        if !idle_time.is_zero() {
+            let Effect { delay, jitter, .. } = self.effect;
+            simulation.schedule(idle_time, Action::Faults(incidents::everywhere(self.effect)));
+            simulation.set_faults(incidents::everywhere(Effect {
+                delay,
+                jitter,
+                ..Effect::default()
+            }));
+        }
+        Running::new(self, workload, simulation, idle_time)
+    }
+
+    /// How long the network runs before any message or fault.
+    fn idle_time(&self, workload: &Workload, simulation: &Simulation) -> Duration {
+        let Spreading { strategy, rounds, .. } = self.spreading;
+        let mut time = workload.settle;
+        // The timers of a periodic strategy all fire at the start, which they never do again. Wait
+        // for the replies, unless a script counts its times from the start.
+        if strategy.is_periodic() && workload.script.is_empty() {
+            let two_rtts = 4 * (simulation.slowest_link() + workload.effective_options().batch);
+            time = time.max(two_rtts).max(strategy.round().unwrap_or_default());
+        }
+        // Aligned rounds are counted from the first message.
+        let round = strategy.round().filter(|_| rounds == RoundPhase::Aligned).map_or(1, nanos);
+        Duration::from_nanos(nanos(time).next_multiple_of(round))
     }
 }

@@ -239,6 +239,11 @@ impl Paths {
         }
     }
 
+    /// The latency that a node's host adds without queueing.
+    pub(super) fn delay(&self, node: NodeId) -> Duration {
+        self.hosts.host_of(node.0).delay
+    }
+
     /// The largest delay that hosts have added to a path so far, in nanoseconds.
     pub(super) fn longest_delay(&self) -> u64 {
         self.longest_transit + self.longest_downlink_wait

@@ -5,7 +5,7 @@
 //!   *delivers* a message when the first copy arrives.
 //! - Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -75,6 +75,8 @@ pub(super) struct Sent {
     pub(super) receipts: Vec<Receipt>,
     /// The number of those first deliveries that had a repair on their path.
     pub(super) repaired: u64,
+    /// The number whose last hop is no link of the given topology.
+    pub(super) off_topology: u64,
     /// For each member, why the latest failed datagram about this message was dropped. Empty until
     /// one fails.
     failures: Vec<Option<Cause>>,
@@ -170,6 +172,8 @@ pub(super) struct Checker {
     addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
     pub(super) observed: Observed,
+    /// The links that rewiring has replaced, in both directions. They work until the new ones do.
+    pub(super) former_links: BTreeSet<(u32, u32)>,
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
     /// counted.
     pub(super) nodes_duplicate_or_corrupt: bool,
@@ -204,6 +208,7 @@ impl Checker {
             addresses,
             sent: BTreeMap::new(),
             observed: Observed::default(),
+            former_links: BTreeSet::new(),
             nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),
             pauses_max: super::allowances::pauses_max(strategy),
@@ -279,6 +284,7 @@ impl Checker {
             last_at: at,
             receipts,
             repaired: 0,
+            off_topology: 0,
             failures: Vec::new(),
             copies,
         };
@@ -319,8 +325,14 @@ impl Checker {
         self.held -= self.sent.values().filter(|sent| sent.is_received_by(member)).count() as u64;
     }
 
-    /// Checks an event that a node emitted.
-    pub(super) fn on_event(&mut self, at: u64, member: &Member, event: &Event) {
+    /// Checks an event that the member at `index` emitted.
+    pub(super) fn on_event(
+        &mut self,
+        at: u64,
+        (members, index): (&[Member], usize),
+        event: &Event,
+    ) {
+        let member = &members[index];
         if let Event::OtherKey { addr } = event {
             self.other_keys.extend(node_at(*addr));
         }
@@ -332,6 +344,12 @@ impl Checker {
         if !sent.receipts[member.id.0 as usize - 1].has_arrived() {
             let node = member.node.as_ref();
             sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
+            // The links of an added node are listed only at that end.
+            let lists_member = |sender: &Member| sender.neighbours.contains(&member.id.0);
+            let is_given = member.neighbours.contains(&from.0)
+                || members.get(from.0 as usize - 1).is_some_and(lists_member)
+                || self.former_links.contains(&(from.0, member.id.0));
+            sent.off_topology += u64::from(!is_given);
         }
         sent.on_arrival(at, member, *hops);
         self.held += u64::from(!is_duplicate);

@@ -194,6 +194,26 @@ impl Network {
         Duration::from_nanos(*last - now)
     }
 
+    /// The latency that a link or a region sets between two nodes.
+    fn own_latency(&self, link: Option<&LinkTraits>, from: NodeId, to: NodeId) -> Option<Duration> {
+        link.and_then(|it| it.latency).or_else(|| self.regions.as_ref()?.latency(from.0, to.0))
+    }
+
+    fn link(&self, a: NodeId, b: NodeId) -> Option<&LinkTraits> {
+        self.links.get(&(a.0.min(b.0), a.0.max(b.0)))
+    }
+
+    /// The mean latency of a datagram that meets no queue. Of measured times, it takes the median.
+    pub(super) fn mean_latency(&self, from: NodeId, to: NodeId) -> Duration {
+        let link = self.link(from, to);
+        let measured = self.hop_times.first().and_then(|it| it.get(it.len() / 2).copied());
+        let rules =
+            self.rules.iter().filter(|it| it.concerns_sender(from) && it.concerns_receiver(to));
+        self.own_latency(link, from, to).or(measured).unwrap_or(self.latency)
+            + link.map_or(Duration::ZERO, |it| it.jitter / 2)
+            + rules.map(|it| it.effect.delay + it.effect.jitter / 2).sum::<Duration>()
+    }
+
     /// Counts a datagram as traffic, and decides how many copies of it arrive, after what delay,
     /// and whether it is corrupted. Returns the cause instead if it is dropped.
     pub(super) fn carry(
@@ -209,7 +229,8 @@ impl Network {
             return Err(Cause::CutOff);
         }
         let applies = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
-        let properties = self.links.get(&(from.0.min(to.0), from.0.max(to.0)));
+        let properties = self.link(from, to);
+        let own_latency = self.own_latency(properties, from, to);
         let link_effect = properties.map(|&LinkTraits { jitter, loss, bandwidth, .. }| Effect {
             bandwidth,
             jitter,
@@ -218,10 +239,7 @@ impl Network {
         });
         let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(link_effect);
         let decision = decide(effects, bytes, &mut self.rng).ok_or(Cause::Lost)?;
-        let link_latency = properties.and_then(|properties| properties.latency);
-        let region_latency = || self.regions.as_ref()?.latency(from.0, to.0);
-        let latency =
-            link_latency.or_else(region_latency).unwrap_or_else(|| self.hop_time(now, to));
+        let latency = own_latency.unwrap_or_else(|| self.hop_time(now, to));
         let mut delay = decision.delay + latency;
         if let Some(bandwidth) = decision.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();

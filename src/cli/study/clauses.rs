@@ -30,6 +30,9 @@ const PACKET_PAYLOAD_BYTES: usize = 1_060;
 /// The longest payload that a strategy can push whole.
 const PUSHED_BYTES_MAX: usize = 60_000;
 
+const HANDSHAKES: &str = "unlike simulated nodes, processes need a handshake with a random partner \
+    after their first 10 s, or 8 s without contact; it takes an RTT, and its loss loses the copy";
+
 /// One condition.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Clause {
@@ -176,13 +179,7 @@ impl Writer<'_> {
     }
 
     fn warm_up(&mut self, messages: u32) {
-        let Case { scenario, topology, .. } = self.case;
-        let skips_greetings = scenario.workload.skips_greetings(self.experiment, topology);
-        let text = match messages {
-            0 => skips_greetings.then_some("without initial handshakes"),
-            _ => Some("after a warm-up"),
-        };
-        self.add(Place::Messages, "warm-up", text.map(String::from));
+        self.add(Place::Messages, "warm-up", (messages > 0).then(|| "after a warm-up".into()));
         if messages > 1 {
             let text = match self.case.workload(self.experiment).sends_warm_up(self.experiment) {
                 true => format!("the warm-up sends {messages} messages"),
@@ -196,6 +193,9 @@ impl Writer<'_> {
         // The topology has resolved the partners.
         let SpreadingSpec { repair, healing, partners: _, round_phase: rounds } = *spec;
         let (partners, default) = (self.case.topology.partners, Spreading::default());
+        let has_handshakes =
+            self.case.backend == Backend::Processes && partners == PartnerChoice::Everybody;
+        self.add(Place::Line, "", has_handshakes.then(|| HANDSHAKES.into()));
         // The reader of a table of means may not expect repair.
         let is_stated = repair && !self.study.is_single;
         self.add(Place::Settings, "repair", is_stated.then(|| "repair on".into()));
@@ -297,6 +297,7 @@ impl Writer<'_> {
             // Both are in `spec.churn()`.
             churn_per_second: _,
             downtime: _,
+            settle,
             non_relaying,
             node_options,
             limits,
@@ -304,6 +305,9 @@ impl Writer<'_> {
             // Stated with the events.
             script: _,
         } = spec;
+        let idle = (!settle.is_zero())
+            .then(|| format!("the network first runs idle for {}", exact(*settle)));
+        self.add(Place::Line, "settle", idle);
         let hosts = || self.case.topology.hosts.iter().map(|(_, host)| host);
         let up = workload::bandwidths("uplink", uplink, hosts().map(|host| host.up));
         let down = workload::bandwidths("downlink", downlink, hosts().map(|host| host.down));

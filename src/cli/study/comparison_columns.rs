@@ -22,15 +22,30 @@ const fn column(metric: &'static str, heading: &'static str, meaning: &'static s
 }
 
 /// The tables, in reading order.
-pub(crate) const SECTIONS: [Section; 4] = [
+pub(crate) const SECTIONS: [Section; 5] = [
     Section { title: "Delivery", columns: DELIVERY },
     MISSES,
+    DETECTION,
     Section { title: "Cost per message, and idle traffic per node", columns: COST },
     Section { title: "Datagrams and bytes per message, by purpose", columns: PURPOSES },
 ];
 
 /// The table that is shown only if a message missed a node, or a queue dropped a datagram.
 pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
+
+/// The table that is shown only if a crash was detected, or a live node was accused.
+pub(crate) const DETECTION: Section = Section { title: "Failure detection", columns: ACCUSATIONS };
+
+const ACCUSATIONS: &[Column] = &[
+    column(
+        "first_detection_us",
+        "first detection",
+        "The time from a crash until a neighbour declares the node dead.",
+    ),
+    column("last_detection_us", "last detection", "The time until all its neighbours have."),
+    column("false_suspicions", "false suspicions", "How often a run's live nodes were suspected."),
+    column("false_deaths", "false deaths", "How often they were declared dead."),
+];
 
 const CAUSES: &[Column] = &[
     column("missed_down", "down", "The fraction of nodes missed because they were down or paused."),

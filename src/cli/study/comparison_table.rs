@@ -4,7 +4,7 @@ use gossip_protocol::StrategyChoice;
 use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
 
-use super::comparison_columns::{self, Column, MISSES, SECTIONS, Section};
+use super::comparison_columns::{self, Column, DETECTION, MISSES, SECTIONS, Section};
 use super::{description, incidents, metric_format};
 use crate::api::{self, Mean};
 use crate::cli::Error;
@@ -72,12 +72,13 @@ impl Comparison<'_> {
 
     /// The tables that apply to this comparison.
     pub(crate) fn sections(&self) -> impl Iterator<Item = &'static Section> {
-        let occurs = |column: &Column| {
+        let occurs = move |column: &Column| {
             let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));
             means.any(|summary| summary.estimate.mean > 0.0)
         };
-        let has_misses = MISSES.columns.iter().any(occurs);
-        SECTIONS.iter().filter(move |section| has_misses || section.title != MISSES.title)
+        let is_optional =
+            |section: &Section| [MISSES.title, DETECTION.title].contains(&section.title);
+        SECTIONS.iter().filter(move |it| !is_optional(it) || it.columns.iter().any(occurs))
     }
 
     /// For each case, the mean and the confidence interval of each column of a table.
@@ -141,7 +142,15 @@ impl Comparison<'_> {
             let (name, parameters) = text.split_once(':')?;
             Some(format!("{name}: {}", parameters.replace(',', ", ")))
         });
-        std::iter::once(LEGEND.to_owned()).chain(parameters).collect()
+        std::iter::once(LEGEND.to_owned()).chain(parameters).chain(self.off_topology()).collect()
+    }
+
+    /// Names the cases in which copies left the topology.
+    pub(crate) fn off_topology(&self) -> Vec<String> {
+        let share = |case| Some(self.summary(case, "off_topology_share")?.estimate.mean);
+        let remark = |case| Vec::from_iter(description::off_topology(share(case)));
+        let remarks: Vec<_> = (0..self.cases.len()).map(remark).collect();
+        description::attributed(self.axes, self.cases, &remarks)
     }
 
     /// The cells of a prediction: case, metric, mean, interval, theory, ratio and source.

@@ -16,6 +16,13 @@ const PARTIAL_LINES_MAX: usize = 12;
 /// With more axis values than this, cases are counted instead of named.
 const NAMED_MAX: usize = 6;
 
+/// The remark on runs in which this fraction of deliveries did not follow the topology, if any.
+pub(crate) fn off_topology(share: Option<f64>) -> Option<String> {
+    let remark =
+        "copies left the topology, by new links or repair; `--overlay fixed` keeps them on it";
+    (share? > 0.0).then(|| remark.into())
+}
+
 /// Describes `runs` runs of each of `cases`, which is not empty.
 pub(crate) fn lines(axes: &[String], cases: &[Case], runs: u32) -> Result<Vec<String>, Error> {
     let all = clauses::of(cases, runs)?;
@@ -145,6 +152,7 @@ mod tests {
         ("placement", &["a:25%,b", "a:75%,b", "b"]),
         ("churn", &["50%/s", "90%/s"]),
         ("downtime", &["10ms", "20ms"]),
+        ("settle", &["1s", "2s"]),
         ("non-relaying", &["25%", "1-2", "3-4"]),
         ("limit", &["short-text-bytes-max=50", "in-flight-max=16"]),
         ("timing", &["suspect-after=3s"]),

@@ -35,6 +35,8 @@ pub(crate) fn text(
     let mut text = format!("{}\n{}\n\n", file.title, introduction.join("\n"));
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
+    } else {
+        text.extend(comparison.off_topology().into_iter().map(|note| note + "\n"));
     }
     if !verdicts.is_empty() {
         let row = |verdict: &Verdict| {
@@ -98,6 +100,7 @@ pub(crate) fn markdown(
         }
     } else {
         blocks.push(markdown::table(&verdict_table(file, verdicts)));
+        blocks.extend(comparison.off_topology().iter().map(|note| markdown::paragraphs(note)));
     }
     blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
     blocks.retain(|block| !block.is_empty());

@@ -135,7 +135,8 @@ mod tests {
                      --interval 1.5s --strategy push --repair off --overlay fixed --until covered \
                      --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
                      --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
-                     --regions a.csv --placement a,b --churn 1%/s --downtime 2s --batch 5ms \
+                     --regions a.csv --placement a,b --churn 1%/s --downtime 2s \
+                     --settle 3s --batch 5ms \
                      --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
                      --round-trip --latency-unit s \
                      --loss 0.1 --kill 10% --heal --at 2s";
@@ -167,6 +168,7 @@ mod tests {
             placement = "a,b"
             churn = "1%/s"
             downtime = "2s"
+            settle = "3s"
             batch = "5ms"
             slow-peers = "skip"
             non-relaying = 0.1

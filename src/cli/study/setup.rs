@@ -35,11 +35,6 @@ impl<'a> Setup<'a> {
         self.description.join("\n")
     }
 
-    /// Whether links start established, without handshakes.
-    pub(crate) fn skips_greetings(&self) -> bool {
-        self.workload.skips_greetings(&self.experiment, self.topology)
-    }
-
     /// The setup as JSON.
     pub(crate) fn json(&self) -> api::Conditions {
         let Self { topology, experiment, .. } = self;
@@ -56,7 +51,7 @@ impl<'a> Setup<'a> {
             jitter_us: micros(experiment.effect.jitter),
             loss: experiment.effect.loss,
             until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
-            greetings_left_out: self.skips_greetings(),
+            greetings_left_out: experiment.skips_greetings(),
             time_limit_us: micros(experiment.within),
             workload: workload::json(self.workload, topology, Churn::period(experiment)),
             description: self.description.clone(),

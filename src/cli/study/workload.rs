@@ -135,6 +135,7 @@ pub(super) fn json(
             period_us: micros(period),
         }),
         non_relaying: workload.non_relaying.as_ref().map(selection),
+        settle_us: micros(workload.settle),
         batch_us: micros(workload.node_options.batch),
         node_options: node_options::json(&workload.node_options),
         limits: numbers(changed(&workload.limits)).collect(),

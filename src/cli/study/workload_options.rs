@@ -40,6 +40,7 @@ fn help(key: &str) -> (&'static str, &'static str) {
         }
         "churn" => ("RATE", "Rate at which nodes crash while messages are sent, such as 1%/s"),
         "downtime" => ("TIME", "Time until a node restarts after --churn crashed it [default: 5s]"),
+        "settle" => ("TIME", "Let the network run idle for this long before any message or fault"),
         "non-relaying" => {
             ("NODES", "Nodes, or a percentage of all, that receive messages but pass none on")
         }

@@ -118,11 +118,8 @@ impl Broadcast {
         drop(run);
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return DROP_FIRST };
-        fx.outbox.put_first(to, frames);
+        fx.outbox.put_first(to, frames.of_copies(count, form.has_payload()));
         channel.on_sent(fx.now, frames.len());
-        fx.counters.rumors_sent += count as u64;
-        fx.counters.rumor_bytes_sent += frames.len() as u64;
-        fx.counters.rumor_payloads_sent += if form.has_payload() { count as u64 } else { 0 };
 
         // Update each message's record. If this was its first copy on the link, the wait for the
         // acknowledgement starts now.

@@ -167,10 +167,8 @@ impl Replies {
                         store
                             .update_at(slot, count_repair)
                             .or_else(|| store.kept_mut(id).map(count_repair));
-                        fx.outbox.put(*to, frame.with_purpose(Purpose::Repair));
+                        fx.outbox.put(*to, frame.of_copies(1, true).with_purpose(Purpose::Repair));
                         channel.on_sent(fx.now, frame.len());
-                        fx.counters.repairs_sent += 1;
-                        fx.counters.repair_bytes_sent += frame.len() as u64;
                         // The first retransmission usually arrives, so it is not tracked.
                         let may_be_stuck = was_repaired_before && frame.len() > FRAME_BYTES_MAX;
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {

@@ -111,6 +111,13 @@ impl StrategyChoice {
         self.instantiate(RoundPhase::default()).polls_when_idle()
     }
 
+    /// Returns whether the strategy runs a timer from the node's start on. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_periodic(&self) -> bool {
+        self.instantiate(RoundPhase::default()).deadline().is_some()
+    }
+
     /// Returns whether the strategy adapts its routes based on earlier messages.
     #[must_use]
     pub fn learns(&self) -> bool {

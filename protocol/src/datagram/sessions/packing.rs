@@ -64,6 +64,7 @@ impl Packing<'_> {
             }
             return;
         };
+        items.iter().for_each(|item| item.frame.count_copies(counters));
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         let room = room(is_loopback(addr), config);

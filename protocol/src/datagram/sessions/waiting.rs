@@ -14,6 +14,7 @@ use crate::config::{Config, Encryption};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
 use crate::ids::NodeId;
+use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
@@ -40,8 +41,8 @@ pub(super) struct Waiting {
     pub(super) summary: bool,
     /// When the first frame was queued.
     since: Monotonic,
-    /// When each frame about a message was queued, and its offset in `frames`.
-    messages: Vec<(Monotonic, usize)>,
+    /// Each frame about a message, after the time when it was queued and its offset in `frames`.
+    messages: Vec<(Monotonic, usize, Encoded)>,
 }
 
 impl Waiting {
@@ -54,13 +55,18 @@ impl Waiting {
         let fits = self.frames.len() + frame.len() <= FRAME_BYTES_MAX;
         if fits {
             if frame.purpose != Purpose::Idle {
-                self.messages.push((now, self.frames.len()));
+                self.messages.push((now, self.frames.len(), frame));
             }
             self.frames.extend_from_slice(frame.bytes(buffer));
             self.rumors |= frame.rumor;
             self.purpose = self.purpose.min(frame.purpose);
         }
         fits
+    }
+
+    /// Counts the copies among the frames as sent.
+    pub(super) fn count_copies(&self, counters: &mut Recorded) {
+        self.messages.iter().for_each(|(.., frame)| frame.count_copies(counters));
     }
 
     /// Returns whether frames are queued and have not expired.
@@ -72,17 +78,17 @@ impl Waiting {
     /// the first remaining frame about a message are dropped too, and the whole queue if none
     /// remains.
     fn drop_messages_older_than(&mut self, limit: Duration, now: Monotonic) {
-        let late_count = self.messages.partition_point(|(queued, _)| now.since(*queued) > limit);
+        let late_count = self.messages.partition_point(|(queued, ..)| now.since(*queued) > limit);
         if late_count == 0 {
             return;
         }
         self.messages.drain(..late_count);
-        let Some(&(_, start)) = self.messages.first() else {
+        let Some(&(_, start, _)) = self.messages.first() else {
             *self = Self { summary: self.summary, ..Self::default() };
             return;
         };
         self.frames.drain(..start);
-        self.messages.iter_mut().for_each(|(_, offset)| *offset -= start);
+        self.messages.iter_mut().for_each(|(_, offset, _)| *offset -= start);
     }
 }
 

@@ -11,14 +11,12 @@
 
 use std::time::Duration;
 
-use smallvec::SmallVec;
-
-use super::Overlay;
+use super::{Overlay, ordered_for_healing};
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Frame, Heartbeat, Neighbours};
 use crate::datagram::outbox::is_loopback;
 use crate::effects::Effects;
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::NodeId;
 use crate::membership::Membership;
 use crate::membership::peers::{Peer, PeerStatus, rtt_allowance};
 use crate::report::Event;
@@ -213,21 +211,9 @@ impl Membership {
 
     /// Rebuilds the advertised neighbour list, and increments its version if it changed.
     pub(super) fn update_list(&mut self) {
-        let mut links: SmallVec<[(usize, PeerAddr); 8]> = self
-            .peers
-            .linked()
-            .filter(|peer| peer.link_state().is_some())
-            .map(|peer| (peer.neighbours.len(), peer.public_addr()))
-            .collect();
+        let links = self.peers.linked().filter(|peer| peer.link_state().is_some());
+        let links = ordered_for_healing(links.map(|it| (it.neighbours.len(), it.public_addr())));
         let spare = links.len() > self.target_degree();
-        // Highest degree first. Node numbers break ties, so that the list is stable.
-        links.sort_by_key(|(degree, peer)| (std::cmp::Reverse(*degree), peer.node));
-        // The two with the highest degree go at the ends, where healing does not raise a node's
-        // degree.
-        if links.len() > 2 {
-            let second = links.remove(1);
-            links.push(second);
-        }
         let list = links.iter().map(|(_, peer)| *peer);
         if !list.clone().eq(self.overlay.list.iter()) || spare != self.overlay.list_spare {
             self.overlay.list = list.collect();

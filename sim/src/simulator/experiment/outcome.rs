@@ -62,10 +62,6 @@ impl Baseline {
     /// Takes a snapshot of the counters.
     pub(super) fn of(simulation: &Simulation) -> Self {
         let at = simulation.at;
-        if at == 0 {
-            // Without a warm-up, the handshakes count towards the cost.
-            return Self::default();
-        }
         let (counters, traffic) = (simulation.counters(), simulation.traffic_by_purpose());
         let queue_drops = simulation.queue_drops;
         Self { at, counters, queue_drops, traffic, costs: costs(simulation).collect() }
@@ -89,7 +85,11 @@ impl Baseline {
         // A receipt has 0 hops at the message's origin, and at a node that missed the message.
         let deliveries = sent().flat_map(|sent| &sent.receipts).filter(|it| it.hops > 0).count();
         let repaired: u64 = sent().map(|sent| sent.repaired).sum();
+        let off_topology: u64 = sent().map(|sent| sent.off_topology).sum();
         Accounting {
+            off_topology_share: (deliveries > 0 && simulation.config.directory.is_empty())
+                .then(|| off_topology as f64 / deliveries as f64),
+            detection: Some(simulation.detections.result(&simulation.members)),
             traffic: simulation.traffic_by_purpose() - self.traffic,
             is_complete: simulation.is_quiet(),
             payload_load: self.load(simulation, |cost| cost.payloads),

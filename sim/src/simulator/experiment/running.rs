@@ -1,7 +1,11 @@
 //! Incremental execution of an experiment, with progress reporting and cancellation.
 //!
-//! A run has three phases: starting the nodes, an optional unmeasured *warm-up*, and the
-//! measurement. Times of type `u64` are virtual nanoseconds since the start of the simulation.
+//! A run has three phases: starting the nodes, an optional unmeasured *warm-up* of idle time and
+//! messages, and the measurement.
+//!
+//! Times of type `u64` are virtual nanoseconds since the start of the simulation.
+
+use std::time::Duration;
 
 use gossip_protocol::Volume;
 
@@ -21,8 +25,6 @@ const CHECK_INTERVAL: u64 = 1_000_000;
 const EVENTS_PER_STEP: usize = 10_000;
 /// The maximum number of nodes started in one step.
 const STARTS_PER_STEP: u32 = 1_000;
-/// The time by which handshakes are complete without faults, in nanoseconds.
-const SETTLED_AFTER: u64 = 100_000_000;
 
 /// Why an experiment ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,10 +52,10 @@ pub struct Running {
     until: Until,
     /// Whether anti-entropy repair is on, by which nodes fetch the messages that they missed.
     repair: bool,
-    /// How many messages the warm-up sends. If none, it only waits for the handshakes.
+    /// How many messages the warm-up sends.
     warm_up_messages: u64,
-    /// Whether links start established, without handshakes.
-    skips_handshakes: bool,
+    /// When the idle part of the warm-up ends.
+    idle_until: u64,
     /// The maximum number of copies of a warm-up message that a node may send on each link.
     relays: u8,
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
@@ -70,9 +72,8 @@ impl Running {
         experiment: &Experiment,
         workload: &Workload,
         simulation: Simulation,
+        idle_time: Duration,
     ) -> Self {
-        let skips_handshakes =
-            experiment.skips_handshakes_on(simulation.nodes()) && *workload == Workload::default();
         let mut running = Self {
             plan: Plan::with_workload(experiment, workload, simulation.nodes()),
             simulation,
@@ -85,14 +86,17 @@ impl Running {
             } else {
                 0
             },
-            skips_handshakes,
+            idle_until: nanos(idle_time),
             relays: experiment.relays,
-            timeout_at: nanos(experiment.within),
-            check_at: 0,
+            timeout_at: nanos(idle_time + experiment.within),
+            // What happens at the very end of the idle time is already measured.
+            check_at: nanos(idle_time).saturating_sub(1),
             started: 0,
         };
-        if running.plan.warm_up.is_empty() {
-            running.start_measuring();
+        if running.warm_up_messages == 0 {
+            running.plan.warm_up.clear();
+            running.schedule_plan(idle_time);
+            running.baseline = idle_time.is_zero().then(Baseline::default);
         }
         running
     }
@@ -114,6 +118,8 @@ impl Running {
         let ending = match self.baseline {
             Some(_) => self.ending(),
             None => {
+                self.check_at = self.check_at.max(self.idle_until);
+                self.simulation.at = self.check_at;
                 self.warm_up();
                 None
             }
@@ -125,14 +131,8 @@ impl Running {
     }
 
     /// Sends the next warm-up message once the previous one has settled, and starts measuring after
-    /// the last. If the warm-up needs no messages, this only waits for the handshakes.
+    /// the last.
     fn warm_up(&mut self) {
-        if self.warm_up_messages == 0 {
-            if self.simulation.at >= SETTLED_AFTER {
-                self.start_measuring();
-            }
-            return;
-        }
         let simulation = &mut self.simulation;
         // Without repair, a message may never reach every node, so do not wait for that.
         let is_done = simulation.is_fully_delivered() || !self.repair;
@@ -146,16 +146,16 @@ impl Running {
             simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
             return;
         }
-        self.start_measuring();
+        self.baseline = Some(Baseline::of(simulation));
+        simulation.detections = Default::default();
+        self.timeout_at += simulation.at - self.idle_until;
+        self.schedule_plan(Duration::ZERO);
     }
 
-    /// Schedules the measured messages and the incidents.
-    fn start_measuring(&mut self) {
-        let simulation = &mut self.simulation;
-        self.baseline = Some(Baseline::of(simulation));
-        self.timeout_at += simulation.at;
+    /// Schedules the measured messages and the incidents, unless that has been done.
+    fn schedule_plan(&mut self, delay: Duration) {
         for (after, action) in std::mem::take(&mut self.plan.actions) {
-            simulation.schedule(after, action);
+            self.simulation.schedule(delay + after, action);
         }
     }
 
@@ -164,9 +164,9 @@ impl Running {
         let last = self.simulation.initial_nodes.min(self.started + STARTS_PER_STEP);
         for node in self.started + 1..=last {
             self.simulation.start(node);
-            if self.skips_handshakes {
-                self.simulation.ask(node, |node, _| node.skip_greetings());
-            }
+        }
+        if last == self.simulation.initial_nodes {
+            self.simulation.profiles = Vec::new();
         }
         self.started = last;
     }
@@ -179,10 +179,13 @@ impl Running {
         let is_done = is_fully_delivered || (simulation.pending_actions == 0 && !self.repair);
         // If all nodes are dead, `is_fully_delivered` is vacuously true, even after a miss.
         let is_extinct = || simulation.is_extinct(self.warm_up_end());
+        let has_timed_out = simulation.at >= self.timeout_at;
+        let is_detected =
+            || has_timed_out || simulation.detections.is_complete(&simulation.members);
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
-            _ if is_done && simulation.is_quiet() => Some(Ending::Quiet),
-            _ if simulation.at >= self.timeout_at => Some(Ending::TimeLimit),
+            _ if is_done && is_detected() && simulation.is_quiet() => Some(Ending::Quiet),
+            _ if has_timed_out => Some(Ending::TimeLimit),
             _ => None,
         }
     }

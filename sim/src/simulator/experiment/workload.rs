@@ -52,6 +52,8 @@ pub struct Workload {
     pub non_relaying: Vec<u32>,
     /// Random crashes and restarts.
     pub churn: Option<Churn>,
+    /// How long the network runs idle before any message or fault. It counts as warm-up.
+    pub settle: Duration,
     /// Unless empty, the messages and faults of the run, in place of the experiment's. Not a stable
     /// API.
     #[doc(hidden)]
@@ -102,8 +104,8 @@ impl Workload {
         sized(text, self.payload_bytes)
     }
 
-    /// Whether the warm-up sends its messages, instead of only waiting for the handshakes. It does
-    /// if the strategy learns routes, or if messages are large enough to open congestion windows.
+    /// Whether the warm-up sends its messages. It does if the strategy learns routes, or if
+    /// messages are large enough to open congestion windows.
     #[must_use]
     pub fn sends_warm_up(&self, experiment: &Experiment) -> bool {
         let short_bytes_max =
@@ -112,11 +114,10 @@ impl Workload {
             || self.payload_bytes.is_some_and(|bytes| bytes > short_bytes_max)
     }
 
-    /// Whether the links of a small network start established, without handshakes. This requires
-    /// both [`Experiment::skips_greetings`] and the default workload.
+    /// The same as [`Experiment::skips_greetings`].
     #[must_use]
     pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
-        experiment.skips_greetings() && *self == Self::default()
+        experiment.skips_greetings()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_protocol::{TrafficCounters, Volume};
-use gossip_sim::analysis::accounting::Accounting;
+use gossip_sim::analysis::accounting::{Accounting, Detection};
 use gossip_sim::analysis::metrics::Cost;
 use gossip_sim::analysis::misses::Cause;
 use gossip_sim::analysis::run_metrics::metric;
@@ -15,7 +15,7 @@ use crate::cli::render::columns::{self, table};
 use crate::cli::render::time::{self, micros};
 use crate::cli::render::{count, percent};
 use crate::cli::study::setup::Setup;
-use crate::cli::study::{incidents, metric_format};
+use crate::cli::study::{description, incidents, metric_format};
 
 /// The most curve points, or messages, that the text shows.
 const LINES_MAX: u32 = 20;
@@ -80,15 +80,27 @@ impl Sent {
         rows
     }
 
+    /// The rows on failure detection, if a crash was detected or a live node was accused.
+    fn detection_rows(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let detection = self.accounting.detection.filter(|it| *it != Detection::default());
+        detection.into_iter().flat_map(|it| {
+            [
+                ("first detection", it.first.map_or("-".into(), time::span)),
+                ("last detection", it.last.map_or("-".into(), time::span)),
+                ("false suspicions", it.false_suspicions.to_string()),
+                ("false deaths", it.false_deaths.to_string()),
+            ]
+        })
+    }
+
     /// A table of all traffic, by purpose.
-    fn text(&self, setup: &Setup, outcome: &Outcome) -> String {
+    fn text(&self, outcome: &Outcome) -> String {
         let TrafficCounters { payload, signals, repair, idle, .. } = self.accounting.traffic;
-        let startup = if setup.skips_greetings() { ", excluding startup" } else { "" };
         let parts = [
             ("payload".to_owned(), payload),
             ("signals, acknowledgements".to_owned(), signals),
             ("repair".to_owned(), repair),
-            (format!("idle{startup}"), idle),
+            ("idle".to_owned(), idle),
         ];
         let warm_up = (self.warm_up.datagrams > 0).then(|| ("warm-up".to_owned(), self.warm_up));
         let volumes = parts.into_iter().chain(warm_up).chain([("total".to_owned(), self.total())]);
@@ -117,6 +129,7 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
         ("  with payload", cost.payloads.to_string()),
         ("delivered by repair", repaired.unwrap_or("-".into())),
     ];
+    let rows = rows.into_iter().chain(sent.detection_rows());
     let rows = sent.coverage_rows(outcome).into_iter().chain(rows.map(|it| (it.0.into(), it.1)));
     let rows =
         rows.map(|(name, value)| format!("{name:<27}  {value}\n")).collect::<Vec<_>>().concat();
@@ -128,8 +141,10 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
         ),
     };
     let (curves, ending) = (curves(outcome), ending(outcome, sent));
-    let traffic = sent.text(setup, outcome);
-    format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{ending}\n", setup.text())
+    let traffic = sent.text(outcome);
+    let remark = description::off_topology(sent.accounting.off_topology_share);
+    let remark = remark.map_or(String::new(), |it| it + "\n");
+    format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{remark}{ending}\n", setup.text())
 }
 
 /// The run as JSON: the totals, and the coverage curve of each message.
@@ -139,6 +154,7 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
     let [datagrams_per_message, bytes_per_message] = sent.per_message(outcome);
     let latency =
         PERCENTILES.map(|(name, fraction)| (name.to_owned(), spread.latency(fraction).map(micros)));
+    let detection = sent.accounting.detection.unwrap_or_default();
     api::Simulated {
         seed,
         graph_seed: setup.experiment.seeds.graph,
@@ -180,6 +196,11 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
         },
         queue_drops: sent.accounting.queue_drops.unwrap_or(0),
         missed: sent.misses().map(|(cause, misses)| (cause.name(), misses)).collect(),
+        first_detection_us: detection.first.map(micros),
+        last_detection_us: detection.last.map(micros),
+        false_suspicions: detection.false_suspicions,
+        false_deaths: detection.false_deaths,
+        off_topology_share: sent.accounting.off_topology_share,
         spreads: outcome.messages.iter().map(message_json).collect(),
     }
 }
@@ -387,7 +408,7 @@ mod tests {
         assert!(text.contains("stopped at full coverage") && text.ends_with(end), "{text}");
         let (_, quiet) = run(&Experiment::default(), 64);
         assert_eq!((&covered["ended"], &quiet["ended"]), (&json!("covered"), &json!("quiet")));
-        assert!(text.contains("excluding startup") && covered["greetings_left_out"] == true);
+        assert!(covered["greetings_left_out"] == true);
         assert_eq!(covered["everywhere_after_us"], covered["elapsed_us"]);
         assert_eq!(covered["everywhere_after_us"], quiet["everywhere_after_us"]);
         assert!(covered["elapsed_us"].as_u64() < quiet["elapsed_us"].as_u64());

@@ -7,9 +7,9 @@ use serde_json::Number;
 use crate::api::{self, Mean};
 use crate::cli::render::columns::table;
 use crate::cli::render::count;
-use crate::cli::study::comparison_columns::MISSES;
+use crate::cli::study::comparison_columns::{DETECTION, MISSES};
 use crate::cli::study::setup::Setup;
-use crate::cli::study::{incidents, metric_format};
+use crate::cli::study::{description, incidents, metric_format};
 use crate::experiment::Run;
 
 /// The metrics in the text, each with whether it is part of a preceding total. JSON has all.
@@ -55,9 +55,14 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     let misses = MISSES.columns.iter().map(|column| column.metric).filter(occurs);
     let [coverage, rest @ ..] = SHOWN;
     let shown = [coverage].into_iter().chain(misses.map(|name| (name, false))).chain(rest);
+    let detection = DETECTION.columns.iter().map(|column| (column.metric, false));
+    let has_detection = detection.clone().any(|(name, _)| occurs(&name));
+    let shown = shown.chain(detection.filter(|_| has_detection));
+    let off_topology = summary(runs, "off_topology_share").map(|it| it.estimate.mean);
+    let remark = description::off_topology(off_topology).map_or(String::new(), |it| it + "\n");
     let everywhere = runs.iter().filter(|run| run.shortfall.is_none()).count();
     format!(
-        "{}\n\n{}\nevery node had every message in {everywhere} of {}\n",
+        "{}\n\n{}\n{remark}every node had every message in {everywhere} of {}\n",
         setup.text(),
         table(["", ">mean", ">95 % interval", ">runs"], shown.filter_map(row).collect()),
         count(runs.len() as u64, "run"),

@@ -133,6 +133,7 @@ impl<'a> Copier<'a> {
             let is_bare = on_link.peer_has_payload(repair);
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.virtual_peer().is_none();
+            fx.sessions.introduce(&fx.config, fx.now, to);
             let is_sent = self.try_send(fx, to, CopyFlags { is_first, is_bare, is_awaited });
             // Nothing is queued for an unreachable peer, or every neighbour would later send that
             // peer the whole history. The peer fetches each message once instead.
@@ -193,15 +194,12 @@ impl<'a> Copier<'a> {
             let rumors = run.iter().map(|rumor| form.of(rumor));
             let frames = fx.encode_onward(rumors, |length| lengths.push(length as u32));
             transport.on_short_message(fx.now, frames.len());
-            (frames, lengths)
+            (frames.of_copies(run.len(), !is_bare), lengths)
         });
         if is_awaited && !transport.try_send(fx, to, frames.len()) {
             return false;
         }
         stats.bytes.iter_mut().zip(lengths).for_each(|(sum, length)| *sum += u64::from(*length));
-        fx.counters.rumors_sent += run.len() as u64;
-        fx.counters.rumor_bytes_sent += frames.len() as u64;
-        fx.counters.rumor_payloads_sent += if is_bare { 0 } else { run.len() as u64 };
         if is_first {
             fx.outbox.put_first(to, *frames);
         } else {

@@ -1,0 +1,86 @@
+//! The membership state of a network that has long been idle, computed instead of simulated.
+
+use std::time::Duration;
+
+use rand::Rng;
+
+use super::Membership;
+use super::overlay::ordered_for_healing;
+use super::partition::PartitionDetection;
+use super::peer_list::PeerList;
+use super::peers::PeerStatus;
+use crate::config::Timing;
+use crate::effects::Effects;
+use crate::ids::{NodeId, Origin, PeerAddr};
+use crate::time::timers::{Due, Trickle, TricklePhase};
+
+/// The version of a neighbour list that has never changed.
+const LIST_VERSION: u32 = 1;
+
+/// What a node and its neighbours know about that node in a settled network.
+#[derive(Debug)]
+pub struct Profile {
+    neighbours: PeerList,
+    heartbeats: TricklePhase,
+    /// The root of its component, and the last beat of it that has arrived. The beat must decrease
+    /// with each hop from the root. With `None`, the node has yet to find its root.
+    pub root: Option<(NodeId, u32)>,
+}
+
+impl Profile {
+    /// Returns the profile of a node with these neighbours, each given with its degree.
+    pub fn new(
+        neighbours: impl Iterator<Item = (usize, PeerAddr)>,
+        timing: &Timing,
+        rng: &mut impl Rng,
+    ) -> Self {
+        Self {
+            neighbours: ordered_for_healing(neighbours).iter().map(|(_, peer)| *peer).collect(),
+            heartbeats: TricklePhase::draw(timing.summary_interval_max, rng),
+            root: None,
+        }
+    }
+}
+
+impl Membership {
+    /// Marks all peers as alive and their links as confirmed, as if the first heartbeats had
+    /// already been exchanged.
+    pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
+        self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
+        for peer in self.peers.iter_mut() {
+            (peer.status, peer.incarnation) = (PeerStatus::Alive, fx.config.start.incarnation);
+            (peer.last_heard, peer.unconfirmed_since) = (Some(fx.now), None);
+        }
+        self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
+    }
+
+    /// See [`Node::settle`](crate::Node::settle).
+    pub(crate) fn settle<'a>(
+        &mut self,
+        fx: &mut Effects,
+        profile_of: impl Fn(NodeId) -> &'a Profile,
+        latency: impl Fn(NodeId, NodeId) -> Duration,
+    ) {
+        self.skip_greetings(fx);
+        let (me, timing) = (fx.config.node, &fx.config.timing);
+        let own = profile_of(me);
+        self.overlay.set_list(own.neighbours.clone(), LIST_VERSION);
+        self.trickle = Trickle::in_phase(fx.now, timing.summary_interval_max, &own.heartbeats);
+        if let Some((node, beat)) = own.root {
+            self.partition = PartitionDetection::stable(Origin { node, ..fx.me() }, beat, fx.now);
+        }
+        self.due = Due::default();
+        self.due.at(self.trickle.next().min(self.sample.shuffle_at));
+        for peer in self.peers.iter_mut() {
+            let node = peer.addr.node;
+            let (theirs, inbound) = (profile_of(node), latency(node, me));
+            // This is in the future if the last heartbeat would still be on its way.
+            let heard = fx.now + inbound - theirs.heartbeats.since_last;
+            (peer.silent_since, peer.last_heard) = (heard, Some(heard));
+            peer.neighbours = theirs.neighbours.clone();
+            (peer.neighbours_version, peer.seen_version) = (LIST_VERSION, LIST_VERSION);
+            fx.sessions.settle(node, heard, inbound + latency(me, node));
+            self.due.at(fx.now.max(heard + timing.suspect_after));
+        }
+    }
+}

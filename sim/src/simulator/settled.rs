@@ -1,0 +1,61 @@
+//! Starts a network as if it had long been idle, without simulating that time.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use gossip_protocol::settled::{Incarnations, Profile, root_rank};
+use gossip_protocol::{Node, NodeId};
+
+use super::Simulation;
+
+impl Simulation {
+    /// Makes the initial nodes start settled. Call it before the first one starts.
+    pub(super) fn plan_settled_start(&mut self) {
+        let Self { members, addresses, config, rng, .. } = self;
+        let neighbours = |node: u32| members[node as usize - 1].neighbours.iter().copied();
+        let with_degree = |node| (neighbours(node).len(), addresses.peer(node));
+        let nodes = 1..=self.initial_nodes;
+        let profile = |node| Profile::new(neighbours(node).map(with_degree), &config.timing, rng);
+        self.profiles = nodes.clone().map(profile).collect();
+        self.incarnations =
+            (!config.directory.is_empty()).then(|| Incarnations::new(config.directory.len()));
+
+        // The root's beats travel hop by hop, so a node that is further away has an older one.
+        let Some(root) = nodes.min_by_key(|node| root_rank(NodeId(*node))) else { return };
+        let (mut hops, mut hops_max) = (vec![None; members.len()], 0);
+        let mut queue = VecDeque::from([(root, 0)]);
+        while let Some((node, distance)) = queue.pop_front() {
+            if hops[node as usize - 1].is_none() {
+                (hops[node as usize - 1], hops_max) = (Some(distance), distance);
+                queue.extend(neighbours(node).map(|next| (next, distance + 1)));
+            }
+        }
+        for (profile, hops) in self.profiles.iter_mut().zip(hops) {
+            profile.root = hops.map(|hops| (NodeId(root), hops_max - hops));
+        }
+    }
+
+    /// Applies the plan, if there is one, to a node that starts on the member at `index`.
+    pub(super) fn settle(&self, index: usize, node: &mut Node) {
+        if let Some(table) = &self.incarnations
+            && table.on_start(index, node.incarnation())
+        {
+            node.share_incarnations(table.clone());
+        }
+        if !self.profiles.is_empty() {
+            let profile_of = |node: NodeId| &self.profiles[node.0 as usize - 1];
+            node.settle(profile_of, |from, to| self.mean_latency(from, to));
+        }
+    }
+
+    /// The highest mean latency of any link.
+    pub(super) fn slowest_link(&self) -> Duration {
+        let links = self.members.iter().flat_map(|it| it.neighbours.iter().map(|to| (it.id, *to)));
+        links.map(|(from, to)| self.mean_latency(from, NodeId(to))).max().unwrap_or_default()
+    }
+
+    fn mean_latency(&self, from: NodeId, to: NodeId) -> Duration {
+        let on_hosts = self.paths.as_ref().map(|paths| paths.delay(from) + paths.delay(to));
+        self.network.mean_latency(from, to) + on_hosts.unwrap_or_default()
+    }
+}

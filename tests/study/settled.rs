@@ -1,0 +1,83 @@
+//! Studies start from a settled network, whatever their size, length and stop rule.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::Lab;
+
+fn coverage(json: &Value) -> f64 {
+    json["figures"]["coverage"]["mean"].as_f64().unwrap()
+}
+
+fn run_experiment(lab: &Lab, text: &str) -> Vec<Value> {
+    fs::write(lab.directory().join("study.toml"), text).unwrap();
+    lab.json("run-experiment study.toml --out results")["cases"].as_array().unwrap().clone()
+}
+
+#[test]
+fn push_matches_theory_at_any_age() {
+    let text = "topology = 'full'\nnum-nodes = [101, 300]\nstrategy = 'push:fanout=3'\nloss = '20%'\n\
+                repair = 'off'\noverlay = 'fixed'\nmessages = 20\ninterval = ['100ms', '2s']\nseeds = 3";
+    let cases = run_experiment(&Lab::new(), text);
+    assert_eq!(cases.len(), 4);
+    for case in cases {
+        assert!((0.83..0.91).contains(&coverage(&case)), "{case}");
+    }
+}
+
+#[test]
+fn overlay_heals_after_a_mass_crash_at_the_start() {
+    let command = "simulate random 5 -n 500 --repair off --kill 80% -m 30 --interval 1s --seeds 3";
+    for extra in ["", "--warm-up 1", "--settle 5s"] {
+        let coverage = coverage(&Lab::new().json(&format!("{command} --seed 1 {extra}")));
+        assert!((0.80..0.90).contains(&coverage), "{extra}: {coverage}");
+    }
+}
+
+#[test]
+fn copies_to_dead_nodes_are_those_on_the_wire() {
+    let json = Lab::new()
+        .json("simulate star -n 11 --from 1 --kill 3-11 --repair off -m 20 --interval 1s --seed 1");
+    assert_eq!(json["with_text"], json["traffic"]["for_payload"]["datagrams"]);
+}
+
+#[test]
+fn slow_links_work_under_either_stop_rule() {
+    for until in ["quiet", "covered"] {
+        let command = "simulate random 4 -n 200 --delay 4s --repair off --seed 1 --until";
+        assert_eq!(Lab::new().json(&format!("{command} {until}"))["coverage"], 1.0);
+    }
+}
+
+#[test]
+fn slow_links_work_in_a_large_network() {
+    let json = Lab::new().json("simulate random 4 -n 10001 --delay 4s --repair off --seed 1");
+    assert_eq!(json["coverage"], 1.0);
+}
+
+#[test]
+fn leaving_the_topology_is_reported_with_working_advice() {
+    let (lab, ring) = (Lab::new(), "ring -n 1000 --from 1 --delay 50ms --seed 1");
+    for command in
+        ["simulate", "simulate --seeds 2", "compare-strategies --strategies flood --runs 1"]
+    {
+        assert!(lab.ok(&format!("{command} {ring}")).contains("--overlay"), "{command}");
+    }
+    let fixed = lab.json(&format!("simulate {ring} --overlay fixed"));
+    assert!(fixed["last_delivery_hop"] == 500 && fixed["off_topology_share"] == 0.0, "{fixed}");
+    // Links that the scenario itself adds or replaces belong to the topology.
+    let changed = "simulate ring -n 20 -m 9 --add 3 --rewire 3-4 --at 30ms --seed 1";
+    assert_eq!(lab.json(changed)["off_topology_share"], 0.0);
+}
+
+#[test]
+fn faults_and_times_count_from_the_end_of_settling() {
+    let command = "simulate line -n 3 --from 1 --repair off --settle 90s --seed 1";
+    let json = Lab::new().json(command);
+    assert_eq!(json["everywhere_after_us"], 2_000);
+    assert!(json["traffic"]["in_warm_up"]["datagrams"].as_u64() > Some(250), "{json}");
+    // After 90 s of total loss, node 1 would have no neighbour left to send to.
+    let lossy = Lab::new().json(&format!("{command} --loss 100%"));
+    assert!(lossy["copies"] == 1 && lossy["missed"]["lost"] == 1, "{lossy}");
+}
