@@ -78,7 +78,7 @@ fn random_studies_ignore_age_warm_up_and_stop_rule() {
 }
 
 /// The only size at which the method changes: above 100 nodes, `full` has partners from all nodes
-/// and monitors a ring.
+/// and monitors only a few.
 #[test]
 fn full_graph_is_invariant_on_both_sides_of_100_nodes() {
     let effect = Effect { loss: 0.2, ..Effect::default() };

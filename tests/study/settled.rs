@@ -81,3 +81,17 @@ fn faults_and_times_count_from_the_end_of_settling() {
     let lossy = Lab::new().json(&format!("{command} --loss 100%"));
     assert!(lossy["copies"] == 1 && lossy["missed"]["lost"] == 1, "{lossy}");
 }
+
+/// The output explains a theory outside the interval: by rare die-outs, and by up to 1 % for size.
+#[test]
+fn push_theory_is_near_the_interval_of_30_seeds() {
+    let text = "topology = 'full'\nnum-nodes = 300\nloss = ['0%', '20%']\nrepair = 'off'\nmessages = 5\nseeds = 30\n\
+                strategy = ['push:fanout=2', 'push:fanout=3', 'push:fanout=4', 'push:fanout=5']";
+    let cases = run_experiment(&Lab::new(), text);
+    assert_eq!(cases.len(), 8);
+    for figure in cases.iter().map(|case| &case["figures"]["coverage"]) {
+        let [low, theory, high] =
+            ["low_95", "theory", "high_95"].map(|it| figure[it].as_f64().unwrap());
+        assert!((low - 0.01..=high).contains(&theory), "{figure}");
+    }
+}

@@ -50,11 +50,11 @@ Examples:
   gossip simulate random 5 -n 2000 --json | jq .relative_message_redundancy
 
 The simulator runs the real protocol on a virtual clock and network. It opens no sockets, and the
-same seed gives the same run on any machine. A run ends when every node has every message and no
-copy or acknowledgement is outstanding, or after --time-limit of simulated time. The cost per
-message is all traffic until then, except idle traffic such as heartbeats.
-With --until covered, it ends as soon as every node has every message, and a flood without faults
-skips the initial handshakes. Ctrl-C ends the run and prints the results so far.
+same seed gives the same run on any machine. A run starts from a settled network. It ends when every
+node has every message, no copy or acknowledgement is outstanding and each crash is detected, or
+after --time-limit of simulated time. The cost per message is all traffic until then, except idle
+traffic such as heartbeats. With --until covered, it ends as soon as every node has every
+message. Ctrl-C ends the run and prints the results so far.
 
 A fault applies from the start, or from the time of the --at directly after it. NODES is a list
 such as 3,8-12, or a random percentage such as 10%. A run lasts at least until the last fault. A

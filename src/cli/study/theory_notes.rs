@@ -13,6 +13,8 @@ use crate::experiment::comparison::Prediction;
 const PROBABILITY_MIN: f64 = 5e-5;
 const DIE_OUTS: &str = "The theory for coverage is a mean that includes early die-outs: messages \
     lost near their origin. If these are rare, a few runs often have none, and measure more.";
+const OUTSIDE: &str = "A theory for coverage lies outside its interval. It is the limit for very many \
+    nodes, from which 100 nodes differ by up to about 1 %. Also, 1 interval in 20 misses by chance.";
 /// The symbols in the formulas of [`theory::laws`].
 const SYMBOLS: [(&str, &str); 11] = [
     ("n", "the number of nodes"),
@@ -61,10 +63,14 @@ impl Comparison<'_> {
             })
         };
         let of_coverage = self.predictions.iter().filter(|it| it.law.figure == "coverage");
-        let mut notes: Vec<String> = of_coverage.filter_map(note).collect();
+        let mut notes: Vec<String> = of_coverage.clone().filter_map(note).collect();
         if !notes.is_empty() {
             notes.insert(0, DIE_OUTS.into());
         }
+        let is_outside = |Prediction { summary, law, .. }: &&Prediction| {
+            summary.interval.is_some_and(|it| !(it.low..=it.high).contains(&law.value))
+        };
+        notes.extend(of_coverage.clone().find(is_outside).map(|_| OUTSIDE.into()));
         let symbols = symbols(self.predictions.iter().map(|it| it.law.source));
         symbols.into_iter().chain(notes).collect()
     }

@@ -177,3 +177,19 @@ impl Delay {
             + self.host_wait
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_possible_host_wait_is_taken_out() {
+        let ms = Duration::from_millis;
+        for (host_wait, expected) in [(15, 15), (25, 10), (3_600_000, 30)] {
+            let mut delay = Delay::default();
+            delay.on_sample(ms(10), Duration::ZERO, true);
+            delay.on_sample(ms(30), ms(host_wait), true);
+            assert_eq!(delay.latest(), ms(expected), "{host_wait} ms");
+        }
+    }
+}

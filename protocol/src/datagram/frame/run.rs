@@ -89,6 +89,29 @@ mod tests {
     use crate::datagram::outbox::Outbox;
     use crate::{Config, Key, MessageId, Wall};
 
+    #[test]
+    fn expansion_is_bounded() {
+        // The most copies that a frame holds, without payloads.
+        let body = [&[COPIES_MAX][..], &[0; 2 * COPIES_MAX as usize]].concat();
+        let frames_after_100_runs = |path| {
+            let copy = Rumor {
+                id: MessageId::new(1, 1, 1),
+                sent_at: Wall(0),
+                relays: 1,
+                repaired: false,
+                hops: 1,
+                path,
+                payload: &[],
+                annotation: &[],
+            };
+            let mut frames = Frames::from_iter([Frame::Rumor(copy)]);
+            (0..100).for_each(|_| _ = unpack(NodeId(1), &body, &mut frames));
+            frames.len()
+        };
+        assert_eq!(frames_after_100_runs(&[1]), 1 + 20 * usize::from(COPIES_MAX));
+        assert_eq!(frames_after_100_runs(&[1; EXPANSION_MAX + 1]), 1);
+    }
+
     proptest! {
         #[test]
         fn packed_run_parses_to_the_same_copies(
