@@ -220,7 +220,7 @@ impl Links {
         let timeout = if self.has_recent_loss() {
             in_flight::quick_timeout(rtt, timing)
         } else {
-            record.in_flight.ack_timeout(rtt, self.ack_time, self.has_lag, timing)
+            record.in_flight.ack_timeout(rtt, self.ack_time, self.list.len(), self.has_lag, timing)
         };
         if !self.is_window_nearly_full {
             return timeout;

@@ -25,6 +25,8 @@ const INITIAL_PROBE_DIVISOR: u32 = 32;
 /// `UNKNOWN_DETOUR_RTTS` RTTs, which allows for 32 hops.
 const DETOUR_RTTS: u32 = 4;
 const UNKNOWN_DETOUR_RTTS: u32 = 16;
+/// The same for a node with two links. It may be on a ring, where the detour is a full lap.
+const UNKNOWN_LAP_RTTS: u32 = 64;
 
 /// A sample of the acknowledgement time is capped at this multiple of the current timeout: the
 /// smoothed time plus a margin of at least `OUTLIER_MARGIN_MIN`. Otherwise one pause of a node
@@ -111,6 +113,7 @@ impl InFlight {
         &self,
         rtt: RoundTrip,
         overall: RoundTrip,
+        degree: usize,
         is_urgent: bool,
         timing: &Timing,
     ) -> Duration {
@@ -122,7 +125,8 @@ impl InFlight {
             return measured.map_or(timing.ack_timeout_max, |it| it.min(timing.ack_timeout_max));
         };
         let has_sample = self.ack_time.smoothed().is_some();
-        let detour = rtt * if has_sample { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
+        let unknown = if degree == 2 { UNKNOWN_LAP_RTTS } else { UNKNOWN_DETOUR_RTTS };
+        let detour = rtt * if has_sample { DETOUR_RTTS } else { unknown };
         let timeout = measured.unwrap_or(timing.ack_timeout_initial.max(timeout_min)).max(detour);
         let detour_max = rtt * if is_urgent { DETOUR_RTTS } else { UNKNOWN_DETOUR_RTTS };
         timeout.min(timing.ack_timeout_max.max(detour_max))
