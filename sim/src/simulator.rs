@@ -420,6 +420,7 @@ impl Simulation {
         let received_before = node.rumors_received();
         let differing_before = node.summaries_differing();
         node.lend_buffers(std::mem::take(&mut self.buffers));
+        settled::lend(self.incarnations.as_ref(), index, node);
         act(node, now, &mut self.out);
         if let Some(applications) = &mut self.applications {
             let began_to_leave = applications.drive(index, self.at, node, now);
@@ -453,6 +454,7 @@ impl Simulation {
             self.last_activity_at = *time;
         }
         *buffers = node.take_buffers();
+        node.set_incarnations(None);
         // A node that has left stays until its fault injector has sent all delayed datagrams, but
         // not beyond its deadline for leaving.
         let has_left = member.leaving && node.has_left(now);
@@ -568,6 +570,7 @@ impl Simulation {
         assert!(member.life == Life::Up, "node {node} is not up");
         let now = member.now(self.at);
         let node = member.node.as_mut().expect("a node that is up");
+        settled::lend(self.incarnations.as_ref(), index, node);
         let id = node.send_anyway_on(now, topic, payload, relays)?;
         self.checker.accepted(
             self.at,

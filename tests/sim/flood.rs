@@ -72,9 +72,7 @@ fn long_paths_cost_no_more() {
     }
 }
 
-/// A message from the hub or from a leaf costs two datagrams on each of the 49 links. That must
-/// hold although the message overtakes the first heartbeats, and so travels over links that are not
-/// established yet.
+/// A message from the hub or from a leaf costs two datagrams on each of the 49 links.
 #[test]
 fn hub_gets_one_ack_per_leaf() {
     let graph = graph(Kind::Star, 50, 1);
@@ -193,10 +191,9 @@ fn idontwant_saves_payloads_on_narrow_links() {
     }
 }
 
-/// An experiment that only runs until all nodes have the messages skips some of the traffic that
-/// sets up links. The messages must spread exactly as in a full run.
+/// The stop rule must not change how the messages spread.
 #[test]
-fn skipping_handshakes_keeps_the_spread() {
+fn until_covered_keeps_the_spread() {
     let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);
     for strategy in ["flood", "mongering", "push-pull", "mesh"] {
         let [until_quiet, until_covered] = [Until::Quiet, Until::Covered].map(|until| {
@@ -205,11 +202,6 @@ fn skipping_handshakes_keeps_the_spread() {
             experiment.run(&graph).unwrap()
         });
         assert_eq!(until_quiet.messages, until_covered.messages, "{strategy}");
-        let saved = until_quiet.counters.control_datagrams_sent
-            - until_covered.counters.control_datagrams_sent;
-        // Only a flood skips handshakes. It must save more than one datagram for each end of a
-        // link.
-        assert!(strategy != "flood" || saved > 200 * 4, "{strategy}: {saved}");
     }
 }
 

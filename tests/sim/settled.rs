@@ -141,5 +141,5 @@ fn copies_that_wait_for_a_session_count_only_if_sent() {
     simulation.send(1, "banana", 1).unwrap();
     simulation.run_for(secs(5)).unwrap();
     let counters = simulation.counters();
-    assert_eq!((counters.rumors_sent, counters.rumors_received), (11 * 10, 11 * 10));
+    assert_eq!((counters.rumors_sent, counters.rumor_datagrams_sent), (11 * 10, 11 * 10));
 }

@@ -10,7 +10,7 @@
 use std::net::SocketAddr;
 
 use rtt_schedule::RttSchedule;
-pub(super) use rtt_schedule::rtt_allowance;
+pub(super) use rtt_schedule::{HEARTBEATS_PER_SAMPLE, rtt_allowance};
 
 use super::peer_list::PeerList;
 use crate::ids::link::{Link, LinkId, LinkState, count_scan};

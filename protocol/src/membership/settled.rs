@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::{Rng, RngExt};
 
 use super::Membership;
 use super::overlay::ordered_for_healing;
 use super::partition::PartitionDetection;
 use super::peer_list::PeerList;
-use super::peers::PeerStatus;
+use super::peers::{HEARTBEATS_PER_SAMPLE, PeerStatus};
 use crate::config::Timing;
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin, PeerAddr};
-use crate::time::timers::{Due, Trickle, TricklePhase};
+use crate::time::timers::{Due, Trickle, TricklePhase, between};
 
 /// The version of a neighbour list that has never changed.
 const LIST_VERSION: u32 = 1;
@@ -59,7 +59,7 @@ impl Membership {
         &mut self,
         fx: &mut Effects,
         profile_of: impl Fn(NodeId) -> &'a Profile,
-        latency: impl Fn(NodeId, NodeId) -> Duration,
+        latency: impl Fn(NodeId, NodeId) -> (Duration, Duration),
     ) {
         self.skip_greetings(fx);
         let (me, timing) = (fx.config.node, &fx.config.timing);
@@ -71,15 +71,25 @@ impl Membership {
         }
         self.due = Due::default();
         self.due.at(self.trickle.next().min(self.sample.shuffle_at));
+        let since_sample = fx.rng.random_range(0..=HEARTBEATS_PER_SAMPLE);
+        let sample_age =
+            own.heartbeats.since_last + timing.summary_interval_max * since_sample.into();
         for peer in self.peers.iter_mut() {
             let node = peer.addr.node;
-            let (theirs, inbound) = (profile_of(node), latency(node, me));
-            // This is in the future if the last heartbeat would still be on its way.
-            let heard = fx.now + inbound - theirs.heartbeats.since_last;
+            let theirs = profile_of(node);
+            let [inbound, outbound] = [latency(node, me), latency(me, node)]
+                .map(|(low, high)| between(&mut fx.rng, low, high));
+            // A long RTT is measured periodically, so the peer may have last sent an echo.
+            let is_long = inbound + outbound > timing.probe_interval;
+            let echo_age = sample_age.checked_sub(outbound).filter(|_| is_long);
+            let age = theirs.heartbeats.since_last.min(echo_age.unwrap_or(Duration::MAX));
+            peer.rtt_schedule.heartbeats_since_sample = since_sample;
+            // This is in the future if that datagram would still be on its way.
+            let heard = fx.now + inbound - age;
             (peer.silent_since, peer.last_heard) = (heard, Some(heard));
             peer.neighbours = theirs.neighbours.clone();
             (peer.neighbours_version, peer.seen_version) = (LIST_VERSION, LIST_VERSION);
-            fx.sessions.settle(node, heard, inbound + latency(me, node));
+            fx.sessions.settle(node, heard, inbound + outbound);
             self.due.at(fx.now.max(heard + timing.suspect_after));
         }
     }

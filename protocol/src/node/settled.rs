@@ -19,22 +19,22 @@ impl Node {
     }
 
     /// Like [`Node::skip_greetings`], but the node also knows its neighbours' links and RTTs, and
-    /// its heartbeats have their idle rate. `latency` takes a sender and a receiver. Not a stable
-    /// API.
+    /// its heartbeats have their idle rate. `latency` gives the lowest and highest latency from a
+    /// sender to a receiver. Not a stable API.
     #[doc(hidden)]
     pub fn settle<'a>(
         &mut self,
         profile_of: impl Fn(NodeId) -> &'a Profile,
-        latency: impl Fn(NodeId, NodeId) -> Duration,
+        latency: impl Fn(NodeId, NodeId) -> (Duration, Duration),
     ) {
         self.membership.settle(&mut self.fx, profile_of, latency);
         self.sync_layers();
         self.update_catch_up();
     }
 
-    /// Needs no handshake with the nodes that share this table. Not a stable API.
+    /// Needs no handshake with the nodes in this table, until the next call. Not a stable API.
     #[doc(hidden)]
-    pub fn share_incarnations(&mut self, table: Incarnations) {
-        self.fx.sessions.incarnations = Some(table);
+    pub fn set_incarnations(&mut self, table: Option<Incarnations>) {
+        self.fx.sessions.incarnations = table;
     }
 }

@@ -1,12 +1,19 @@
 //! Starts a network as if it had long been idle, without simulating that time.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::settled::{Incarnations, Profile, root_rank};
 use gossip_protocol::{Node, NodeId};
 
 use super::Simulation;
+
+/// Gives the table to a node that is in it. The next flush takes it back, so that a restart can
+/// change it without a copy.
+pub(super) fn lend(table: Option<&Incarnations>, index: usize, node: &mut Node) {
+    node.set_incarnations(table.filter(|it| index < it.len()).cloned());
+}
 
 impl Simulation {
     /// Makes the initial nodes start settled. Call it before the first one starts.
@@ -18,7 +25,7 @@ impl Simulation {
         let profile = |node| Profile::new(neighbours(node).map(with_degree), &config.timing, rng);
         self.profiles = nodes.clone().map(profile).collect();
         self.incarnations =
-            (!config.directory.is_empty()).then(|| Incarnations::new(config.directory.len()));
+            (!config.directory.is_empty()).then(|| Arc::new(vec![1; config.directory.len()]));
 
         // The root's beats travel hop by hop, so a node that is further away has an older one.
         let Some(root) = nodes.min_by_key(|node| root_rank(NodeId(*node))) else { return };
@@ -36,26 +43,27 @@ impl Simulation {
     }
 
     /// Applies the plan, if there is one, to a node that starts on the member at `index`.
-    pub(super) fn settle(&self, index: usize, node: &mut Node) {
-        if let Some(table) = &self.incarnations
-            && table.on_start(index, node.incarnation())
-        {
-            node.share_incarnations(table.clone());
+    pub(super) fn settle(&mut self, index: usize, node: &mut Node) {
+        if let Some(table) = self.incarnations.as_mut().filter(|it| index < it.len()) {
+            Arc::make_mut(table)[index] = node.incarnation();
         }
         if !self.profiles.is_empty() {
             let profile_of = |node: NodeId| &self.profiles[node.0 as usize - 1];
-            node.settle(profile_of, |from, to| self.mean_latency(from, to));
+            node.settle(profile_of, |from, to| self.latency_range(from, to));
         }
     }
 
-    /// The highest mean latency of any link.
+    /// The highest latency of any link.
     pub(super) fn slowest_link(&self) -> Duration {
         let links = self.members.iter().flat_map(|it| it.neighbours.iter().map(|to| (it.id, *to)));
-        links.map(|(from, to)| self.mean_latency(from, NodeId(to))).max().unwrap_or_default()
+        links.map(|(from, to)| self.latency_range(from, NodeId(to)).1).max().unwrap_or_default()
     }
 
-    fn mean_latency(&self, from: NodeId, to: NodeId) -> Duration {
+    /// The lowest and highest latency of a datagram that meets no queue.
+    fn latency_range(&self, from: NodeId, to: NodeId) -> (Duration, Duration) {
         let on_hosts = self.paths.as_ref().map(|paths| paths.delay(from) + paths.delay(to));
-        self.network.mean_latency(from, to) + on_hosts.unwrap_or_default()
+        let (latency, jitter) = self.network.latency_and_jitter(from, to);
+        let lowest = latency + on_hosts.unwrap_or_default();
+        (lowest, lowest + jitter)
     }
 }

@@ -203,15 +203,15 @@ impl Network {
         self.links.get(&(a.0.min(b.0), a.0.max(b.0)))
     }
 
-    /// The mean latency of a datagram that meets no queue. Of measured times, it takes the median.
-    pub(super) fn mean_latency(&self, from: NodeId, to: NodeId) -> Duration {
+    /// A path's latency, and the most that jitter adds. Of measured times, it takes the median.
+    pub(super) fn latency_and_jitter(&self, from: NodeId, to: NodeId) -> (Duration, Duration) {
         let link = self.link(from, to);
         let measured = self.hop_times.first().and_then(|it| it.get(it.len() / 2).copied());
         let rules =
             self.rules.iter().filter(|it| it.concerns_sender(from) && it.concerns_receiver(to));
-        self.own_latency(link, from, to).or(measured).unwrap_or(self.latency)
-            + link.map_or(Duration::ZERO, |it| it.jitter / 2)
-            + rules.map(|it| it.effect.delay + it.effect.jitter / 2).sum::<Duration>()
+        let latency = self.own_latency(link, from, to).or(measured).unwrap_or(self.latency);
+        let jitter = link.map_or(Duration::ZERO, |it| it.jitter);
+        rules.fold((latency, jitter), |sum, it| (sum.0 + it.effect.delay, sum.1 + it.effect.jitter))
     }
 
     /// Counts a datagram as traffic, and decides how many copies of it arrive, after what delay,

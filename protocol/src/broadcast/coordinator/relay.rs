@@ -581,6 +581,7 @@ mod tests {
             };
             network.feed(1, neighbour, &[Frame::Rumor(rumor)]);
         }
+        network.flush_all();
         let counters = network.node(1).status().counters;
         let copies = u64::from(degree);
         assert_eq!((counters.rumors_received, counters.rumors_sent), (copies, copies));

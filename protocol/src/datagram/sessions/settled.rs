@@ -1,7 +1,6 @@
 //! Sessions that a simulator provides, so that a study does not measure handshakes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::session::Session;
@@ -10,23 +9,9 @@ use crate::config::Config;
 use crate::ids::{Incarnation, NodeId};
 use crate::time::Monotonic;
 
-/// The current incarnation of each node in [`Config::directory`]. Nodes that share this table have
-/// a session with each other whenever they need one. Clones refer to the same table.
-#[derive(Clone, Debug)]
-pub struct Incarnations(Arc<Vec<AtomicU64>>);
-
-impl Incarnations {
-    /// Returns the table for a directory of this many nodes, each in its first incarnation.
-    #[must_use]
-    pub fn new(nodes: usize) -> Self {
-        Self(Arc::new((0..nodes).map(|_| AtomicU64::new(1)).collect()))
-    }
-
-    /// Records the start of the node at this index. Returns whether the directory has that node.
-    pub fn on_start(&self, index: usize, incarnation: Incarnation) -> bool {
-        self.0.get(index).map(|it| it.store(incarnation, Ordering::Relaxed)).is_some()
-    }
-}
+/// The current incarnation of each node in [`Config::directory`], in its order. Nodes that are given
+/// this table have a session with each other whenever they need one.
+pub type Incarnations = Arc<Vec<Incarnation>>;
 
 impl Sessions {
     /// Sets when a neighbour was last heard, and its RTT.
@@ -41,14 +26,14 @@ impl Sessions {
         }
     }
 
-    /// If the node shares [`Incarnations`] with `node`, ensures a usable session with it.
+    /// If [`Incarnations`] has `node`, ensures a usable session with it.
     #[inline]
     pub(crate) fn introduce(&mut self, config: &Config, now: Monotonic, node: NodeId) {
-        let Some(Incarnations(table)) = &self.incarnations else { return };
+        let Some(table) = &self.incarnations else { return };
         let Ok(position) = config.directory.binary_search_by_key(&node, |it| it.node) else {
             return;
         };
-        let theirs = table[position].load(Ordering::Relaxed);
+        let theirs = table[position];
         let session = self.index_of(node).ok().and_then(|index| self.peers[index].newest.as_mut());
         match session.filter(|session| session.incarnation >= theirs) {
             Some(session) => session.heard = now,

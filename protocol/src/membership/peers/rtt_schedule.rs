@@ -12,7 +12,7 @@ use crate::time::round_trip::RoundTrip;
 
 /// A long RTT is measured again after this many heartbeats, because it may be due to temporary
 /// queueing.
-const HEARTBEATS_PER_SAMPLE: u8 = 8;
+pub(in crate::membership) const HEARTBEATS_PER_SAMPLE: u8 = 8;
 /// If the RTT jumps to more than this, it is measured again, because the peer may only have been
 /// busy.
 const CONFIRM_ABOVE: Duration = Duration::from_millis(10);
@@ -30,7 +30,7 @@ fn allowance(rtt: RoundTrip, timing: &Timing) -> Duration {
 /// Decides which heartbeats to one neighbour carry a timestamp.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RttSchedule {
-    heartbeats_since_sample: u8,
+    pub(in crate::membership) heartbeats_since_sample: u8,
     /// Until this time, the reply to the last measurement may still be in flight.
     awaited_until: Monotonic,
 }
