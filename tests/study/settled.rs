@@ -95,3 +95,13 @@ fn push_theory_is_near_the_interval_of_30_seeds() {
         assert!((low - 0.01..=high).contains(&theory), "{figure}");
     }
 }
+
+#[test]
+fn only_processes_with_random_partners_are_said_to_need_handshakes() {
+    let mentions = |options: &str| {
+        let command = "compare-strategies ring -n 4 --strategies push --runs 1 --warm-up 0";
+        Lab::new().ok(&format!("{command} {options}")).contains("handshake")
+    };
+    assert!(mentions("--partners everybody --world both"));
+    assert!(!mentions("--partners everybody") && !mentions("--world both"));
+}
