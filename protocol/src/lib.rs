@@ -185,6 +185,7 @@ mod node;
 #[doc(hidden)]
 pub mod observation {
     pub use crate::datagram::observer::Observer;
+    pub use crate::node::queries::LinkBelief;
     pub use crate::report::observation::{Arrival, Datagram, FrameGroup, Purpose};
 }
 mod report;

@@ -46,7 +46,7 @@ mod encoded;
 mod members;
 mod options;
 mod persistence;
-mod queries;
+pub(crate) mod queries;
 mod report_once;
 mod retained;
 mod security;

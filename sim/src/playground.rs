@@ -9,18 +9,20 @@
 
 use std::collections::VecDeque;
 
-use gossip_protocol::strategy;
-use serde::Deserialize;
+use gossip_protocol::{StrategyChoice, strategy};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::simulator::Violation;
 use crate::simulator::experiment::script::ScriptError;
 use crate::topology::{self, kind};
 
+mod beliefs;
 pub mod event;
 mod experiment_file;
 mod playback;
 mod run;
+mod shell_script;
 #[cfg(test)]
 mod tests;
 
@@ -35,7 +37,7 @@ const WINDOW_US_MAX: u64 = 10_000_000;
 const PLAYBACKS_MAX: usize = 4;
 
 /// Answers the page's requests.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Playground {
     /// The run that a page starts with, unless its URL contains a run.
     first: Run,
@@ -49,12 +51,15 @@ enum Request {
     /// Asks for the initial run and for what the engine supports: strategies, topologies and
     /// rewinding.
     Hello {},
-    /// Validates a run, and returns it with its defaults, its layout and its command.
+    /// Validates a run, and returns it with its defaults, layout, command and predicted coverage.
     Open { run: Run },
     /// Returns the events after `after` (or from the start) and up to `until`, in microseconds.
     Events { run: Run, after: Option<u64>, until: u64 },
     /// Returns the run as an experiment file.
     Experiment { run: Run },
+    /// Returns the run as a shell script, given the time from which it is quiet.
+    #[serde(rename_all = "kebab-case")]
+    Script { run: Run, until_ms: u32 },
 }
 
 /// Why a request is refused.
@@ -78,6 +83,12 @@ pub enum Error {
     /// The protocol has a bug.
     #[error("the protocol broke an invariant, which is a bug: {0}")]
     Violation(#[from] Violation),
+}
+
+impl Default for Playground {
+    fn default() -> Self {
+        Self { first: Run::introductory(), playbacks: VecDeque::new() }
+    }
 }
 
 impl Playground {
@@ -105,14 +116,24 @@ impl Playground {
                 "canRewind": true,
                 "run": self.first,
                 "strategies": strategy_names(),
+                "forms": strategy_forms(),
                 "topologies": kind::ALL.iter().map(|entry| entry.name).collect::<Vec<_>>(),
             }),
             Request::Open { run } => {
-                let layout = run.layout(&run.graph()?);
-                json!({ "layout": layout, "command": run.command(), "run": run })
+                let graph = run.graph()?;
+                let theory = run.predicted_coverage(&graph)?;
+                json!({
+                    "layout": run.layout(&graph),
+                    "command": run.command(),
+                    "theory": theory.map(|it| json!({ "coverage": it.value, "source": it.source })),
+                    "run": run,
+                })
             }
             Request::Events { run, after, until } => return self.events(run, after, until),
             Request::Experiment { run } => json!({ "text": experiment_file::text(&run)? }),
+            Request::Script { run, until_ms } => {
+                json!({ "text": shell_script::text(&run, until_ms)? })
+            }
         };
         Ok(answer.to_string())
     }
@@ -131,6 +152,17 @@ impl Playground {
         self.playbacks.truncate(PLAYBACKS_MAX);
         Ok(batch)
     }
+}
+
+/// Each strategy's name, summary and parameters, from which the page builds its controls.
+#[doc(hidden)]
+#[must_use]
+pub fn strategy_forms() -> impl Serialize {
+    let form = |it: StrategyChoice| {
+        let (name, summary, fields) = (it.name(), it.summary(), it.fields());
+        json!({ "name": name, "summary": summary, "fields": fields })
+    };
+    strategy::all().map(form).collect::<Vec<_>>()
 }
 
 /// The names of the strategies that this program has.

@@ -1,11 +1,6 @@
 //! Starts the page's server and opens the browser, for `open-playground` and `open-network`.
 
-use std::env;
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
-
-use super::{Error, Global, args, output};
+use super::{Error, Global, args, browser, output};
 use crate::api;
 use crate::page::Server;
 
@@ -29,21 +24,7 @@ pub(crate) fn start(global: &Global, options: &PageOptions, what: &str) -> Resul
     let document = api::PageOpened { url: server.url.clone() };
     output::answer(global, &document, &format!("{what} is at {}\n", server.url))?;
     if !options.no_browser {
-        open_browser(&server.launch_url);
+        browser::open(&server.launch_url);
     }
     Ok(server)
-}
-
-/// Runs `$BROWSER`, or the system's program for opening addresses, without waiting for it.
-fn open_browser(url: &str) {
-    let opener = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
-    let program = env::var_os("BROWSER").filter(|it| !it.is_empty());
-    let program = program.unwrap_or_else(|| OsString::from(opener));
-    let mut command = Command::new(&program);
-    command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // In a process group of its own, the browser does not get the terminal's Ctrl-C.
-    if let Err(error) = command.process_group(0).spawn() {
-        let program = program.display();
-        output::note(&format!("cannot run {program}: {error}; open the address in a browser"));
-    }
 }

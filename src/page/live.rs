@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, after, select};
 use gossip_sim::playground::event::{Change, Layout};
-use gossip_sim::playground::strategy_names;
+use gossip_sim::playground::{strategy_forms, strategy_names};
 use gossip_sim::simulator::experiment::script::{Operation, ScriptError, command_line};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -201,10 +201,12 @@ impl Live {
         let record = self.record()?.ok_or(Error::Stopped)?;
         match serde_json::from_slice(request)? {
             Request::Hello {} => {
-                let strategies = strategy_names();
-                return Ok(
-                    json!({ "canRewind": false, "network": self.name, "strategies": strategies }),
-                );
+                return Ok(json!({
+                    "canRewind": false,
+                    "network": self.name,
+                    "strategies": strategy_names(),
+                    "forms": strategy_forms(),
+                }));
             }
             Request::Act { action } => self.act(&record, &action)?,
             Request::SlowMotion { milliseconds } => self.set_slow_motion(&record, milliseconds)?,

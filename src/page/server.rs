@@ -48,9 +48,11 @@ macro_rules! files {
 /// The page's files by name. The first ones are shared with the page that replays a message.
 const FILES: &[(&str, &str)] = files! {
     "../picture/page/": "page.css" "drawing.js";
-    "web/": "index.html" "style.css" "controls.js" "curve.js" "diagram.js" "dom.js" "graph.js"
-        "link.js" "live.js" "log.js" "main.js" "model.js" "pane.js" "settings.js" "simulated.js"
-        "stories.js" "time.js" "transport.js" "words.js";
+    "web/": "index.html" "style.css" "charts.js" "controls.js" "diagram.js" "dom.js" "figures.js"
+        "graph.js" "keys.js" "legend.js" "lesson.js" "link.js" "live.js" "log.js" "main.js"
+        "marks.js" "model.js" "moments.js" "narration.js" "overlay.js" "pane.js" "settings.js"
+        "simulated.js" "stories.js" "strategy.js" "terminal.js" "time.js" "transport.js"
+        "tuning.js" "words.js";
 };
 
 /// A running server, which stops accepting connections when dropped.
@@ -113,9 +115,11 @@ impl Site {
         if !is_same_origin(&request) {
             return refuse(request, "403 Forbidden", "foreign Host or Origin");
         }
+        // Only a GET uses the address up. Some openers first check it with a HEAD.
+        let is_get = request.method == "GET";
         let is_launch = is(&self.launch_token)
             && clock::monotonic() < self.launch_by
-            && !self.is_launched.swap(true, Ordering::Relaxed);
+            && !self.is_launched.fetch_or(is_get, Ordering::Relaxed);
         if !is_launch && !is(&self.token) {
             return refuse(request, "403 Forbidden", "open the address that the command printed");
         }
@@ -124,6 +128,7 @@ impl Site {
                 let location = format!("Location: /{}/", self.token);
                 request.respond("303 See Other", &with_headers(&location), "")
             }
+            ("HEAD", None) => respond(request, "200 OK", "text/html", ""),
             ("GET", Some("events")) => self.stream(request),
             ("POST", Some("ask")) => match request.body(REQUEST_BYTES_MAX)? {
                 Some(body) => {

@@ -22,6 +22,8 @@
 //! lost one; see `overlay`. Flow control *awaits* a link if it waits for the peer's
 //! acknowledgements before it accepts more messages.
 
+use std::ops::Range;
+
 use super::Membership;
 use super::peers::{Peer, PeerStatus, rtt_allowance};
 use crate::datagram::frame::Frame;
@@ -38,6 +40,16 @@ mod lost;
 enum Failure {
     Node,
     Link,
+}
+
+impl Peer {
+    /// The period at whose end the peer is suspected. It runs from the peer's last datagram or, if
+    /// that is earlier, from when the link became unconfirmed.
+    pub(crate) fn suspicion_timer(&self, fx: &Effects) -> Range<Monotonic> {
+        let start =
+            self.unconfirmed_since.map_or(self.silent_since, |since| since.min(self.silent_since));
+        start..start + fx.config.timing.suspect_after + rtt_allowance(fx, self.addr.node)
+    }
 }
 
 impl Membership {
@@ -210,14 +222,7 @@ impl Membership {
             let Some(peer) = self.peers.get(node) else { continue };
             match peer.status {
                 PeerStatus::Alive => {
-                    // The timeout runs from the peer's last datagram or, if that is earlier, from
-                    // when the link became unconfirmed.
-                    let doubtful_since = peer
-                        .unconfirmed_since
-                        .map_or(peer.silent_since, |since| since.min(peer.silent_since));
-                    let timing = &fx.config.timing;
-                    let suspect_at =
-                        doubtful_since + timing.suspect_after + rtt_allowance(fx, node);
+                    let suspect_at = peer.suspicion_timer(fx).end;
                     if suspect_at <= fx.now {
                         let next = fx.now;
                         self.set_status(fx, node, PeerStatus::Suspected { probes: 0, next });

@@ -1,5 +1,6 @@
 //! Read-only queries about a node, its neighbours and its messages.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::Node;
@@ -10,6 +11,19 @@ use crate::membership::peers::Peer;
 use crate::report::observation::Arrival;
 use crate::report::traffic::TrafficCounters;
 use crate::report::{Holding, MessageInfo, MessagePage, MessageQuery, PeerInfo, PeerState, Status};
+use crate::time::Monotonic;
+
+/// A node's own state for the link to a neighbour.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkBelief {
+    /// The neighbour.
+    pub peer: NodeId,
+    /// From the neighbour's last sign of life until it is suspected.
+    pub suspicion_timer: Range<Monotonic>,
+    /// Whether the strategy has learned to send no copies on the link.
+    pub is_lazy: bool,
+}
 
 impl Node {
     /// Returns one page of the stored messages that match `query`, without marking them as read.
@@ -36,6 +50,21 @@ impl Node {
     pub fn links(&self) -> Vec<(NodeId, PeerState)> {
         let known = self.membership.peers.iter();
         known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
+    }
+
+    /// Returns the state of each link in use. Whether one is lazy can depend on the `message`;
+    /// without one, none is. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn link_beliefs(&self, message: Option<MessageId>) -> Vec<LinkBelief> {
+        let strategy = &self.broadcast.strategy.handlers;
+        let message = message.filter(|_| strategy.learns_routes());
+        let belief = |peer: &Peer| LinkBelief {
+            peer: peer.addr.node,
+            suspicion_timer: peer.suspicion_timer(&self.fx),
+            is_lazy: message.is_some_and(|id| !strategy.is_eager(id, peer.link)),
+        };
+        self.membership.peers.iter().filter(|peer| peer.is_linked()).map(belief).collect()
     }
 
     /// Returns a stored message, or `None` if it is unknown or was evicted.

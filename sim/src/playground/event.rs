@@ -12,6 +12,9 @@ use serde::Serialize;
 use crate::layout::Arrangement;
 use crate::topology::file::Labels;
 
+/// Successive multiples of this angle spread evenly around a circle.
+const GOLDEN_ANGLE: f64 = 2.399_963;
+
 /// A change and its time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Event {
@@ -180,11 +183,19 @@ impl Layout {
         }
     }
 
+    /// Fills a disc evenly, with node 1 in the middle. For copies that do not follow the links.
+    pub(super) fn disc(nodes: u32) -> Self {
+        let place = |n: u32| {
+            let (sin, cos) = (GOLDEN_ANGLE * f64::from(n)).sin_cos();
+            let radius = if n == 1 { 0.0 } else { f64::from(n).sqrt() };
+            PlacedNode { n, x: radius * cos, y: radius * sin, d: 1.0, label: None }
+        };
+        Self { nodes: (1..=nodes).map(place).collect(), bends: Vec::new() }
+    }
+
     /// Places a node that has no position yet outside the others, which stay where they are.
     /// Returns whether it was new.
     pub fn add(&mut self, n: u32) -> bool {
-        /// Successive multiples of this angle spread evenly around a circle.
-        const GOLDEN_ANGLE: f64 = 2.399_963;
         if self.nodes.iter().any(|node| node.n == n) {
             return false;
         }

@@ -2,12 +2,14 @@
 //!
 //! Times of type `u64` are microseconds since the start of the run, unless their name has a unit.
 
+use std::mem::take;
 use std::time::Duration;
 
 use gossip_protocol::{NodeId, PeerState};
 use serde::Serialize;
 
 use super::Error;
+use super::beliefs::{Belief, BeliefTracker};
 use super::event::{Change, Event, Fault, NodeState, micros};
 use super::run::{DURATION_MAX, Run};
 use crate::simulator::experiment::script::{Operation, others, ranges};
@@ -34,6 +36,7 @@ pub(super) struct Playback {
     step_count: u64,
     delivery_count: u64,
     events: Vec<Event>,
+    beliefs: Vec<Belief>,
 }
 
 /// What the page has been told about one node.
@@ -43,12 +46,14 @@ struct Reported {
     peers: Vec<(NodeId, PeerState)>,
     /// The index of the next message in the node's store.
     next_message: u64,
+    beliefs: BeliefTracker,
 }
 
 /// The events of a period.
 #[derive(Debug, Serialize)]
 pub(super) struct Batch {
     events: Vec<Event>,
+    beliefs: Vec<Belief>,
     /// The end of the period.
     until: u64,
     /// Whether the run has reached a limit.
@@ -68,12 +73,19 @@ impl Playback {
             step_count: 0,
             delivery_count: 0,
             events: vec![Event::new(Duration::ZERO, strategy)],
+            beliefs: Vec::new(),
             run,
         };
         playback.report_states();
+        // The links of a settled network are there before any node has run.
+        (1..=playback.run.nodes).for_each(|node| playback.report_node(node));
         if let Some(until) = until {
             playback.advance(until, false)?;
+        }
+        playback.report_beliefs(&playback.run.all_nodes());
+        if until.is_some() {
             playback.events.clear();
+            playback.beliefs.clear();
         }
         Ok(playback)
     }
@@ -88,7 +100,8 @@ impl Playback {
     pub(super) fn play(&mut self, until: u64) -> Result<Batch, Error> {
         let until = self.advance(until, true)?;
         let ended = self.is_exhausted() || until >= micros(DURATION_MAX);
-        Ok(Batch { events: std::mem::take(&mut self.events), until, ended })
+        let (events, beliefs) = (take(&mut self.events), take(&mut self.beliefs));
+        Ok(Batch { events, beliefs, until, ended })
     }
 
     /// Whether the run has reached [`STEPS_MAX`] or [`REPORTED_MAX`].
@@ -104,8 +117,10 @@ impl Playback {
         while !self.is_exhausted() {
             let Some(tap) = self.simulation.step(until_ns, keeps_events)? else { break };
             self.step_count += 1;
-            self.report(tap);
-            if !keeps_events {
+            let active = self.report(tap);
+            if keeps_events {
+                self.report_beliefs(&active);
+            } else {
                 self.events.clear();
             }
         }
@@ -116,17 +131,24 @@ impl Playback {
     }
 
     /// Reports what happened in one step of the simulation: `active` has the nodes that ran, and
-    /// `departures` the datagrams that they sent.
-    fn report(&mut self, Tap { active, departures, is_action }: Tap) {
+    /// `departures` the datagrams that they sent. Returns `active`.
+    fn report(&mut self, Tap { active, departures, is_action }: Tap) -> Vec<u32> {
         self.report_actions();
         if is_action {
             self.report_states();
         }
-        active.into_iter().for_each(|node| self.report_node(node));
+        active.iter().for_each(|node| self.report_node(*node));
         let (at, latency) = (self.simulation.elapsed(), self.run.latency());
         self.events.extend(departures.into_iter().map(|Departure { number, from, datagram }| {
             Event::datagram(at, (Some(number), from), datagram, latency)
         }));
+        active
+    }
+
+    fn report_beliefs(&mut self, nodes: &[u32]) {
+        for &node in nodes {
+            self.nodes[node as usize - 1].beliefs.report(&self.simulation, node, &mut self.beliefs);
+        }
     }
 
     /// Reports the actions that are due, and what they do to the network.
@@ -188,6 +210,7 @@ impl Playback {
         self.delivery_count += arrivals.len() as u64;
         let start = self.simulation.wall(Duration::ZERO);
         for arrival in arrivals {
+            reported.beliefs.message = Some(arrival.id);
             let sent = Duration::from_nanos(arrival.sent_at.0.saturating_sub(start.0));
             self.events.push(Event::received(at, sent, node, arrival));
         }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Error;
 use super::event::Layout;
+use crate::analysis::theory::{self, Law, Shape};
 use crate::simulator::Simulation;
 use crate::simulator::experiment::script::{self, DELAY_MS_MAX, Step, StrategyText};
 use crate::simulator::experiment::{Experiment, Seeds, Workload};
@@ -85,6 +86,14 @@ impl Default for Run {
 }
 
 impl Run {
+    /// The network of a user who has not chosen one. [`Run::default`], which fills in what a link
+    /// omits, has so few links that all strategies use all of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn introductory() -> Self {
+        Self { topology: "random:5".into(), nodes: 32, ..Self::default() }
+    }
+
     /// Validates the run, and builds its graph.
     pub(super) fn graph(&self) -> Result<Graph, Error> {
         require(
@@ -107,17 +116,35 @@ impl Run {
 
     /// Starts the simulation exactly as an experiment with the same script would.
     pub(super) fn start(&self) -> Result<Simulation, Error> {
+        let workload = Workload { script: self.actions.clone(), ..Workload::default() };
+        Ok(self.experiment()?.begin_with(&self.graph()?, &workload).into_simulation())
+    }
+
+    /// The coverage that a model predicts. None applies if the run does more than send messages.
+    pub(super) fn predicted_coverage(&self, graph: &Graph) -> Result<Option<Law>, Error> {
+        if (script::message_count(&self.actions) as usize) < self.actions.len() {
+            return Ok(None);
+        }
+        let degrees = graph.node_indices().map(|node| graph.neighbors(node).count());
+        let shape = Shape {
+            nodes: self.nodes,
+            links: graph.edge_count(),
+            degree_min: degrees.min().unwrap_or(0),
+            is_random_regular: self.file.is_none() && matches!(self.kind()?, Kind::Random { .. }),
+        };
+        Ok(theory::laws(&self.experiment()?, &shape).into_iter().find(|it| it.figure == "coverage"))
+    }
+
+    fn experiment(&self) -> Result<Experiment, Error> {
         let Self { strategy, repair, healing, partners, round_phase: rounds, .. } = *self;
-        let experiment = Experiment {
+        Ok(Experiment {
             seeds: Seeds::drawn_from(self.seed()?),
             messages: 0,
             spreading: Spreading { strategy: strategy.0, repair, healing, partners, rounds },
             latency: self.latency(),
             links: self.file.iter().flat_map(|file| file.particulars.links.clone()).collect(),
             ..Experiment::default()
-        };
-        let workload = Workload { script: self.actions.clone(), ..Workload::default() };
-        Ok(experiment.begin_with(&self.graph()?, &workload).into_simulation())
+        })
     }
 
     pub(super) fn latency(&self) -> Duration {
@@ -130,6 +157,9 @@ impl Run {
     }
 
     pub(super) fn layout(&self, graph: &Graph) -> Layout {
+        if self.partners == PartnerChoice::Everybody && self.file.is_none() {
+            return Layout::disc(self.nodes);
+        }
         let ends = graph.edge_indices().filter_map(|link| graph.edge_endpoints(link));
         let links: Vec<_> = ends.map(|(a, b)| (graph[a], graph[b])).collect();
         let is_ring = self.file.is_none() && self.kind().is_ok_and(|kind| kind == Kind::Circular);

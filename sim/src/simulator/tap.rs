@@ -2,8 +2,10 @@
 //!
 //! The playground, the simulator's interactive web page, uses this to animate a run.
 
-use gossip_protocol::NodeId;
+use std::time::Duration;
+
 use gossip_protocol::observation::{Datagram, Observer};
+use gossip_protocol::{Monotonic, NodeId};
 
 use super::{Simulation, Violation};
 
@@ -27,6 +29,11 @@ pub(crate) struct Departure {
 }
 
 impl Simulation {
+    /// Converts a reading of a node's clock to the time since the start of the simulation.
+    pub(crate) fn elapsed_at(&self, node: u32, time: Monotonic) -> Duration {
+        time.since(self.members[node as usize - 1].now(0).monotonic)
+    }
+
     /// Processes the next event, if there is one by `until`. Datagrams are reported only if
     /// `describes` is set, because describing them takes as long as simulating them.
     pub(crate) fn step(&mut self, until: u64, describes: bool) -> Result<Option<Tap>, Violation> {

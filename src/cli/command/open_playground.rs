@@ -27,13 +27,15 @@ Runs the real protocol in the simulator, and shows it in the browser. Send messa
 cut links, step back in time and compare two strategies, or follow a guided story. The address in
 the browser reproduces the run, and the page can save it as an experiment file.
 
+Without a topology or --num-nodes, the network is `random 5 -n 32`, on which strategies differ.
+
 The page is served on loopback until Ctrl-C. `gossip open-network` shows real processes instead.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     topology: TopologyWords,
-    /// Number of nodes, at most 256 [default: 16, or the size of a topology file]
+    /// Number of nodes, at most 256 [default: 32; with a topology 16, or the size of its file]
     #[arg(short, long, value_name = "N")]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=NODES_MAX))]
     num_nodes: Option<u32>,
@@ -61,9 +63,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if !args.delay.subsec_nanos().is_multiple_of(1_000_000) {
         return Err(refused("--delay must be a whole number of milliseconds".into()));
     }
-    let (seed, default) = (args::seed(args.seed)?, Run::default());
+    let (seed, mut words) = (args::seed(args.seed)?, args.topology.clone());
+    let mut default = Run::default();
+    if words.spec().words.is_empty() && args.num_nodes.is_none() {
+        default = Run::introductory();
+        words.begin_with(&default.topology);
+    }
     let nodes = (args.num_nodes, default.nodes);
-    let topology = args.topology.chosen("simulate", nodes, &args.spreading.switches, seed)?;
+    let topology = words.chosen("simulate", nodes, &args.spreading.switches, seed)?;
     if !topology.hosts.is_empty() {
         output::warn(
             "the playground ignores the bandwidths of hosts; a saved experiment applies them",

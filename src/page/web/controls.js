@@ -1,18 +1,15 @@
-// The side panel: the actions that fit the selection, the equivalent commands, and the selected node.
+// The side panel: the actions that fit the selection, and the selected node.
 
 import { create, element, input, select, setAttribute, setChildren, setOptions, setText } from "./dom.js";
-import { countUntil } from "./model.js";
-import { Simulated } from "./simulated.js";
 import { faultText, framesText, rangesOf, rangesText, receiptText } from "./words.js";
 
 /** @import { View } from "./graph.js" */
 /** @import { Live } from "./live.js" */
 /** @import { Datagram, NodeState } from "./model.js" */
-/** @import { Action } from "./simulated.js" */
+/** @import { Action, Simulated } from "./simulated.js" */
 
 /** @type {Record<string, NodeState[]>} The states of the nodes that each action applies to. */
 const NODE_ACTIONS = { kill: ["up", "paused", "silent"], start: ["down"], pause: ["up", "silent"], resume: ["paused"] };
-const COMMANDS_SHOWN = 3;
 const MESSAGES_SHOWN = 10;
 
 /**
@@ -55,7 +52,7 @@ export class Controls {
     onClick("heal", () => ({ do: "heal" }));
     onClick("drop", () => ({ do: "drop", datagram: Number(select("in-flight").value) }));
     input("message-text").addEventListener("keydown", ({ key, repeat, isComposing }) => {
-      if (key === "Enter" && !repeat && !isComposing && !element("send").hidden) element("send").click();
+      if (key === "Enter" && !repeat && !isComposing) element("send").click();
     });
     input("selection").addEventListener("input", () => {
       const nodes = parseNodes(input("selection").value, this.allNodes);
@@ -76,11 +73,6 @@ export class Controls {
     element("dropping").hidden = inFlight.length === 0;
     const options = inFlight.map((it) => /** @type {[string, string]} */ ([`${it.number}`, `${it.from} → ${it.to}: ${framesText(it)}`]));
     setOptions(select("in-flight"), options, `${inFlight.find((datagram) => datagram === view.event)?.number}`);
-    const { commands } = source.model;
-    const lines = commands.slice(0, countUntil(commands, view.time)).map(({ command }) => command);
-    element("terminal").hidden = lines.length === 0;
-    const start = source instanceof Simulated ? [source.command] : [];
-    setText(element("commands"), [...start, ...(lines.length > COMMANDS_SHOWN ? ["# …"] : []), ...lines.slice(-COMMANDS_SHOWN)].join("\n"));
     this.drawNode(source, view);
   }
 
@@ -90,9 +82,9 @@ export class Controls {
    */
   drawActions({ model, layout }, { nodes, time }) {
     this.allNodes = layout.nodes.map(({ n }) => n).sort((a, b) => a - b);
-    this.sender = (nodes.length > 0 ? nodes : this.allNodes).find((node) => model.state(node, time) === "up");
-    setText(element("send"), `Send from node ${this.sender}`);
-    element("send").hidden = this.sender === undefined;
+    this.sender = [...nodes, ...this.allNodes].find((node) => model.state(node, time) === "up");
+    setText(element("send"), this.sender ? `Send from node ${this.sender}` : "Send");
+    element("send").toggleAttribute("disabled", this.sender === undefined);
     element("hint").hidden = nodes.length > 0;
     if (document.activeElement !== input("selection")) {
       input("selection").value = rangesText(rangesOf(nodes));

@@ -2,9 +2,9 @@
 
 import { clear, colour, find } from "./dom.js";
 import { still } from "./drawing.js";
-import { MARKS, drawMark } from "./graph.js";
+import { MARKS, drawMark } from "./marks.js";
 import { countUntil } from "./model.js";
-import { passes, seconds } from "./words.js";
+import { passes } from "./words.js";
 
 /** @import { Point } from "./drawing.js" */
 /** @import { View } from "./graph.js" */
@@ -13,6 +13,21 @@ import { passes, seconds } from "./words.js";
 /** The diagram spans this many link delays, and at least `WINDOW_MIN` microseconds. */
 const WINDOW_HOPS = 14;
 const WINDOW_MIN = 20_000;
+/** The least distance between ticks. */
+const TICK_PIXELS = 60;
+
+/**
+ * Round times in a period.
+ * @param {number} start
+ * @param {number} end
+ * @param {number} countMax
+ */
+function ticks(start, end, countMax) {
+  const least = (end - start) / countMax;
+  const step = [1, 2, 5, 10].map((factor) => factor * 10 ** Math.floor(Math.log10(least))).find((it) => it >= least) ?? least;
+  const first = Math.ceil(start / step);
+  return Array.from({ length: Math.floor(end / step) - first + 1 }, (_, index) => (first + index) * step);
+}
 
 export class Diagram {
   canvas = find("#diagram", HTMLCanvasElement);
@@ -71,10 +86,12 @@ export class Diagram {
       Object.assign(context, { strokeStyle: colour(name), lineWidth });
       context.stroke(new Path2D(`M${from.x} ${from.y}L${to.x} ${to.y}`));
     };
-    Object.assign(context, { font: "11px system-ui, sans-serif", fillStyle: colour("soft"), textBaseline: "middle", textAlign: "left" });
-    context.fillText(seconds(start), left, height - 7);
+    Object.assign(context, { font: "11px system-ui, sans-serif", fillStyle: colour("soft"), textBaseline: "middle", textAlign: "center" });
+    for (const tick of ticks(start, end, width / TICK_PIXELS)) {
+      line({ x: x(tick), y: 0 }, { x: x(tick), y: height - 14 }, "line", 1);
+      context.fillText(`${tick / 1e6} s`, Math.min(x(tick), width - 18), height - 6);
+    }
     context.textAlign = "right";
-    context.fillText(seconds(end), width - 6, height - 7);
     nodes.forEach((node, index) => {
       if (index % Math.ceil(11 / rowHeight) === 0) context.fillText(String(node), left - 5, Math.max(6, rows.get(node) ?? 0));
     });
@@ -84,7 +101,7 @@ export class Diagram {
       if (rowHeight > 4) line({ x: left, y }, { x: x(end), y }, view.nodes.includes(node) ? "accent" : "line", 0.6);
       model.states.get(node)?.forEach(({ at, state }, index, all) => {
         const until = Math.min(now, all[index + 1]?.at ?? now);
-        if (state !== "up" && at < until) line({ x: x(at), y }, { x: x(until), y }, "lack", Math.min(4, rowHeight));
+        if (state !== "up" && at < until) line({ x: x(at), y }, { x: x(until), y }, "fault", Math.min(4, rowHeight));
       });
     }
     this.drawn = [];

@@ -134,8 +134,7 @@ export function setOptions(list, options, value) {
  * Clears a canvas, and returns its context and size in CSS pixels.
  * @param {HTMLCanvasElement} canvas
  */
-export function clear(canvas) {
-  const [width, height] = [canvas.clientWidth, canvas.clientHeight];
+export function clear(canvas, width = canvas.clientWidth, height = canvas.clientHeight) {
   const [across, down] = [width, height].map((size) => Math.round(size * devicePixelRatio));
   if (canvas.width !== across || canvas.height !== down) Object.assign(canvas, { width: across, height: down });
   const context = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
@@ -160,10 +159,17 @@ export function colour(name) {
 }
 
 /**
- * Shows an error or a remark until it is dismissed. `null` hides it.
+ * Puts a text on the clipboard, and returns whether the browser allowed that.
+ * @param {string} text
+ */
+export const copy = async (text) => navigator.clipboard?.writeText(text).then(() => true, () => false);
+
+/**
+ * Shows an `Error` or a remark until it is dismissed. `null` hides it.
  * @param {unknown} problem
  */
 export function notify(problem) {
   element("notice").hidden = problem === null;
+  element("notice").classList.toggle("error", problem instanceof Error);
   setText(element("notice-text"), problem instanceof Error ? problem.message : String(problem ?? ""));
 }

@@ -2,11 +2,14 @@
 
 import { clear, colour, setAttribute, setText } from "./dom.js";
 import { DIRECTIONS, Viewport, make, nearest, parabola, still } from "./drawing.js";
+import { MARKS, drawDial, drawMark } from "./marks.js";
 import { covers } from "./model.js";
+import { linkKey, linksAt } from "./overlay.js";
 import { passes } from "./words.js";
 
 /** @import { Point } from "./drawing.js" */
-/** @import { Datagram, Fault, Layout, Mark, Model, NetworkEvent, PlacedNode } from "./model.js" */
+/** @import { Datagram, Layout, Model, NetworkEvent, PlacedNode } from "./model.js" */
+/** @import { Link, Watch } from "./overlay.js" */
 
 /**
  * @typedef {object} View What the viewer has chosen to see.
@@ -22,21 +25,8 @@ import { passes } from "./words.js";
  * @property {(datagram: Datagram) => void} onDatagram
  */
 
-const circle = (/** @type {number} */ r) => `M${-r} 0a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;
-
-/** Each mark has its own shape, in node diameters. */
-export const MARKS = {
-  first: { words: "first copy", colour: "first", isFilled: true, shape: new Path2D(circle(0.24)) },
-  duplicate: { words: "duplicate", colour: "duplicate", isFilled: false, shape: new Path2D(circle(0.17)) },
-  copy: { words: "copy, first or not", colour: "first", isFilled: false, shape: new Path2D("M0 -.2L.2 0L0 .2L-.2 0z") },
-  signal: { words: "signal", colour: "signal", isFilled: true, shape: new Path2D("M0 -.18L.17 .13H-.17z") },
-  repair: { words: "repair", colour: "repair", isFilled: true, shape: new Path2D("M-.18 -.18h.36v.36h-.36z") },
-  idle: { words: "heartbeat or membership", colour: "duplicate", isFilled: true, shape: new Path2D(circle(0.08)) },
-  lost: { words: "lost", colour: "lack", isFilled: false, shape: new Path2D("M-.2 -.2l.4 .4m0 -.4l-.4 .4") },
-};
-
-/** What is drawn on a node in each state. */
-const STATE_SIGNS = { up: "", down: "M-.4 -.4l.8 .8m0 -.8l-.8 .8", paused: "M.6 -.75v.35m.22 0v-.35", silent: "" };
+/** The classes of lines, from the bottom up. */
+const LINES = ["route", "link", "link lazy", "link eager", "tree", "link unsure", "link degraded", "link cut", "link picked", "path"];
 
 /** With more link ends than this, nobody follows a single link, so further ones stay straight. */
 const BENT_LINKS_MAX = 1000;
@@ -46,37 +36,21 @@ const FLIGHT_MIN = 20_000;
 const FLASH = 250_000;
 
 /**
- * Draws a mark at the origin.
- * @param {CanvasRenderingContext2D} context
- * @param {Mark | "lost"} name
+ * Creates the shapes of a node. Its classes choose those that are shown.
+ * @param {number} diameter
+ * @param {Element} parent
  */
-export function drawMark(context, name) {
-  const mark = MARKS[name];
-  context.fillStyle = context.strokeStyle = colour(mark.colour);
-  context.lineWidth = name === "lost" ? 0.12 : 0.08;
-  if (mark.isFilled) context.fill(mark.shape);
-  else context.stroke(mark.shape);
-}
-
-/**
- * Whether faults stop or harm the datagrams between two nodes. Faults on all links are not drawn.
- * @param {Fault[]} faults
- * @param {number} a
- * @param {number} b
- */
-function condition(faults, a, b) {
-  let worst = "";
-  for (const fault of faults) {
-    if (fault.fault === "partition") {
-      const [one, other] = [a, b].map((node) => fault.groups.findIndex((group) => covers(group, node)));
-      if (one >= 0 && other >= 0 && one !== other) return "cut";
-    } else if (fault.fault === "effect" && fault.from.length + fault.to.length > 0) {
-      const applies = (covers(fault.from, a) && covers(fault.to, b)) || (covers(fault.from, b) && covers(fault.to, a));
-      if (applies && fault.effect.loss >= 1) return "cut";
-      if (applies) worst = "degraded";
-    }
-  }
-  return worst;
+export function makeNode(diameter, parent) {
+  const [group, r, corner] = [make("g", {}, parent), diameter / 2, diameter / 2 + 0.25];
+  const brackets = [[1, 1], [1, -1], [-1, 1], [-1, -1]].map(([x, y]) => `M${x * corner} ${y * (corner - 0.35)}V${y * corner}h${-x * 0.35}`);
+  make("circle", { class: "halo", r: r + 0.3 }, group);
+  make("circle", { class: "ring", r: r + 0.16 }, group);
+  make("circle", { class: "disc", r }, group);
+  make("rect", { class: "box", x: -r, y: -r, width: diameter, height: diameter, rx: 0.22 }, group);
+  make("path", { class: "cross", d: "M-.5 -.5l.27 .27m.46 .46l.27 .27m0 -1l-.27 .27m-.46 .46l-.27 .27" }, group);
+  make("path", { class: "bars", d: "M.6 -.75v.35m.22 0v-.35" }, group);
+  make("path", { class: "brackets", d: brackets.join("") }, group);
+  return group;
 }
 
 export class Graph extends Viewport {
@@ -84,26 +58,31 @@ export class Graph extends Viewport {
   places = new Map();
   /** @type {Map<string, number>} */
   bends = new Map();
-  /** @type {Map<number, {group: SVGGElement, sign: SVGPathElement, side: SVGTextElement}>} */
+  /** @type {Map<number, {group: SVGGElement, side: SVGTextElement}>} */
   nodes = new Map();
   /** @type {[number, number][]} The links that are drawn. */
   links = [];
   /** @type {{datagram: Datagram, at: Point}[]} The datagrams that are drawn. */
   drawn = [];
+  /** @type {Watch[]} The timers that are drawn. */
+  watches = [];
+  /** @type {Set<string>} What has been drawn so far, for the legend. */
+  shown = new Set();
   isBlank = true;
 
   /**
    * @param {SVGSVGElement} svg
    * @param {HTMLCanvasElement} canvas
    * @param {Pointing} pointing
+   * @param {boolean} followsLinks Whether copies travel on links. If not, only links of interest are drawn.
    */
-  constructor(svg, canvas, pointing) {
+  constructor(svg, canvas, pointing, followsLinks) {
     super(svg);
+    this.followsLinks = followsLinks;
     this.canvas = canvas;
     this.pointing = pointing;
-    const classes = ["link", "link unsure", "tree", "link degraded", "link cut", "link picked", "path"];
     /** One path for all lines of a class. */
-    this.lines = new Map(classes.map((name) => [name, make("path", { class: name }, svg)]));
+    this.lines = new Map(LINES.map((name) => [name, make("path", { class: name }, svg)]));
     this.nodeLayer = make("g", {}, svg);
     this.listen(make("path", { class: "band" }, svg));
   }
@@ -119,15 +98,15 @@ export class Graph extends Viewport {
   /** @param {PlacedNode} node */
   addNode({ n, x, y, d, label }) {
     const tabindex = this.nodes.size === 0 ? 0 : -1;
-    const group = make("g", { role: "button", tabindex, "data-node": n, transform: `translate(${x} ${y})` }, this.nodeLayer);
-    make("circle", { class: "rim", r: d / 2 + 0.15 }, group);
-    make("circle", { class: "disc", r: d / 2 }, group);
+    const group = makeNode(d, this.nodeLayer);
+    const attributes = { role: "button", tabindex, "data-node": n, transform: `translate(${x} ${y})` };
+    for (const [name, value] of Object.entries(attributes)) group.setAttribute(name, String(value));
     const number = make("text", {}, group);
     number.textContent = String(n);
     if (n > 9999) number.style.fontSize = `${1.35 / String(n).length}px`;
     if (label) make("text", { class: "label", y: d / 2 + 0.3 }, group).textContent = label;
     const side = make("text", { class: "side", x: -d / 2 - 0.15, y: -d / 2 - 0.05 }, group);
-    this.nodes.set(n, { group, side, sign: make("path", { class: "sign" }, group) });
+    this.nodes.set(n, { group, side });
     group.addEventListener("focus", () => {
       for (const other of this.nodes.values()) setAttribute(other.group, "tabindex", other.group === group ? "0" : "-1");
     });
@@ -205,7 +184,7 @@ export class Graph extends Viewport {
    */
   along(a, b, fraction = 1) {
     const [from, to] = [a, b].map((node) => this.places.get(node) ?? { x: 0, y: 0 });
-    if (!this.bends.has(`${a} ${b}`)) {
+    if (this.followsLinks && !this.bends.has(`${a} ${b}`)) {
       const others = [...this.places.values()].filter(({ n }) => n !== a && n !== b);
       const isClear = (/** @type {number} */ bend) => Array.from({ length: 25 }, (_, step) => parabola(from, to, bend, step / 24).end)
         .every((point) => others.every(({ x, y, d }) => (x - point.x) ** 2 + (y - point.y) ** 2 > (d / 2 + 0.1) ** 2));
@@ -229,74 +208,110 @@ export class Graph extends Viewport {
   }
 
   /**
-   * Draws the nodes and links.
    * @param {Model} model
    * @param {View} view
+   * @param {number[]} highlighted
    */
-  drawNetwork(model, { time, message, nodes: selected }) {
+  drawNodes(model, { time, message, nodes: selected }, highlighted) {
     const faults = model.faultsAt(time);
-    const lines = Object.fromEntries([...this.lines.keys()].map((name) => [name, ""]));
-    /** @type {Map<string, {ends: [number, number], aliveEnds: number}>} */
-    const links = new Map();
-    for (const [n, { group, sign, side }] of this.nodes) {
+    for (const [n, { group, side }] of this.nodes) {
       const state = model.state(n, time) ?? "silent";
       const receipt = model.receipt(message, n, time);
+      const holding = !receipt ? "" : receipt.hops === 0 ? "has origin" : receipt.repaired ? "has repaired" : "has";
       const isSelected = selected.includes(n);
-      const classes = ["node", state, receipt && "has", receipt?.hops === 0 && "origin", isSelected && "picked"];
+      const classes = ["node", state, holding, isSelected && "picked", highlighted.includes(n) && "highlighted"];
       setAttribute(group, "class", classes.filter(Boolean).join(" "));
       setAttribute(group, "aria-label", `Node ${n}, ${state}${receipt ? `, has ${message}` : ""}`);
       setAttribute(group, "aria-pressed", String(isSelected));
-      setAttribute(sign, "d", STATE_SIGNS[state]);
       const sides = faults.map((fault) => (fault.fault === "partition" ? fault.groups.findIndex((it) => covers(it, n)) : -1));
       setText(side, sides.filter((index) => index >= 0).map((index) => String.fromCharCode(65 + (index % 26))).join(""));
-      lines.tree += this.line(receipt?.path.at(-2), n);
-      if (receipt && isSelected && selected.length === 1) {
-        lines.path = receipt.path.map((node, index) => this.line(receipt.path[index - 1], node)).join("");
-      }
-      for (const [peer, peerState] of model.peers(n, time)) {
-        /** @type {[number, number]} */
-        const ends = [Math.min(n, peer), Math.max(n, peer)];
-        const isInUse = ["alive", "joining", "suspected"].includes(peerState);
-        if (!this.places.has(peer) || !(isInUse || (peerState !== "removed" && condition(faults, n, peer) === "cut"))) continue;
-        const aliveEnds = (links.get(`${ends}`)?.aliveEnds ?? 0) + Number(peerState === "alive");
-        links.set(`${ends}`, { ends, aliveEnds });
-      }
+      this.shown.add(`node ${state}`).add(`node ${holding}`);
     }
-    for (const { ends: [a, b], aliveEnds } of links.values()) {
-      const kind = condition(faults, a, b) || (aliveEnds < 2 ? "unsure" : "");
-      lines[`link ${kind}`.trim()] += this.line(a, b);
-    }
-    if (links.has(`${selected}`)) lines["link picked"] = this.line(selected[0], selected[1]);
-    for (const [name, path] of this.lines) setAttribute(path, "d", lines[name]);
-    this.links = [...links.values()].map(({ ends }) => ends);
   }
 
   /**
-   * Draws the datagrams that are under way, and those that have just been lost.
+   * Draws the links and the ways of first copies, and chooses the timers to show.
    * @param {Model} model
    * @param {View} view
-   * @param {boolean} flashes Whether datagrams that are too fast to follow are drawn as flashes.
    */
-  drawDatagrams(model, { time, groups, event }, flashes) {
+  drawLinks(model, { time, message, nodes: selected, groups }) {
+    const isUnsure = (/** @type {Link} */ { watches }) => watches.some(({ state }) => state !== "alive");
+    const isOfInterest = (/** @type {Link} */ link) => groups.has("heartbeats") || link.fault === "cut" || isUnsure(link)
+      || link.ends.some((node) => model.state(node, time) !== "up" || (selected.length === 1 && node === selected[0]));
+    const byKey = linksAt(model, time);
+    const links = [...byKey.values()].filter((link) => this.followsLinks || isOfInterest(link));
+    const lines = Object.fromEntries(LINES.map((name) => [name, ""]));
+    const ordinary = links.some(({ isLazy }) => isLazy) ? "eager" : "";
+    for (const link of links) {
+      const kind = link.fault || (isUnsure(link) ? "unsure" : link.isLazy ? "lazy" : ordinary);
+      lines[`link ${kind}`.trim()] += this.line(...link.ends);
+    }
+    for (const { node, path } of model.receipts(message, time)) {
+      const parent = path.at(-2) ?? 0;
+      const link = byKey.get(linkKey(parent, node));
+      // A thick line must not suggest a link that is gone, or hide the state of one.
+      if (!this.followsLinks || (!link && model.isReported)) lines.route += this.line(parent, node);
+      else if (link && link.fault !== "cut" && !isUnsure(link) && !ordinary) lines.tree += this.line(parent, node);
+      if (`${selected}` === `${node}`) lines.path = path.map((hop, index) => this.line(path[index - 1], hop)).join("");
+    }
+    if (byKey.has(`${selected}`)) lines["link picked"] = this.line(selected[0], selected[1]);
+    for (const [name, path] of this.lines) {
+      setAttribute(path, "d", lines[name]);
+      if (lines[name]) this.shown.add(name);
+    }
+    this.links = links.map(({ ends }) => ends);
+    this.watches = links.filter(isOfInterest).flatMap(({ watches }) => watches)
+      .filter(({ node, state }) => model.state(node, time) === "up" && (state === "suspected" || (state === "alive" && !model.isReported)));
+  }
+
+  /**
+   * Draws each timer on its link, beside the node that runs it.
+   * @param {CanvasRenderingContext2D} context
+   * @param {number} size
+   * @param {Model} model
+   * @param {number} time
+   */
+  drawTimers(context, size, model, time) {
+    for (const { node, peer, state } of this.watches) {
+      const [from, to] = [this.places.get(node), this.places.get(peer)];
+      if (!from || !to) continue;
+      const [start, end] = model.belief(node, peer, time)?.timer ?? [time, Infinity];
+      const { x, y } = this.along(node, peer, (from.d / 2 + 0.05) / Math.hypot(to.x - from.x, to.y - from.y)).end;
+      context.save();
+      context.transform(size, 0, 0, size, x, y);
+      drawDial(context, state === "suspected" ? 1 : Math.min(0.99, (time - start) / (end - start)));
+      context.restore();
+      this.shown.add(state === "suspected" ? "suspicion" : "timer");
+    }
+  }
+
+  /**
+   * Draws what moves: timers, the datagrams that are under way, and those that have just been lost.
+   * @param {Model} model
+   * @param {View} view
+   */
+  drawMotion(model, { time, groups, event }) {
     const flights = model.flights(time - FLASH, time).filter((datagram) => passes(datagram, groups));
+    const wasBlank = this.isBlank;
+    this.isBlank = flights.length + this.watches.length === 0;
     // An idle page leaves the processor to the nodes.
-    if (flights.length === 0 && this.isBlank) return;
-    this.isBlank = flights.length === 0;
+    if (wasBlank && this.isBlank) return;
     const { context, width, height } = clear(this.canvas);
     const { x, y, w, h } = this.view;
     const scale = Math.min(width / w, height / h);
     context.translate(width / 2, height / 2);
     context.scale(scale, scale);
     context.translate(-x - w / 2, -y - h / 2);
-    // Marks stay visible in a large network.
-    const size = Math.max(1, 20 / scale);
+    // Marks stay visible in a large network, and leave room in a small one.
+    const size = Math.min(Math.max(1, 20 / scale), 1.8, 60 / scale);
+    this.drawTimers(context, size, model, time);
     this.drawn = [];
     for (const datagram of flights) {
       const { from, to, at, arrives } = datagram;
       const [start, end] = [this.places.get(from), this.places.get(to)];
       if (!start || !end) continue;
       const death = model.death(datagram, time) ?? Infinity;
-      const isFlash = flashes && arrives - at < FLIGHT_MIN;
+      const isFlash = model.isReported && arrives - at < FLIGHT_MIN;
       const [isDead, lingers] = [death <= time, isFlash ? FLASH : Math.min(FLASH, 0.8 * (arrives - at))];
       if (time >= (isDead ? death + lingers : isFlash ? at + FLASH : arrives)) continue;
       const length = Math.hypot(end.x - start.x, end.y - start.y) || 1;
@@ -304,17 +319,20 @@ export class Graph extends Viewport {
       // Travel from rim to rim, and keep right so that opposite datagrams pass each other.
       const rim = Math.min(0.4, 0.6 / length);
       const point = this.along(from, to, rim + progress * (1 - 2 * rim)).end;
-      const aside = 0.16 / length;
+      const aside = this.followsLinks ? 0.16 / length : 0;
       const position = { x: point.x - aside * (end.y - start.y), y: point.y + aside * (end.x - start.x) };
       context.save();
       if (isDead || isFlash) context.globalAlpha = 1 - (0.7 * (time - Math.min(death, arrives))) / lingers;
-      context.translate(position.x, position.y);
-      context.scale(size, size);
-      drawMark(context, isDead ? "lost" : model.mark(datagram));
-      if (datagram === event) {
-        context.strokeStyle = colour("ink");
-        context.stroke(new Path2D(circle(0.42)));
+      const mark = isDead ? "lost" : model.mark(datagram);
+      // Without a link, only a trail shows where a copy comes from.
+      if (!this.followsLinks && datagram.purpose === "payload") {
+        const tail = this.along(from, to, rim).end;
+        Object.assign(context, { strokeStyle: colour(MARKS[mark].colour), lineWidth: datagram === event ? 0.12 : 0.05 });
+        context.stroke(new Path2D(`M${tail.x} ${tail.y}L${position.x} ${position.y}`));
       }
+      context.transform(size, 0, 0, size, position.x, position.y);
+      drawMark(context, mark, datagram === event);
+      this.shown.add(mark);
       context.restore();
       if (!isDead) this.drawn.push({ datagram, at: position });
     }

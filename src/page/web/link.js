@@ -1,8 +1,27 @@
 // Runs as the fragment of a URL: `#v1.` and their JSON in base64url. The engine validates them.
+// A place in a story is `#story=fanout&step=2&guess=1`.
+
+/** @typedef {{story: string, step?: number, guess?: number, value?: number}} Place */
 
 const PREFIX = "#v1.";
 /** Browsers refuse addresses that are much longer. */
 const FRAGMENT_MAX = 1_000_000;
+
+/** @param {Place} place */
+export function encodePlace(place) {
+  return `#${Object.entries(place).filter(([, value]) => value !== undefined).map((pair) => pair.join("=")).join("&")}`;
+}
+
+/**
+ * @param {string} fragment
+ * @returns {Place | null}
+ */
+export function decodePlace(fragment) {
+  if (!fragment.startsWith("#story=") || fragment.length > FRAGMENT_MAX) return null;
+  const fields = new URLSearchParams(fragment.slice(1));
+  const number = (/** @type {string} */ name) => (/^\d{1,9}$/.test(fields.get(name) ?? "") ? Number(fields.get(name)) : undefined);
+  return { story: fields.get("story") ?? "", step: number("step"), guess: number("guess"), value: number("value") };
+}
 
 /** @param {unknown[]} runs One for each pane. */
 export function encodeLink(runs) {

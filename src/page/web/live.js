@@ -40,7 +40,7 @@ export class Live {
     stream.addEventListener("error", () => {
       // The browser's own retry would repeat the old cursor.
       stream.close();
-      if (!this.isDisconnected) notify("The server does not answer, so this picture is out of date. Retrying…");
+      if (!this.isDisconnected) notify(new Error("The server does not answer, so this picture is out of date. Retrying…"));
       this.isDisconnected = true;
       setTimeout(() => this.connect(), RECONNECT_MS);
     });

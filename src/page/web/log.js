@@ -1,12 +1,11 @@
-// The event log, its filters, and the legend of the marks that they show.
+// The event log and its filters.
 
-import { clear, create, element, setAttribute, setText } from "./dom.js";
-import { MARKS, drawMark } from "./graph.js";
+import { create, element, setAttribute, setText } from "./dom.js";
 import { countUntil } from "./model.js";
 import { FRAME_GROUPS, eventText, passes, seconds } from "./words.js";
 
 /** @import { View } from "./graph.js" */
-/** @import { Mark, Model, NetworkEvent } from "./model.js" */
+/** @import { Model, NetworkEvent } from "./model.js" */
 
 const ROWS_MAX = 100;
 /** The most events after the highlighted one that are considered. */
@@ -36,22 +35,6 @@ export function showFilters(groups, onChange) {
     });
     return create("label", box, group);
   }));
-}
-
-/** Draws the legend in the colours of the current theme. */
-export function drawLegend() {
-  const legend = element("legend");
-  legend.replaceChildren();
-  for (const [name, { words }] of Object.entries(MARKS)) {
-    const canvas = create("canvas");
-    // Only real nodes can leave it open what a copy was.
-    legend.append(Object.assign(create("span", canvas, words), { className: name === "copy" ? "live" : "" }));
-    const { context, width } = clear(canvas);
-    context.translate(width / 2, width / 2);
-    context.scale(1.6 * width, 1.6 * width);
-    drawMark(context, /** @type {Mark} */ (name));
-  }
-  legend.append(create("span", "Filled nodes have the message. It came from the double ring, over the thick links."));
 }
 
 export class Log {

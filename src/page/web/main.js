@@ -1,26 +1,36 @@
 // Connects the source, the panes and the controls, and draws each frame.
 
+import { drawCurves } from "./charts.js";
 import { Controls } from "./controls.js";
-import { drawCurves } from "./curve.js";
 import { Diagram } from "./diagram.js";
-import { element, input, keepFocus, notify, onChoice, select, setAttribute, setOptions, setText, setValue } from "./dom.js";
-import { decodeLink, encodeLink } from "./link.js";
+import { copy, element, input, keepFocus, notify, onChoice, select, setAttribute, setOptions, setText, setValue } from "./dom.js";
+import { still } from "./drawing.js";
+import { installKeys } from "./keys.js";
+import { drawLegend } from "./legend.js";
+import { Lesson, installLessons } from "./lesson.js";
+import { decodeLink, decodePlace, encodeLink } from "./link.js";
 import { Live } from "./live.js";
-import { Log, drawLegend, showFilters } from "./log.js";
+import { Log, showFilters } from "./log.js";
 import { countUntil } from "./model.js";
-import { Pane } from "./pane.js";
+import { simulateStory } from "./narration.js";
+import { COUNTERS, Pane } from "./pane.js";
 import { installSettings } from "./settings.js";
 import { Simulated } from "./simulated.js";
-import { Stories } from "./stories.js";
+import { STORIES } from "./stories.js";
+import { parseStrategy, registry } from "./strategy.js";
+import { Terminal } from "./terminal.js";
 import { Clock } from "./time.js";
 import { ask } from "./transport.js";
+import { NetworkForm, StrategyForm } from "./tuning.js";
 import { LOUD_GROUPS } from "./words.js";
 
 /** @import { View } from "./graph.js" */
+/** @import { Place } from "./link.js" */
 /** @import { NetworkEvent } from "./model.js" */
 /** @import { Action, Run } from "./simulated.js" */
+/** @import { Form } from "./strategy.js" */
 
-/** @typedef {{canRewind: boolean, strategies: string[], topologies: string[], run?: Run, network?: string}} Hello */
+/** @typedef {{canRewind: boolean, strategies: string[], forms: Form[], topologies: string[], run?: Run, network?: string}} Hello */
 
 /** Figures, lists and the log are redrawn this often, and the graph in every frame. */
 const FIGURES_INTERVAL_MS = 120;
@@ -32,16 +42,24 @@ const BUSY_EVENTS = 1000;
 const REPORTED_WITHIN_MS = 2500;
 /** How long the remark about missed events stays, in microseconds. */
 const MISSED_SHOWN = 10e6;
+/** The time line ends this many microseconds after the last activity. */
+const IDLE_SHOWN = 200_000;
 
 class Page {
+  /** @type {"welcome" | "story" | "explore"} */
+  mode = "welcome";
+  /** @type {Lesson | null} */
+  lesson = null;
+  /** @type {StrategyForm[]} One for each pane. */
+  strategyForms = [];
   /** @type {Pane[]} */
   panes = [];
   /** @type {Pane | null} The pane that the side panel and the log are about: the one last pointed at. */
   focused = null;
   /** @type {View} */
   view = { time: 0, message: "", nodes: [], event: null, groups: new Set(LOUD_GROUPS) };
-  /** The latest message so far. While it is the one shown, a newer one takes its place. */
-  latestMessage = "";
+  /** The message that the user has picked. Without one, the latest is shown. */
+  pickedMessage = "";
   /** Actions run one after another, and simulated time stands still meanwhile. */
   actions = Promise.resolve();
   pendingActions = 0;
@@ -54,13 +72,19 @@ class Page {
   constructor(hello) {
     this.hello = hello;
     this.clock = new Clock(!hello.canRewind);
-    this.stories = new Stories(this.clock, (runs) => this.enqueue(() => this.load(runs, true)));
-    this.controls = new Controls(this.view, (action, isForOnePane) => this.act(action, isForOnePane), (change) => this.choose(change));
+    registry.push(...hello.forms);
+    this.controls = new Controls(this.view, (action, isForOnePane) => this.act(action, isForOnePane ? this.focused : null), (change) => this.choose(change));
+    this.networkForm = new NetworkForm((change) => this.enqueue(() => this.rerun(this.runs.map((run) => ({ ...run, ...change(run) })))).catch(notify));
+    this.terminal = new Terminal();
     this.log = new Log((event) => this.highlight(event));
     this.diagram = new Diagram((event) => this.highlight(event));
-    showFilters(this.view.groups, () => this.choose({}));
-    select("message").addEventListener("change", () => this.choose({ message: select("message").value }));
-    addEventListener("keydown", (event) => this.onKey(event));
+    const messages = select("message");
+    messages.addEventListener("change", () => { this.pickedMessage = messages.selectedIndex < messages.length - 1 ? messages.value : ""; });
+    element("events").addEventListener("toggle", () => element("events").scrollIntoView({ block: "nearest" }));
+    installKeys(new Map([
+      ["escape", () => this.selectNodes([], false)], ["f", () => this.focused?.graph.fit()],
+      ["+", () => this.focused?.graph.zoom(1.4)], ["-", () => this.focused?.graph.zoom(1 / 1.4)],
+    ]));
   }
 
   get models() {
@@ -68,7 +92,7 @@ class Page {
   }
 
   get runs() {
-    return this.panes.flatMap(({ source }) => (source instanceof Simulated ? [source.run] : []));
+    return this.panes.flatMap(({ run }) => run ?? []);
   }
 
   async start() {
@@ -82,14 +106,13 @@ class Page {
   }
 
   startLive() {
+    this.enter("explore", LOUD_GROUPS);
     this.show([new Live()]);
     const list = select("slow-motion");
     onChoice(list, () => {
       const milliseconds = Number(list.value);
       this.enqueue(() => ask({ ask: "slow-motion", milliseconds })).catch(notify);
     });
-    // The legend has one more entry now.
-    drawLegend();
   }
 
   async startPlayground() {
@@ -97,26 +120,72 @@ class Page {
       const compared = this.runs.slice(1).map(({ strategy }) => ({ ...run, strategy }));
       return this.load([run, ...compared], true);
     }));
+    installLessons(() => this.lesson);
+    element("explore").addEventListener("click", () => this.enqueue(() => this.load([this.hello.run], true)).catch(notify));
+    element("story-close").addEventListener("click", () => this.takeOver());
+    element("play").addEventListener("click", () => this.lesson?.onPlay());
+    element("replay").addEventListener("click", () => this.replay());
     element("previous").addEventListener("click", () => this.step(-1));
     element("next").addEventListener("click", () => this.step(1));
     element("compare").addEventListener("click", () => this.enqueue(() => this.toggleComparison()).catch(notify));
     element("share").addEventListener("click", async () => {
-      const isCopied = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
+      const isCopied = await copy(location.href);
       notify(`${isCopied ? "Copied." : "Copy the address of this page."} The part from # on reproduces this run in any copy of the playground.`);
     });
     addEventListener("hashchange", () => this.enqueue(() => this.followLink()).catch(notify));
     await this.followLink();
   }
 
-  /** Loads the runs in the address. If they are refused, the current or the default run is shown. */
+  /** Shows what the address names. If that is refused, the current or the default run is shown. */
   async followLink() {
     try {
-      await this.load(location.hash ? decodeLink(location.hash) : [this.hello.run]);
+      const place = decodePlace(location.hash);
+      if (place) await this.beginStory(place);
+      else if (location.hash) await this.load(decodeLink(location.hash));
+      else await this.welcome();
     } catch (error) {
-      if (this.panes.length === 0) await this.load([this.hello.run]);
-      this.record(false);
-      notify(`Cannot open the link: ${/** @type {Error} */ (error).message}`);
+      await this.load(this.panes.length > 0 ? this.runs : [this.hello.run]);
+      notify(new Error(`Cannot open the link: ${/** @type {Error} */ (error).message}`));
     }
+  }
+
+  /**
+   * @param {Page["mode"]} mode
+   * @param {Iterable<string>} groups The filters to switch on.
+   */
+  enter(mode, groups) {
+    document.body.dataset.mode = this.mode = mode;
+    this.lesson = null;
+    this.clock.stopAt = Infinity;
+    this.choose({ groups: new Set(groups) });
+    showFilters(this.view.groups, () => this.choose({}));
+    scrollTo(0, 0);
+  }
+
+  /** The first screen, on which a message spreads again and again. */
+  async welcome() {
+    const source = await Simulated.open({ ...this.hello.run, actions: [{ "at-ms": 0, do: "send", node: 1, text: "banana" }] });
+    this.enter("welcome", ["copies"]);
+    this.show([source]);
+    this.clock.speed.value = "0.1";
+    if (still.matches) this.clock.seek(1500 * source.run["delay-ms"]);
+  }
+
+  /** @param {Place} place */
+  async beginStory(place) {
+    const story = STORIES.find(({ id }) => id === place.story);
+    if (!story) throw new Error("there is no such story");
+    const takes = await simulateStory(story);
+    this.enter("story", story.frames);
+    this.lesson = new Lesson(story, takes, place, { clock: this.clock, show: ({ sources, labels }) => this.show(sources, labels) });
+  }
+
+  /** Leaves the story or the first screen, and gives the user control of its runs. */
+  takeOver() {
+    this.enter("explore", [...LOUD_GROUPS, ...this.view.groups]);
+    for (const pane of this.panes) pane.label = undefined;
+    this.clock.isPlaying = true;
+    this.record(true);
   }
 
   /**
@@ -127,13 +196,32 @@ class Page {
   async load(runs, discards = false) {
     const sources = await Promise.all(runs.map((run) => Simulated.open(run)));
     if (sources.some(({ run }) => run.nodes !== sources[0].run.nodes)) throw new Error("both panes must have the same number of nodes");
-    this.stories.close();
+    if (this.mode === "welcome") this.clock.speed.value = "0.25";
+    if (this.mode !== "explore") this.enter("explore", LOUD_GROUPS);
     this.show(sources);
-    const lastAction = Math.max(0, ...sources.map(({ run }) => run.actions.at(-1)?.["at-ms"] ?? 0));
-    Object.assign(this.clock, { target: 0, isPlaying: true, explored: lastAction && lastAction * 1000 + 5e6 });
-    setAttribute(element("compare"), "aria-pressed", String(sources.length > 1));
     this.record(discards);
     notify(null);
+  }
+
+  /**
+   * Replays the current message under other conditions.
+   * @param {Run[]} runs
+   */
+  async rerun(runs) {
+    const from = this.sentAt;
+    // The number of a dropped datagram would now name another.
+    await this.load(runs.map((run) => ({ ...run, actions: run.actions.filter((action) => action.do !== "drop") })), true);
+    this.clock.playFrom(from ?? 0);
+  }
+
+  /** When the message that is shown was sent. */
+  get sentAt() {
+    return this.focused?.source.model.messages.get(this.view.message)?.sent;
+  }
+
+  replay() {
+    if (!this.lesson) this.pickedMessage = this.view.message;
+    this.clock.playFrom(this.sentAt ?? 0);
   }
 
   /**
@@ -145,21 +233,27 @@ class Page {
     element("action-times").replaceChildren(...this.runs[0].actions.map((step) => new Option("", String(step["at-ms"]))));
   }
 
-  /** @param {(Simulated | Live)[]} sources */
-  show(sources) {
-    element("panes").replaceChildren();
-    this.panes = sources.map((source) => {
-      /** @type {Pane} */
-      const pane = new Pane(source, this.hello.strategies, {
-        onNodes: (nodes, adds) => this.selectNodes(nodes, adds || input("several").checked),
-        onDatagram: (datagram) => this.highlight(datagram),
-        onStrategy: (strategy) => this.act({ do: "set-strategy", strategy }, true),
-      });
-      for (const type of ["pointerdown", "focusin", "input"]) pane.root.addEventListener(type, () => { this.focused = pane; });
-      return pane;
-    });
+  /**
+   * Plays these sources from the start.
+   * @param {(Simulated | Live)[]} sources
+   * @param {string[]} labels
+   */
+  show(sources, labels = []) {
+    for (const id of ["panes", "action-times"]) element(id).replaceChildren();
+    this.panes = sources.map((source, index) => new Pane(source, {
+      onNodes: (nodes, adds) => this.selectNodes(nodes, adds || input("several").checked),
+      onDatagram: (datagram) => this.highlight(datagram),
+    }, labels[index]));
+    for (const pane of this.panes) {
+      for (const type of ["pointerdown", "focusin"]) pane.root.addEventListener(type, () => { this.focused = pane; });
+    }
+    const names = sources.length > 1 ? ["Left strategy", "Right strategy"] : ["Strategy"];
+    this.strategyForms = this.panes.map((pane, index) => new StrategyForm(names[index], (strategy) => this.act({ do: "set-strategy", strategy }, pane)));
+    element("strategies").replaceChildren(...this.strategyForms.map(({ root }) => root));
+    setAttribute(element("compare"), "aria-pressed", String(sources.length > 1));
     this.focused = this.panes[0];
-    this.latestMessage = "";
+    this.pickedMessage = "";
+    this.clock.playFrom(0);
     this.choose({ time: 0, message: "", nodes: [], event: null });
   }
 
@@ -167,8 +261,8 @@ class Page {
   async toggleComparison() {
     const [run, other] = this.runs;
     const actions = run.actions.filter((action) => action.do !== "drop" && action.do !== "set-strategy");
-    const used = [run.strategy, this.models[0].strategy(this.view.time)];
-    const strategy = ["flood", "tree", "push"].find((name) => !used.includes(name));
+    const used = [run.strategy, this.models[0].strategy(this.view.time) ?? ""].map((text) => parseStrategy(text).name);
+    const strategy = ["flood", "push", "tree"].find((name) => !used.includes(name));
     const { target, isPlaying } = this.clock;
     await this.load(other ? [run] : [run, { ...run, actions, strategy }]);
     Object.assign(this.clock, { target, isPlaying });
@@ -185,6 +279,7 @@ class Page {
    * @param {boolean} adds Whether to keep the selection. One node that is in it is then removed.
    */
   selectNodes(nodes, adds) {
+    if (this.mode === "welcome" && nodes.length > 0) this.takeOver();
     const kept = adds ? this.view.nodes : [];
     const isRemoval = nodes.length === 1 && kept.includes(nodes[0]);
     const all = isRemoval ? kept.filter((node) => node !== nodes[0]) : [...new Set([...kept, ...nodes])];
@@ -221,44 +316,24 @@ class Page {
 
   /**
    * @param {Action} action
-   * @param {boolean} isForOnePane Whether it applies only to the focused pane. The other is forked too.
+   * @param {Pane | null} only The pane that it applies to, if not to all. The other is forked too.
    */
-  act(action, isForOnePane = false) {
-    const { panes, focused } = this;
-    if (action.do === "send") this.view.message = this.latestMessage;
+  act(action, only) {
+    const [panes, first] = [this.panes, only ?? this.focused];
+    if (action.do === "send") this.pickedMessage = "";
     this.enqueue(async () => {
       if (panes !== this.panes) return;
       // The action comes after everything that is already shown.
       const time = (Math.floor(this.view.time / 1000) + 1) * 1000;
       const discards = this.runs.some(({ actions }) => actions.some((step) => step["at-ms"] * 1000 >= time));
-      for (const pane of [...panes].sort((a, b) => Number(b === focused) - Number(a === focused))) {
-        await pane.source.act(isForOnePane && pane !== focused ? null : action, time);
+      for (const pane of [...panes].sort((a, b) => Number(b === first) - Number(a === first))) {
+        await pane.source.act(only && pane !== only ? null : action, time);
       }
       if (!this.hello.canRewind) return;
-      this.stories.close();
-      this.view.time = this.clock.target = this.clock.explored = time;
+      this.view.time = this.clock.target = time;
       this.record(discards);
       if (discards) notify("The run forks here, without its later actions. The browser's Back button restores them.");
     }).catch(notify);
-  }
-
-  /** @param {KeyboardEvent} event */
-  onKey(event) {
-    const { key, target } = event;
-    const isTyping = target instanceof Element && target.matches("dialog *, select, input:not([type=range])");
-    const isPressing = key === " " && target instanceof Element && target.matches("button, summary");
-    if (event.ctrlKey || event.metaKey || event.altKey || isTyping || isPressing) return;
-    const click = (/** @type {string} */ id) => () => element(id).offsetParent && element(id).click();
-    const graph = this.focused?.graph;
-    const action = new Map([
-      [" ", click("play")], [",", click("previous")], [".", click("next")],
-      ["s", click("send")], ["c", click("kill")], ["h", click("heal")],
-      ["escape", () => this.selectNodes([], false)],
-      ["+", () => graph?.zoom(1.4)], ["-", () => graph?.zoom(1 / 1.4)], ["f", () => graph?.fit()],
-    ]).get(key.toLowerCase());
-    if (!action) return;
-    if (!(event.repeat && /^[sch]$/i.test(key))) action();
-    event.preventDefault();
   }
 
   /**
@@ -281,46 +356,70 @@ class Page {
     const sources = this.panes.map(({ source }) => source);
     const horizon = Math.min(...sources.map(({ until }) => until));
     const hasEnded = sources.some((source) => source.hasEnded && source.until === horizon);
+    clock.idleFrom = Math.max(...sources.map((source) => (source instanceof Simulated ? source.activeUntil : 0))) + IDLE_SHOWN;
+    clock.playsIdle = view.groups.has("heartbeats");
+    if (this.mode === "welcome" && clock.isPlaying && clock.isWaiting) clock.playFrom(0);
     if (clock.isLive || this.pendingActions === 0) view.time = clock.tick((now - this.framedAt) * 1000, horizon, hasEnded);
     this.framedAt = now;
-    for (const source of sources) source.fill(clock.target).catch(notify);
+    // A story has its events already.
+    if (!this.lesson) for (const source of sources) source.fill(clock.target).catch(notify);
     if (clock.isPlaying) view.event = null;
+    const stop = this.lesson?.onTime(view.time);
+    if (this.lesson) view.event = stop?.datagram ?? null;
     if (now - this.figuresAt >= FIGURES_INTERVAL_MS && this.focused) {
       this.figuresAt = now;
-      this.drawFigures(this.focused, hasEnded && view.time >= horizon);
+      this.drawFigures(this.focused);
+      this.drawControls(this.focused);
+      this.drawRemark(this.focused, hasEnded && view.time >= horizon);
+      keepFocus();
     }
-    for (const pane of this.panes) pane.drawGraph(view);
-    if (element("events").hasAttribute("open") && this.focused) this.diagram.draw(this.focused.source.model, view);
+    this.panes.forEach((pane, index) => pane.drawGraph(view, stop?.highlights[index] ?? []));
+    if (this.mode === "explore" && element("events").hasAttribute("open") && this.focused) this.diagram.draw(this.focused.source.model, view);
     clock.draw(view.time);
+  }
+
+  /** @param {Pane} focused */
+  drawFigures(focused) {
+    const { view, panes, lesson } = this;
+    const messages = focused.source.model.messagesAt(view.time);
+    view.message = (messages.find(({ id }) => id === this.pickedMessage) ?? messages.at(-1))?.id ?? "";
+    setOptions(select("message"), messages.map(({ id, text }) => [id, `${id} ${text}`]), view.message);
+    element("replay").toggleAttribute("disabled", messages.length === 0);
+    for (const pane of panes) {
+      pane.drawCounters(view, lesson?.story.counters ?? COUNTERS);
+      setAttribute(pane.root, "aria-current", String(!lesson && panes.length > 1 && pane === focused));
+    }
+    element("coverage").hidden = messages.length === 0 || (this.mode !== "explore" && lesson?.story.chart !== "coverage");
+    drawCurves(this.models, panes.map((pane) => pane.drawHeading(panes, view.time)), view);
+    drawLegend(panes.map(({ graph }) => graph.shown));
+    lesson?.drawCharts(view.time);
+  }
+
+  /** @param {Pane} focused */
+  drawControls({ source, graph, run }) {
+    const { clock, view } = this;
+    const { model } = source;
+    if (this.mode !== "explore") return this.controls.drawNode(source, view);
+    if (!clock.isLive) graph.drawMotion(model, view);
+    const canDrop = !clock.isLive && !clock.isPlaying;
+    const inFlight = canDrop ? graph.drawn.map(({ datagram }) => datagram) : [];
+    this.controls.draw(source, view, inFlight.filter(({ arrives, lost }) => !lost && arrives > view.time + 1000));
+    if (element("events").hasAttribute("open")) this.log.draw(model, view);
+    this.terminal.draw(source).catch(notify);
+    // A control keeps the user's choice until that has taken effect.
+    if (this.pendingActions > 0 || source.until < 0 || (clock.isLive && performance.now() < this.actedAt + REPORTED_WITHIN_MS)) return;
+    this.strategyForms.forEach((form, index) => form.draw(this.models[index].strategy(view.time) ?? ""));
+    if (run) this.networkForm.draw(run, model.peers(1, 0).length);
+    const slowMotion = model.faultsAt(Infinity).find((fault) => fault.fault === "slow-motion");
+    setValue(select("slow-motion"), String(slowMotion?.milliseconds ?? 0));
   }
 
   /**
    * @param {Pane} focused
    * @param {boolean} isAtEnd
    */
-  drawFigures({ source, graph }, isAtEnd) {
+  drawRemark({ source: { model } }, isAtEnd) {
     const { clock, view } = this;
-    const { model } = source;
-    const messages = model.messagesAt(view.time);
-    const latest = messages.at(-1)?.id ?? "";
-    if (view.message === this.latestMessage || !messages.some(({ id }) => id === view.message)) view.message = latest;
-    this.latestMessage = latest;
-    element("coverage").hidden = messages.length === 0;
-    setOptions(select("message"), messages.map(({ id, text }) => [id, `${id} ${text}`]), view.message);
-    drawCurves(this.models, view);
-    const isSettled = this.pendingActions === 0 && (!clock.isLive || performance.now() > this.actedAt + REPORTED_WITHIN_MS);
-    for (const pane of this.panes) {
-      pane.drawFigures(view, isSettled);
-      setAttribute(pane.root, "aria-current", String(this.panes.length > 1 && pane === this.focused));
-    }
-    if (!clock.isLive) graph.drawDatagrams(model, view, false);
-    const canDrop = !clock.isLive && !clock.isPlaying;
-    const inFlight = canDrop ? graph.drawn.map(({ datagram }) => datagram) : [];
-    this.controls.draw(source, view, inFlight.filter(({ arrives, lost }) => !lost && arrives > view.time + 1000));
-    if (element("events").hasAttribute("open")) this.log.draw(model, view);
-    this.stories.draw(this.models, view.time);
-    const slowMotion = model.faultsAt(Infinity).find((fault) => fault.fault === "slow-motion");
-    if (isSettled) setValue(select("slow-motion"), String(slowMotion?.milliseconds ?? 0));
     let remark = "";
     if (view.time < model.missedAt.counted + MISSED_SHOWN) {
       remark = "This page missed some events, because there were too many or it was hidden. Figures with ≥ may be higher.";
@@ -329,14 +428,12 @@ class Page {
     }
     element("missed").hidden = remark === "";
     setText(element("missed"), remark);
-    keepFocus();
   }
 }
 
 /** @param {boolean} isDark */
 function setTheme(isDark) {
   document.documentElement.dataset.theme = isDark ? "dark" : "light";
-  drawLegend();
 }
 
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");

@@ -33,7 +33,9 @@ import { LOUD_GROUPS, passes } from "./words.js";
  */
 /** @typedef {{n: number, x: number, y: number, d: number, label: string | null}} PlacedNode */
 /** @typedef {{nodes: PlacedNode[], bends: [number, number, number][]}} Layout */
-/** @typedef {{id: string, text: string, sent: number, receipts: Map<number, Receipt[]>, copies: Datagram[]}} Message */
+/** @typedef {{id: string, text: string, sent: number, receipts: Map<number, Receipt[]>}} Message */
+/** @typedef {{at: number, node: number, peer: number, timer: [number, number], lazy: boolean}} Belief */
+/** @typedef {Record<string, number>} Cost Datagrams and bytes, and the datagrams of each purpose. */
 /** @typedef {"first" | "duplicate" | "copy" | "signal" | "repair" | "idle"} Mark */
 
 /**
@@ -85,8 +87,19 @@ function latest(list, time) {
 /** @type {(ranges: Ranges, node: number) => boolean} */
 export const covers = (ranges, node) => ranges.length === 0 || ranges.some(([first, last]) => first <= node && node <= last);
 
-/** @type {(datagram: Datagram) => string[]} The messages whose payload it carries, or whose transfer it starts. */
-const copiedIn = ({ frames }) => frames.filter(({ kind }) => kind === "copy" || kind === "manifest").flatMap(({ ids }) => ids);
+/** The frames that count as a copy. A manifest starts the transfer of a long payload. */
+const COPY_KINDS = ["copy", "manifest", "bare-copy"];
+
+/**
+ * @param {Cost} cost
+ * @param {Datagram} datagram
+ */
+function charge(cost, { bytes, purpose }) {
+  cost.datagrams += 1;
+  cost.bytes += bytes;
+  cost[purpose] += 1;
+  return cost;
+}
 
 /** The changes of state that `trim` keeps of each node. */
 const STATES_KEPT = 100;
@@ -108,12 +121,19 @@ export class Model {
   commands = [];
   /** @type {Map<string, Message>} */
   messages = new Map();
-  /** @type {Map<string, Datagram[]>} The copies of each message. They may be reported before any receipt. */
+  /** @type {Map<string, {at: number, kind: string}[]>} The copies of each message. They may be reported before any receipt. */
   copies = new Map();
   /** @type {Datagram[]} All datagrams but idle ones. */
   costs = [];
-  /** The totals of those that were forgotten. */
-  forgotten = { datagrams: 0, bytes: 0 };
+  /** @type {Cost} The totals of those that were forgotten. */
+  forgotten = { datagrams: 0, bytes: 0, payload: 0, signal: 0, repair: 0 };
+  /** @type {Datagram[]} The pull requests. They count as idle traffic, since they need no message. */
+  requests = [];
+  /** @type {Map<string, Belief[]>} By node and peer. Only the simulator reports them. */
+  beliefs = new Map();
+  /** The time of the last event other than idle traffic, and of the last delivery. */
+  activeUntil = 0;
+  deliveredUntil = 0;
   /** @type {Map<number, number>} When the user dropped each datagram. */
   dropped = new Map();
   /** When datagrams and receipts last went unreported, and when a known number of either did. */
@@ -140,6 +160,8 @@ export class Model {
     if (isExit && this.isReported) this.missedAt.datagrams = event.at;
     insert(this.events, event);
     if (event.event !== "datagram" || passes(event, LOUD_GROUPS)) insert(this.notable, event);
+    if (event.event !== "datagram") this.activeUntil = Math.max(this.activeUntil, event.at);
+    else if (event.purpose !== "idle") this.activeUntil = Math.max(this.activeUntil, event.arrives);
     switch (event.event) {
       case "node": return insert(listOf(this.states, event.node), event);
       case "links": return insert(listOf(this.links, event.node), event);
@@ -149,15 +171,35 @@ export class Model {
       case "dropped": return void this.dropped.set(event.number, event.at);
       case "received": {
         const { id, text, sent } = event;
-        const message = this.messages.get(id) ?? { id, text, sent, receipts: new Map(), copies: listOf(this.copies, id) };
+        const message = this.messages.get(id) ?? { id, text, sent, receipts: new Map() };
+        this.deliveredUntil = Math.max(this.deliveredUntil, event.at);
         this.messages.set(id, message);
         return insert(listOf(message.receipts, event.node), event);
       }
       case "datagram":
         this.longestFlight = Math.max(this.longestFlight, event.arrives - event.at);
         if (event.purpose !== "idle") insert(this.costs, event);
-        for (const id of copiedIn(event)) insert(listOf(this.copies, id), event);
+        for (const { kind, ids } of event.frames) {
+          if (kind === "call") insert(this.requests, event);
+          if (COPY_KINDS.includes(kind)) for (const id of ids) insert(listOf(this.copies, id), { at: event.at, kind });
+        }
     }
+  }
+
+  /** @param {Belief} belief */
+  addBelief(belief) {
+    listOf(this.beliefs, `${belief.node} ${belief.peer}`).push(belief);
+  }
+
+  /**
+   * A copy without what came after a time.
+   * @param {number} time
+   */
+  upTo(time) {
+    const model = new Model(this.isReported);
+    for (const event of this.events.slice(0, countUntil(this.events, time))) model.add(event);
+    for (const [key, list] of this.beliefs) model.beliefs.set(key, list.slice(0, countUntil(list, time)));
+    return model;
   }
 
   /**
@@ -174,11 +216,8 @@ export class Model {
     this.events = this.events.slice(-eventsMax / 2);
     const before = this.events[0].at;
     this.notable.splice(0, this.notable.length - eventsMax / 2);
-    for (const { bytes } of this.costs.splice(0, countUntil(this.costs, before))) {
-      this.forgotten.datagrams += 1;
-      this.forgotten.bytes += bytes;
-    }
-    for (const list of [...this.links.values(), this.faults, this.strategies, this.commands]) {
+    for (const datagram of this.costs.splice(0, countUntil(this.costs, before))) charge(this.forgotten, datagram);
+    for (const list of [...this.links.values(), this.faults, this.strategies, this.commands, this.requests]) {
       list.splice(0, countUntil(list, before) - 1);
     }
   }
@@ -196,6 +235,15 @@ export class Model {
 
   /** @type {(node: number, time: number) => Peers} */
   peers = (node, time) => (this.state(node, time) === "down" ? [] : latest(this.links.get(node), time)?.peers ?? []);
+
+  /** @type {(node: number, peer: number, time: number) => Belief | undefined} */
+  belief = (node, peer, time) => latest(this.beliefs.get(`${node} ${peer}`), time);
+
+  /** @type {(after: number, until: number) => number} */
+  requestCount = (after, until) => countUntil(this.requests, until) - countUntil(this.requests, after);
+
+  /** @type {(id: string, time: number) => Receipt[]} Of all nodes that have a message, earliest first. */
+  receipts = (id, time) => [...this.states.keys()].flatMap((node) => this.receipt(id, node, time) ?? []).sort((a, b) => a.at - b.at);
 
   /** @type {(time: number) => Fault[]} */
   faultsAt = (time) => latest(this.faults, time)?.faults ?? [];
@@ -242,7 +290,8 @@ export class Model {
     const lacking = nodes.filter((node) => !this.receipt(id, node, time));
     const isExact = lacking.every((node) => this.hasReported(id, node, time));
     const have = nodes.length - lacking.length;
-    return { have, nodes: nodes.length, fraction: have / Math.max(1, nodes.length), isExact };
+    const repaired = nodes.filter((node) => this.receipt(id, node, time)?.repaired).length;
+    return { have, repaired, lacking, nodes: nodes.length, fraction: have / Math.max(1, nodes.length), isExact };
   }
 
   /**
@@ -263,9 +312,17 @@ export class Model {
 
   /** @param {number} time */
   cost(time) {
-    const sent = this.costs.slice(0, countUntil(this.costs, time));
-    const bytes = sent.reduce((sum, datagram) => sum + datagram.bytes, this.forgotten.bytes);
-    return { datagrams: sent.length + this.forgotten.datagrams, bytes };
+    return this.costs.slice(0, countUntil(this.costs, time)).reduce(charge, { ...this.forgotten });
+  }
+
+  /**
+   * A message's copies as `trace-message` counts them: all, and those with the payload.
+   * @param {string} id
+   * @param {number} time
+   */
+  copyCount(id, time) {
+    const sent = this.copies.get(id)?.filter(({ at }) => at <= time) ?? [];
+    return { copies: sent.length, payloads: sent.filter(({ kind }) => kind !== "bare-copy").length };
   }
 
   /**

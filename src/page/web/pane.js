@@ -1,16 +1,19 @@
-// One network with its strategy and its figures. The playground can show two side by side.
+// One network with its heading and its counters. The playground can show two side by side.
 
-import { create, element, find, notify, onChoice, setOptions, setText, setValue } from "./dom.js";
+import { create, element, find, notify, setText } from "./dom.js";
 import { percent, plain } from "./drawing.js";
 import { Graph } from "./graph.js";
 import { countUntil } from "./model.js";
 import { Simulated } from "./simulated.js";
+import { roundLength, strategyText } from "./strategy.js";
 import { ask } from "./transport.js";
-import { counted } from "./words.js";
+import { counted, kilobytes } from "./words.js";
 
 /** @import { Pointing, View } from "./graph.js" */
 /** @import { Live } from "./live.js" */
 /** @import { Layout } from "./model.js" */
+
+export const COUNTERS = ["round", "copies", "cost"];
 
 export class Pane {
   /** @type {Layout | null} */
@@ -20,21 +23,24 @@ export class Pane {
 
   /**
    * @param {Simulated | Live} source
-   * @param {string[]} strategies
-   * @param {Pointing & {onStrategy: (strategy: string) => void}} handlers
+   * @param {Pointing} pointing
+   * @param {string} [label] Its heading in a story.
    */
-  constructor(source, strategies, handlers) {
+  constructor(source, pointing, label) {
     this.source = source;
-    this.strategies = strategies;
+    this.label = label;
     const template = find("#pane", HTMLTemplateElement);
     this.root = find(".pane", HTMLElement, document.importNode(template.content, true));
     element("panes").append(this.root);
-    this.graph = new Graph(find("svg", SVGSVGElement, this.root), find("canvas", HTMLCanvasElement, this.root), handlers);
-    this.strategy = find(".strategy", HTMLSelectElement, this.root);
-    onChoice(this.strategy, () => handlers.onStrategy(this.strategy.value));
+    const followsLinks = this.run?.partners !== "everybody";
+    this.graph = new Graph(find("svg", SVGSVGElement, this.root), find("canvas", HTMLCanvasElement, this.root), pointing, followsLinks);
     this.part(".zoom :first-child").addEventListener("click", () => this.graph.zoom(1.4));
     this.part(".zoom :last-child").addEventListener("click", () => this.graph.zoom(1 / 1.4));
     this.part(".save").addEventListener("click", () => this.save().catch(notify));
+  }
+
+  get run() {
+    return this.source instanceof Simulated ? this.source.run : null;
   }
 
   /** @param {string} selector */
@@ -57,40 +63,73 @@ export class Pane {
   /**
    * Draws one frame of the animation.
    * @param {View} view
+   * @param {number[]} highlighted
    */
-  drawGraph(view) {
+  drawGraph(view, highlighted) {
     const { model, layout } = this.source;
     if (layout !== this.layout && layout.nodes.length > 0) this.graph.place(layout);
     this.layout = layout;
-    const key = `${countUntil(model.events, view.time)} ${model.events.length} ${view.message} ${view.nodes}`;
-    if (key !== this.drawnKey) this.graph.drawNetwork(model, view);
+    const key = [countUntil(model.events, view.time), model.events.length, view.message, view.nodes, [...view.groups], highlighted].join(" ");
+    if (key !== this.drawnKey) {
+      this.graph.drawNodes(model, view, highlighted);
+      this.graph.drawLinks(model, view);
+    }
     this.drawnKey = key;
-    this.graph.drawDatagrams(model, view, !(this.source instanceof Simulated));
+    this.graph.drawMotion(model, view);
+  }
+
+  /**
+   * What describes this network, starting with its strategy.
+   * @param {number} time
+   */
+  traits(time) {
+    const { run, source: { model, layout } } = this;
+    const strategy = strategyText(model.strategy(time) ?? "strategy unknown");
+    if (!run) return [strategy, counted(layout.nodes.length, "real node")];
+    return [
+      strategy, run.partners === "everybody" ? "random partners" : run.file?.particulars.file ?? run.topology, counted(run.nodes, "node"),
+      `${run["delay-ms"]} ms per hop`, `repair ${run.repair ? "on" : "off"}`, ...(run.healing ? [] : ["fixed overlay"]),
+    ];
+  }
+
+  /**
+   * Names the pane by its strategy and by what sets it apart, and returns that name.
+   * @param {Pane[]} panes
+   * @param {number} time
+   */
+  drawHeading(panes, time) {
+    const traits = this.traits(time);
+    const shared = traits.slice(1).filter((trait) => panes.every((pane) => pane.traits(time).includes(trait)));
+    const heading = this.label ?? traits.filter((trait) => !shared.includes(trait)).join(", ");
+    setText(this.part("h2"), heading);
+    setText(this.part(".about"), shared.join(" · "));
+    return heading;
   }
 
   /**
    * @param {View} view
-   * @param {boolean} isSettled Whether no action is waiting to take effect.
+   * @param {string[]} wanted The counters to show beside the coverage.
    */
-  drawFigures({ time, message: id }, isSettled) {
-    const { model, layout } = this.source;
-    const strategy = model.strategy(time) ?? "";
-    const names = [...new Set([...this.strategies, strategy])];
-    setOptions(this.strategy, names.map((name) => [name, name || "strategy unknown"]), strategy);
-    if (isSettled) setValue(this.strategy, strategy);
-    const run = this.source instanceof Simulated ? this.source.run : null;
-    const about = [
-      run && (run.file?.particulars.file ?? run.topology), counted(layout.nodes.length, run ? "node" : "real node"),
-      run && `${run["delay-ms"]} ms per link`, run?.repair === false && "repair off", run?.healing === false && "fixed overlay",
-    ];
-    setText(this.part(".about"), about.filter(Boolean).join(" · "));
-    const message = model.messages.get(id);
-    const { have, nodes, fraction, isExact } = model.coverage(id, time);
-    setText(this.part(".which"), message ? `Coverage of message ${id}` : "Coverage");
-    setText(this.part(".coverage"), message ? `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}` : "–");
-    const bound = (/** @type {number} */ since) => (model.missedAt.datagrams >= since ? "≥ " : "");
-    setText(this.part(".copies"), message ? bound(message.sent) + plain(countUntil(message.copies, time)) : "–");
-    const { datagrams, bytes } = model.cost(time);
-    setText(this.part(".cost"), `${bound(0)}${counted(datagrams, "datagram")}, ${(bytes / 1000).toFixed(1)} kB`);
+  drawCounters({ time, message: id }, wanted) {
+    const { model } = this.source;
+    const sent = model.messages.get(id)?.sent;
+    /** @type {(name: string, value: string, detail?: string) => void} */
+    const show = (name, value, detail = "") => {
+      setText(this.part(`.${name} dd`), sent === undefined ? "–" : value);
+      setText(this.part(`.${name} dd + dd`), sent === undefined ? "" : detail);
+    };
+    const bound = (since = 0) => (model.missedAt.datagrams >= since ? "≥ " : "");
+    const { have, repaired, nodes, fraction, isExact } = model.coverage(id, time);
+    show("coverage", `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}`, repaired > 0 ? `${repaired} by repair` : "");
+    const round = roundLength(model.strategy(time) ?? "");
+    const end = Math.min(time, fraction === 1 ? model.receipts(id, time)[have - 1].at : model.activeUntil);
+    const requests = model.isReported ? 0 : model.requestCount(sent ?? time, time);
+    show("round", plain(Math.ceil((end - (sent ?? end)) / round)), requests > 0 ? counted(requests, "request") : "");
+    const { copies, payloads } = model.copyCount(id, time);
+    show("copies", bound(sent) + plain(copies), payloads < copies ? `${plain(payloads)} with payload` : "");
+    const cost = model.cost(time);
+    const purposes = ["payload", "signal", "repair"].filter((it) => cost[it] > 0).map((it) => `${plain(cost[it])} ${it}`);
+    show("cost", `${bound()}${counted(cost.datagrams, "datagram")}, ${kilobytes(cost.bytes)}`, purposes.join(" + "));
+    for (const name of COUNTERS) this.part(`.${name}`).hidden = !wanted.includes(name) || (name === "round" && !round);
   }
 }

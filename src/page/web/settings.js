@@ -22,6 +22,7 @@ export function installSettings({ topologies, strategies }, current, start) {
     input("set-seed").value = run.seed;
     input("set-repair").checked = run.repair;
     input("set-healing").checked = run.healing;
+    input("set-partners").checked = run.partners === "everybody";
     setText(element("settings-error"), "");
     dialog.showModal();
   });
@@ -33,7 +34,7 @@ export function installSettings({ topologies, strategies }, current, start) {
       ...run, topology, file, nodes: file ? run.nodes : Number(input("set-nodes").value),
       strategy: input("set-strategy").value.trim(), "delay-ms": Number(input("set-delay").value),
       seed: input("set-seed").value.trim(), repair: input("set-repair").checked, healing: input("set-healing").checked,
-      actions: [],
+      partners: input("set-partners").checked ? "everybody" : "neighbours", actions: [],
     }).then(() => dialog.close(), (error) => setText(element("settings-error"), error.message));
   };
   element("settings-start").addEventListener("click", submit);

@@ -1,18 +1,21 @@
 // A simulated run as a source of events. It stays a little ahead of the time that is shown.
 
-import { Model, countUntil } from "./model.js";
+import { Model } from "./model.js";
+import { roundLength } from "./strategy.js";
 import { ask } from "./transport.js";
 
 /** @import { Layout } from "./model.js" */
 
-/** @typedef {{do: string} & Record<string, unknown>} Action An `Operation` of sim/src/simulator/experiment/script.rs. */
+/** @typedef {{do: string, nodes?: number[]} & Record<string, unknown>} Action An `Operation` of sim/src/simulator/experiment/script.rs. */
 /**
  * @typedef {{topology: string, nodes: number, seed: string, "delay-ms": number, strategy: string, repair: boolean,
- *   healing: boolean, file?: {particulars: {file: string}}, actions: (Action & {"at-ms": number})[]}} Run
+ *   healing: boolean, partners: string, file?: {particulars: {file: string}}, actions: (Action & {"at-ms": number})[]}} Run
  */
 
 /** The most simulated time in one request. */
 const PERIOD_MAX = 5e6;
+/** A run is taken to be idle after this long without activity, which exceeds the protocol's timeouts. */
+const IDLE_AFTER = 10e6;
 const RETRY_MS = 5000;
 
 export class Simulated {
@@ -27,12 +30,22 @@ export class Simulated {
   queue = Promise.resolve();
   isFilling = false;
 
-  /** @param {{run: Run, layout: Layout, command: string}} opened */
-  constructor({ run, layout, command }) {
+  /** @param {{run: Run, layout: Layout, theory: {coverage: number, source: string} | null}} opened */
+  constructor({ run, layout, theory }) {
     this.run = run;
     this.layout = layout;
-    /** The command that starts the same network as processes. */
-    this.command = command;
+    this.theory = theory;
+  }
+
+  /** The time of the last action, or of the last known event other than idle traffic. */
+  get activeUntil() {
+    return Math.max(this.model.activeUntil, (this.run.actions.at(-1)?.["at-ms"] ?? 0) * 1000);
+  }
+
+  /** Whether enough has been simulated to expect no more activity. */
+  get isIdle() {
+    const { model } = this;
+    return this.until >= this.activeUntil + IDLE_AFTER + 4 * model.longestFlight + roundLength(model.strategy(Infinity) ?? "");
   }
 
   /**
@@ -53,18 +66,27 @@ export class Simulated {
   /**
    * Fetches more events if they end soon after this time. Whether a copy is a duplicate depends on
    * what arrives before it, so they must reach at least one flight further. A step
-   * forward looks a second ahead.
+   * forward looks a second ahead. Near the last activity, it searches for the next.
    * @param {number} time
    */
   async fill(time) {
     const lookahead = Math.max(1_050_000, 1_500 * this.run["delay-ms"], 1.5 * this.model.longestFlight);
-    if (this.isFilling || this.hasEnded || this.until >= time + lookahead || performance.now() < this.retryAt) return;
+    const isSearching = time >= this.activeUntil && !this.isIdle;
+    if (this.isFilling || this.hasEnded || (this.until >= time + lookahead && !isSearching) || performance.now() < this.retryAt) return;
     this.isFilling = true;
-    const until = Math.ceil(time + lookahead + 250_000);
+    const until = Math.ceil(Math.max(time + lookahead + 250_000, isSearching ? this.until + 500_000 : 0));
     await this.enqueue(() => this.fetchEvents(this.run, this.until, until)).catch((error) => {
       this.retryAt = performance.now() + RETRY_MS;
       throw error;
     }).finally(() => { this.isFilling = false; });
+  }
+
+  /**
+   * Fetches all events up to a time.
+   * @param {number} time
+   */
+  async reach(time) {
+    while (this.until < time && !this.hasEnded) await this.enqueue(() => this.fetchEvents(this.run, this.until, time));
   }
 
   /**
@@ -77,11 +99,8 @@ export class Simulated {
     const start = Math.max(0, after);
     const period = { after: after < 0 ? null : after, until: Math.min(Math.max(until, start), start + PERIOD_MAX) };
     const batch = await ask({ ask: "events", run, ...period });
-    if (after < this.until) {
-      const kept = this.model.events.slice(0, countUntil(this.model.events, after));
-      this.model = new Model(false);
-      for (const event of kept) this.model.add(event);
-    }
+    if (after < this.until) this.model = this.model.upTo(after);
+    for (const belief of batch.beliefs) this.model.addBelief(belief);
     for (const event of batch.events) this.model.add(event);
     Object.assign(this, { run, until: batch.until, hasEnded: batch.ended });
   }

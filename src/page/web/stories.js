@@ -1,193 +1,226 @@
-// Guided stories. Each asks for a prediction, plays its runs, and reads the answer from their events.
+// The guided stories, as data. A new story needs only an entry here.
+//
+// Texts contain no results. `{have}` is the figure of that name in figures.js, measured in the first
+// pane at the step's moment, and `{b.have}` the same in the second pane. Moments are not times but
+// events, which moments.js finds in the run.
 
-import { create, element, notify, onChoice, select, setText } from "./dom.js";
-import { percent, span } from "./drawing.js";
-import { countUntil } from "./model.js";
-import { counted } from "./words.js";
-
-/** @import { Model } from "./model.js" */
-/** @import { Clock } from "./time.js" */
+/** @import { GROUPS } from "./figures.js" */
+/** @import { Moment } from "./moments.js" */
 
 /**
  * @typedef {object} Story
+ * @property {string} id Its name in links.
  * @property {string} title
+ * @property {string} teaser
+ * @property {object} run What the runs of all panes share.
+ * @property {({label: string} & Record<string, unknown>)[]} panes Each pane's heading, and the rest of its run.
+ * @property {{label: string, values: number[], first: number}} [slider] Its value replaces `{value}` in `panes`.
+ * @property {number} lengthMs How much of the run is searched for moments.
+ * @property {string} speed
+ * @property {string[]} frames The filters that are on.
+ * @property {("round" | "copies" | "cost")[]} counters What the panes show beside the coverage.
+ * @property {"coverage" | "rounds"} [chart]
  * @property {string} question
- * @property {string[]} choices
- * @property {object[]} runs
- * @property {number} speed
- * @property {number} end
- * @property {(models: Model[], end: number) => [number, string]} result The index of the right choice, and why.
+ * @property {Choice[]} choices
+ * @property {Step[]} steps
  */
-
-/** Stories begin here, when all links are up. */
-const START = 1_900_000;
-
-/** @type {(milliseconds: number, action: object) => object} */
-const at = (milliseconds, action) => ({ "at-ms": milliseconds, ...action });
-/** @type {(milliseconds: number) => object} */
-const sendAt = (milliseconds) => at(milliseconds, { do: "send", node: 1, text: "banana" });
-
 /**
- * How a message had spread by a time: its coverage, when that last changed, and its copies.
- * @param {Model} model
- * @param {number} time
+ * @typedef {object} Choice The right one is the first whose condition holds.
+ * @property {string} text
+ * @property {[string | number, "<", string | number]} [if] Compares figures or numbers.
  */
-function spread(model, time, id = "1.1") {
-  const message = model.messages.get(id);
-  if (!message) throw new Error(`message ${id} was not sent`);
-  const lastAt = model.curve(message, time).at(-1)?.at ?? message.sent;
-  return { ...model.coverage(id, time), lastAt, took: lastAt - message.sent, copies: countUntil(message.copies, time) };
-}
+/**
+ * @typedef {object} Step
+ * @property {Moment} at
+ * @property {string} text
+ * @property {keyof typeof GROUPS} [highlight] By default, the nodes that the moment is about.
+ * @property {boolean} [answers] Whether the prediction is judged here.
+ * @property {number} [value] The slider's value, if not its first.
+ * @property {boolean} [slides] Whether the reader gets the slider.
+ */
+
+const SEND = { do: "send", node: 1, text: "banana" };
+const SEND_LONG = { ...SEND, text: "banana".padEnd(1000, "na") };
+const ALL_BUT_IDLE = ["copies", "acknowledgements", "strategy signals", "repair"];
+/** Textbook gossip: any node can be a partner, and nothing makes up for bad luck. */
+const RANDOM_PARTNERS = { nodes: 100, partners: "everybody", repair: false };
 
 /** @type {Story[]} */
-const STORIES = [
+export const STORIES = [
   {
+    id: "fanout",
+    title: "Random partners and fanout",
+    teaser: "How many others must each node tell?",
+    run: { ...RANDOM_PARTNERS, seed: "1", actions: [{ "at-ms": 100, ...SEND }] },
+    panes: [{ label: "Push with fanout {value}", strategy: "push:fanout={value}" }],
+    slider: { label: "Fanout", values: [1, 2, 3, 4, 5, 6, 7], first: 2 },
+    lengthMs: 2500,
+    speed: "0.25",
+    frames: ["copies"],
+    counters: ["copies"],
+    question: "A node that gets a new message passes it on once, to {fanout} partners picked at random. That number is the fanout. How many of these {nodes} nodes will get the message?",
+    choices: [
+      { text: "Fewer than half", if: ["coverage", "<", 0.5] },
+      { text: "Most, but not all", if: ["coverage", "<", 1] },
+      { text: "All of them" },
+    ],
+    steps: [
+      { at: { on: "hop", count: 1 }, text: "Node {origin} picks {fanout} partners at random and sends each a copy. Its work is now done." },
+      { at: { on: "hop", count: 3 }, text: "Every receiver does the same, so the copies multiply with each hop. {have} nodes have the message, and {inFlight} more copies are on their way." },
+      { at: { on: "datagram", mark: "duplicate" }, text: "Nobody knows who else was picked. Node {node} picks node {peer}, which gets the message from another node first. Such duplicates grow more common as the message spreads." },
+      { at: { on: "quiet" }, highlight: "lacking", answers: true, text: "It ends at {have} of {nodes} nodes, and theory predicts {theory}. Nothing was lost: by chance, none of the {copies} copies went to these {lacking} nodes." },
+      { at: { on: "quiet" }, highlight: "lacking", value: 3, slides: true, text: "Move the slider. Fanout {fanout} takes {copies} copies and misses {lacking} of the nodes. A higher fanout makes a miss less likely, but each step up costs another copy per node and gains less." },
+    ],
+  },
+  {
+    id: "pull",
+    title: "Push against pull",
+    teaser: "Is it faster to tell or to ask?",
+    // The message is sent just before a round begins. With this `k`, no node stops before all have it.
+    run: { ...RANDOM_PARTNERS, seed: "1", "round-phase": "aligned", actions: [{ "at-ms": 499, ...SEND }] },
+    panes: [
+      { label: "Push", strategy: "mongering:mode=push,feedback=no,k=20,round=250ms" },
+      { label: "Pull", strategy: "mongering:mode=pull,feedback=no,digest=yes,k=20,round=250ms" },
+    ],
+    lengthMs: 5000,
+    speed: "0.25",
+    frames: ["copies", "strategy signals"],
+    counters: ["round", "copies"],
+    chart: "rounds",
+    question: "Now nodes keep trying, with one random partner in each round. With push, every node that has the message sends it. With pull, every node asks for what it lacks. Which reaches all {nodes} nodes first?",
+    choices: [
+      { text: "Push", if: ["rounds", "<", "b.rounds"] },
+      { text: "Pull", if: ["b.rounds", "<", "rounds"] },
+      { text: "They take equally long" },
+    ],
+    steps: [
+      { at: { on: "hop", count: 1 }, text: "Round {round}. With push, only node {origin} has anything to send. With pull, all {b.nodes} nodes ask, and nearly all ask a node that has nothing yet." },
+      { at: { on: "round", count: 4 }, highlight: "gained", text: "After round {round}, push has reached {have} nodes and pull {b.have}. Both start alike: each node that has the message informs about one more per round." },
+      { at: { on: "round", coverage: 0.7, pane: 1 }, highlight: "lacking", text: "Now they part. With push, a node that lacks the message must wait until somebody happens to pick it. With pull it asks for itself, and {b.coverage} of the nodes can already answer." },
+      { at: { on: "round", coverage: 1, pane: 1 }, highlight: "lacking", text: "Pull is done, because its last nodes could hardly ask in vain. Push still lacks {lacking}: of its {roundCopies} copies in this round, only {gained} found a node that needed one." },
+      { at: { on: "round", coverage: 1 }, highlight: "gained", answers: true, text: "Push took {rounds} rounds and pull {b.rounds}. Pull pays with requests: {b.requests} so far, and they go on when there is no news. Push is silent then." },
+    ],
+  },
+  {
+    id: "ring",
     title: "A ring and a random graph",
-    question: "Two networks have 32 nodes each. In the ring, each node has two neighbours; in the other, three random ones. How much sooner does a message reach all of the random graph?",
-    choices: ["Hardly sooner", "About 1.5 times as fast: three links instead of two", "At least twice as fast"],
-    runs: ["circular", "random:3"].map((topology) => ({ topology, nodes: 32, actions: [sendAt(2000)] })),
-    speed: 0.25,
-    end: 4e6,
-    result(models, end) {
-      const [ring, random] = models.map((model) => spread(model, end).took);
-      return [ring / random >= 2 ? 2 : Number(ring / random >= 1.25), `The ring took ${span(ring)} and the random graph ${span(random)}. In a ring, each hop informs two more nodes. In a random graph, the number of new nodes doubles with each hop until few are left.`];
-    },
+    teaser: "Why do random links spread news so fast?",
+    run: { nodes: 32, seed: "1", actions: [{ "at-ms": 100, ...SEND }] },
+    panes: [{ label: "Ring", topology: "circular" }, { label: "Random graph", topology: "random:3" }],
+    lengthMs: 2500,
+    speed: "0.25",
+    frames: ["copies"],
+    counters: ["copies"],
+    chart: "coverage",
+    question: "A flood leaves nothing to chance: each node passes the message to all its neighbours. It has {degree} in the ring, and {b.degree} in the random graph. How much sooner does the random graph finish?",
+    choices: [
+      { text: "Hardly sooner", if: ["slowdown", "<", 1.25] },
+      { text: "In proportion to its links", if: ["slowdown", "<", 2] },
+      { text: "At least twice as fast" },
+    ],
+    steps: [
+      { at: { on: "hop", count: 1 }, highlight: "next", text: "The first hop is much the same: {next} new nodes in the ring, and {b.next} in the random graph." },
+      { at: { on: "hop", count: 3 }, highlight: "next", text: "The ring still gains {next} nodes per hop. Random links lead to fresh parts of the network, so there the front multiplies: this hop gains {b.next}." },
+      { at: { on: "spread", pane: 1 }, highlight: "lacking", text: "The random graph is done after {b.hops} hops. In the ring, {lacking} nodes are still waiting." },
+      { at: { on: "spread" }, answers: true, text: "The ring took {took}, and the random graph {b.took}. Doubling the nodes would double the ring's time, but add only about one hop to the random graph." },
+    ],
   },
   {
-    title: "Loss, with and without repair",
-    question: "Every link loses 40 % of its datagrams. The first network only floods. The second also repairs: it repeats what is not acknowledged. Which gets the message to every node?",
-    choices: ["Both: a flood has enough redundancy", "Only the one that repairs", "Neither"],
-    runs: [false, true].map((repair) => ({
-      topology: "random:3", nodes: 32, repair, actions: [at(1950, { do: "degrade", "loss-percent": 40 }), sendAt(2000)],
-    })),
-    speed: 0.5,
-    end: 10e6,
-    result(models, end) {
-      const [plain, repaired] = models.map((model) => spread(model, end));
-      return [repaired.fraction < 1 ? 2 : Number(plain.fraction < 1), `The flood alone reached ${percent(plain.fraction)} of the nodes: a node misses the message if all copies to it are lost. With repair it reached ${percent(repaired.fraction)} after ${span(repaired.took)}, and used ${repaired.copies} copies instead of ${plain.copies}.`];
-    },
+    id: "repair",
+    title: "Loss and repair",
+    teaser: "What does it cost to reach everybody?",
+    run: { topology: "random:3", nodes: 32, seed: "1", actions: [{ "at-ms": 0, do: "degrade", "loss-percent": 40 }, { "at-ms": 100, ...SEND }] },
+    panes: [{ label: "Without repair", repair: false }, { label: "With repair", repair: true }],
+    lengthMs: 15000,
+    speed: "0.5",
+    frames: ALL_BUT_IDLE,
+    counters: ["cost"],
+    chart: "coverage",
+    question: "Every link loses {loss} of its datagrams, the packets that carry copies. Both networks flood. One also repairs: it follows up each copy that is not acknowledged. Which reaches every node?",
+    choices: [
+      { text: "Both: a flood has copies to spare", if: ["lacking", "<", 1] },
+      { text: "Only the one that repairs", if: ["b.lacking", "<", 1] },
+      { text: "Neither" },
+    ],
+    steps: [
+      { at: { on: "datagram", mark: "first", lost: true }, text: "The copy from node {node} to node {peer} is lost, and neither can see that. Node {peer} must hope for a copy from another neighbour." },
+      { at: { on: "datagram", kind: "have", pane: 1 }, text: "With repair, node {node} has waited in vain for an acknowledgement. Was its copy lost, or only the reply? It checks with node {peer}." },
+      { at: { on: "datagram", kind: "copy", mark: "repair", pane: 1 }, text: "Node {peer} has replied that it lacks the message, so node {node} sends it again. Checks and replies get lost too, and must be repeated." },
+      { at: { on: "spread", pane: 1 }, highlight: "lacking", answers: true, text: "The flood alone died out at {have} of {nodes} nodes. The other network reached {b.have}, of which {b.repaired} owe the message to a repair on its way." },
+      { at: { on: "quiet", pane: 1 }, text: "Repair costs traffic: {b.datagrams} datagrams against {datagrams}. {b.repairs} were checks, replies and repeated copies, and the rest grew because the flood got further. It also takes time: the last node waited {b.took}." },
+    ],
   },
   {
+    id: "partition",
     title: "A partition",
-    question: "The network splits in two, and node 1 sends a message on its side. Six seconds later the partition heals, and nobody sends the message again. Does the other side get it?",
-    choices: ["No, the flood is over", "Yes, the nodes pass it on by themselves"],
-    runs: [{
-      topology: "grid", nodes: 16,
-      actions: [at(2000, { do: "partition", nodes: [1, 2, 3, 4, 5, 6, 7, 8] }), sendAt(2500), at(8500, { do: "heal" })],
-    }],
-    speed: 1,
-    end: 14e6,
-    result([model], end) {
-      const [before, after] = [spread(model, 8.5e6), spread(model, end)];
-      return [Number(after.fraction === 1), `During the partition ${before.have} of ${before.nodes} nodes had it. Within ${span(Math.max(0, after.lastAt - 8.5e6))} of the heal, it had reached ${counted(after.have, "node")}. Nodes keep probing the peers that they lost, and try new ones: hence the new links. Once linked again, they compare summaries of their messages and fetch what is missing. This is anti-entropy.`];
+    teaser: "Can a node catch up on what it missed?",
+    run: {
+      topology: "grid", nodes: 16, seed: "1", healing: false,
+      actions: [{ "at-ms": 100, do: "partition", nodes: [1, 2, 3, 4, 5, 6, 7, 8] }, { "at-ms": 300, ...SEND }, { "at-ms": 7000, do: "heal" }],
     },
+    panes: [{ label: "Flood with repair" }],
+    lengthMs: 15000,
+    speed: "1",
+    frames: ALL_BUT_IDLE,
+    counters: [],
+    chart: "coverage",
+    question: "The network splits in two, and a message is sent on one side. The partition heals long after the flood has ended, and nobody sends the message again. Does the other side get it?",
+    choices: [{ text: "No, the flood is over", if: ["coverage", "<", 1] }, { text: "Yes, the nodes catch up by themselves" }],
+    steps: [
+      { at: { on: "datagram", kind: "copy", lost: true }, text: "Nothing passes between sides A and B. We can see that, but node {node} cannot, and its copy to node {peer} is lost." },
+      { at: { on: "belief", state: "suspected" }, text: "The message is stuck at {have} of {nodes} nodes. Node {node} has heard nothing from node {peer} for {silence}, and suspects it. From inside, a partition looks like a crash." },
+      { at: { on: "action", do: "heal" }, highlight: "lacking", text: "The partition has healed, but no node knows yet. The sides have given up their links to each other, and only probe them now and then." },
+      { at: { on: "datagram", kind: "copy", mark: "repair" }, text: "A probe got through. Nodes {node} and {peer} have compared summaries of their messages, and the missing one is on its way. This is called anti-entropy." },
+      { at: { on: "spread" }, answers: true, text: "{have} of {nodes} nodes have the message, {sinceAction} after the heal. Neighbours compare summaries all the time, so it does not matter why a message was missed." },
+    ],
   },
   {
+    id: "crash",
     title: "A crash and healing",
-    question: "Nodes 4 and 10 crash, which breaks the ring into two pieces. Then node 1 sends a message. Does it reach node 7, in the other piece?",
-    choices: ["Yes, as fast as before", "Yes, but only after seconds", "No, there is no path"],
-    runs: [{ topology: "circular", nodes: 12, actions: [at(2000, { do: "kill", nodes: [4, 10] }), sendAt(2500)] }],
-    speed: 1,
-    end: 11e6,
-    result([model], end) {
-      const receipt = model.receipt("1.1", 7, end);
-      if (!receipt) return [2, "Node 7 did not get the message."];
-      const took = receipt.at - receipt.sent;
-      return [Number(took > 1e6), `Node 7 got it after ${span(took)}, via ${receipt.path.join(" → ")}. The neighbours of a crashed node miss its heartbeats and probe it. They know its other neighbours, so they link to each other and close the ring. In the end ${percent(spread(model, end).fraction)} of the live nodes had the message.`];
-    },
+    teaser: "How does anybody notice that a node is gone?",
+    run: { topology: "circular", nodes: 12, seed: "1", actions: [{ "at-ms": 2000, do: "kill", nodes: [4, 10] }, { "at-ms": 2200, ...SEND }] },
+    panes: [{ label: "Flood with repair" }],
+    lengthMs: 10000,
+    speed: "0.5",
+    frames: ["copies", "repair", "membership", "heartbeats"],
+    counters: [],
+    question: "Two nodes on opposite sides of this ring will crash, which breaks it into two pieces. Then a message is sent in one piece. Does it reach the other?",
+    choices: [
+      { text: "No, there is no path", if: ["coverage", "<", 1] },
+      { text: "Yes, as fast as before", if: ["took", "<", 1e6] },
+      { text: "Yes, but only after seconds" },
+    ],
+    steps: [
+      { at: { on: "datagram", kind: "heartbeat", afterMs: 1000 }, text: "Each node runs a timer for each neighbour, drawn as a dial. This heartbeat from node {node} will reset its timer at node {peer}." },
+      { at: { on: "action", do: "kill" }, text: "Nodes {node} and {peer} crash. That is a fact, but nobody knows it: their neighbours still believe in the links." },
+      { at: { on: "datagram", kind: "copy", toCrashed: true }, text: "So node {node} sends the message to node {peer} as usual. But no heartbeats come back, and its timer keeps running." },
+      { at: { on: "belief", state: "suspected" }, text: "After {silence} of silence, node {node} suspects node {peer}. A slow node or a bad link would look the same, so it sends probes before it decides." },
+      { at: { on: "belief", state: "alive" }, text: "No probe was answered, so the crashed node was declared dead. Its neighbours knew of each other, and node {node} now links to node {peer}." },
+      { at: { on: "spread" }, answers: true, text: "Repair has carried the message across, and {have} of {nodes} live nodes have it. That took {took}, most of it to make sure of the crash." },
+    ],
   },
   {
+    id: "plumtree",
     title: "Plumtree prunes a flood",
-    question: "Node 1 sends three messages through 24 nodes. The first network floods them. The second runs Plumtree, which stops using a link when it carries a duplicate. How many copies does its third message take?",
-    choices: ["As many as the flood", "A few less than the flood", "One for each other node"],
-    runs: ["flood", "tree"].map((strategy) => ({ topology: "random:4", nodes: 24, strategy, actions: [2000, 3200, 4400].map(sendAt) })),
-    speed: 0.25,
-    end: 5.6e6,
-    result([flood, tree], end) {
-      const [first, third, flooded] = [spread(tree, end), spread(tree, end, "1.3"), spread(flood, end, "1.3")];
-      return [third.copies < third.nodes ? 2 : Number(third.copies < flooded.copies), `Plumtree's first message took ${first.copies} copies, and its third ${third.copies} for ${counted(third.have, "node")}. The flood still took ${flooded.copies}. The pruned links now carry only announcements, so that a node can graft one back if the tree breaks.`];
-    },
+    teaser: "Can a network learn to avoid duplicates?",
+    run: { topology: "random:4", nodes: 24, seed: "1", actions: [{ "at-ms": 100, ...SEND_LONG }, { "at-ms": 1400, ...SEND_LONG }] },
+    panes: [{ label: "Flood", strategy: "flood" }, { label: "Plumtree", strategy: "tree" }],
+    lengthMs: 4000,
+    speed: "0.25",
+    frames: ALL_BUT_IDLE,
+    counters: ["copies", "cost"],
+    question: "Two long messages cross each network. Plumtree starts as a flood, but stops sending the payload, the message's text, on a link that brought a duplicate. What does it save in all?",
+    choices: [
+      { text: "Datagrams and bytes", if: ["b.datagrams", "<", "datagrams"] },
+      { text: "Bytes, but not datagrams", if: ["b.bytes", "<", "bytes"] },
+      { text: "Nothing" },
+    ],
+    steps: [
+      { at: { on: "datagram", kind: "prune", pane: 1 }, text: "At first all links are eager: they carry the payload. Node {node} has just got a duplicate from node {peer}, and tells it to make their link lazy." },
+      { at: { on: "action", do: "send", before: true }, text: "The first message has made {b.lazy} links lazy. The {b.eager} eager ones form a tree, with exactly one path to each of the {b.nodes} nodes." },
+      { at: { on: "datagram", kind: "announce", pane: 1 }, text: "The second message follows the tree. On a lazy link, node {node} only announces its id. If the tree breaks, node {peer} can ask for the payload." },
+      { at: { on: "spread", pane: 1 }, text: "Plumtree has reached {b.have} nodes with {b.payloads} copies of the payload. The flood has sent {payloads}." },
+      { at: { on: "quiet", pane: 1 }, answers: true, text: "In all, Plumtree sent {b.bytes} against {bytes}, but {b.datagrams} datagrams against {datagrams}. {b.signals} were small signals: prunes, announcements and acknowledgements. It pays off for long messages." },
+    ],
   },
 ];
-
-export class Stories {
-  /** @type {Story | null} */
-  story = null;
-  /** @type {number | null} */
-  prediction = null;
-  list = select("stories");
-
-  /**
-   * @param {Clock} clock
-   * @param {(runs: unknown[]) => Promise<void>} load
-   */
-  constructor(clock, load) {
-    this.clock = clock;
-    this.load = load;
-    this.list.append(...STORIES.map(({ title }, index) => new Option(`${index + 1}. ${title}`, String(index))));
-    onChoice(this.list, () => this.begin(this.list.selectedIndex - 1).catch(notify));
-    element("story-next").addEventListener("click", () => this.begin(this.list.selectedIndex).catch(notify));
-    element("story-skip").addEventListener("click", () => clock.seek(clock.stopAt));
-    element("story-close").addEventListener("click", () => this.close());
-  }
-
-  /** @param {number} index */
-  async begin(index) {
-    const story = STORIES[index];
-    if (!story) return this.close();
-    await this.load(story.runs);
-    Object.assign(this, { story, prediction: null });
-    this.list.selectedIndex = index + 1;
-    this.clock.seek(START);
-    this.clock.stopAt = START;
-    this.clock.speed.value = String(story.speed);
-    setText(element("story-title"), story.title);
-    setText(element("story-question"), story.question);
-    setText(element("story-result"), "");
-    const buttons = story.choices.map((text, choice) => {
-      const button = create("button", text);
-      button.addEventListener("click", () => {
-        for (const other of buttons) other.disabled = true;
-        button.setAttribute("aria-pressed", "true");
-        this.prediction = choice;
-        Object.assign(this.clock, { isPlaying: true, stopAt: story.end });
-        element("story-skip").hidden = false;
-        element("story-skip").focus({ preventScroll: true });
-      });
-      return button;
-    });
-    element("story-choices").replaceChildren(...buttons);
-    element("story-skip").hidden = element("story-next").hidden = true;
-    element("story").hidden = false;
-    buttons[0].focus({ preventScroll: true });
-    element("story").scrollIntoView({ block: "nearest" });
-  }
-
-  /** Leaves the story. Its runs stay, to be explored. */
-  close() {
-    this.story = null;
-    this.list.selectedIndex = 0;
-    this.clock.stopAt = Infinity;
-    element("story").hidden = true;
-  }
-
-  /**
-   * Shows the result once the story has been played to its end.
-   * @param {Model[]} models
-   * @param {number} time
-   */
-  draw(models, time) {
-    const { story, prediction } = this;
-    if (!story || prediction === null || time < story.end) return;
-    const [right, text] = story.result(models, story.end);
-    setText(element("story-result"), `${prediction === right ? "Right." : `It was “${story.choices[right]}”.`} ${text}`);
-    const buttons = element("story-choices").children;
-    buttons[prediction].removeAttribute("aria-pressed");
-    buttons[prediction].className = "wrong";
-    buttons[right].className = "right";
-    this.prediction = null;
-    this.clock.stopAt = Infinity;
-    element("story-skip").hidden = true;
-    element("story-next").hidden = story === STORIES.at(-1);
-  }
-}

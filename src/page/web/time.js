@@ -16,9 +16,11 @@ const STEP_MAX = 1e6;
 export class Clock {
   /** The time to show, as soon as the sources have reached it. */
   target = 0;
-  /** The end of the time line. */
-  explored = 0;
-  /** Playing stops here. */
+  /** Only idle traffic comes after this time, so the time line ends here. */
+  idleFrom = 0;
+  /** Whether playing continues through that idle time. Otherwise it waits for the next action. */
+  playsIdle = false;
+  /** In a story, time cannot pass this. */
   stopAt = Infinity;
   isPlaying = false;
   slider = input("seek");
@@ -29,6 +31,16 @@ export class Clock {
     this.isLive = isLive;
     this.slider.addEventListener("input", () => this.seek(this.slider.valueAsNumber * 1000));
     element("play").addEventListener("click", () => { this.isPlaying = !this.isPlaying; });
+  }
+
+  get isWaiting() {
+    return this.stopAt === Infinity && !this.isLive && !this.playsIdle && this.target >= this.idleFrom;
+  }
+
+  /** @param {number} time */
+  playFrom(time) {
+    this.seek(time);
+    this.isPlaying = true;
   }
 
   /**
@@ -51,15 +63,13 @@ export class Clock {
       const behind = horizon - (hasEnded ? 0 : LIVE_LAG) - this.target;
       const caughtUp = behind > 1e6 ? behind : elapsed * Math.min(2, Math.max(0.5, 1 + behind / 1e6));
       this.target = Math.max(0, Math.min(horizon, this.target + caughtUp));
-    } else if (this.isPlaying && this.target <= horizon) {
+    } else if (this.isPlaying && !this.isWaiting && this.target <= horizon) {
       // A tab that was hidden continues where it was.
       this.target += Math.min(elapsed, 200_000) * Number(this.speed.value);
     }
-    const end = Math.min(this.isPlaying ? this.stopAt : Infinity, hasEnded ? horizon : Infinity);
+    const end = Math.min(this.stopAt, hasEnded ? horizon : Infinity);
     if (this.target >= end && !this.isLive) this.seek(end);
-    const time = Math.max(0, Math.min(this.target, horizon));
-    this.explored = Math.max(this.explored, time);
-    return time;
+    return Math.max(0, Math.min(this.target, horizon));
   }
 
   /**
@@ -86,7 +96,9 @@ export class Clock {
   /** @param {number} time */
   draw(time) {
     setText(element("time"), seconds(time));
-    setAttribute(this.slider, "max", String(Math.ceil(this.explored / 1000)));
+    const end = this.stopAt < Infinity ? this.stopAt : Math.max(this.idleFrom, this.playsIdle ? time : 0);
+    setAttribute(element("idle"), "class", this.isWaiting ? "on" : "");
+    setAttribute(this.slider, "max", String(Math.ceil(end / 1000)));
     setAttribute(this.slider, "aria-valuetext", seconds(time));
     this.slider.valueAsNumber = Math.round(this.target / 1000);
     setAttribute(element("play"), "aria-label", this.isPlaying ? "Pause" : "Play");

@@ -7,7 +7,7 @@ import { span } from "./drawing.js";
 /** @type {Record<string, Record<string, string>>} For each filter, the words for its kinds of frame. */
 export const FRAME_GROUPS = {
   copies: { copy: "a copy of", manifest: "the manifest of", chunk: "a chunk of" },
-  acknowledgements: { "bare-copy": "a receipt (a copy without payload) for", got: "an acknowledgement of", transport: "congestion feedback" },
+  acknowledgements: { "bare-copy": "a copy without payload of", got: "an acknowledgement of", transport: "congestion feedback" },
   "strategy signals": {
     announce: "an announcement of", ask: "a request for", fetch: "a request for chunks of", graft: "a graft",
     prune: "a prune", news: "“that was new” about", known: "“that was known” about", call: "a pull request",
@@ -47,6 +47,9 @@ export function passes({ frames, purpose }, groups) {
 
 /** @type {(count: number, noun: string) => string} */
 export const counted = (count, noun) => `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
+
+/** @type {(bytes: number) => string} */
+export const kilobytes = (bytes) => `${(bytes / 1000).toFixed(1)} kB`;
 
 /** @type {(time: number) => string} */
 export const seconds = (time) => `${(time / 1e6).toFixed(3)} s`;

@@ -145,6 +145,13 @@ impl StrategyChoice {
         self.settings().map(|(parameter, _)| parameter.describe()).collect()
     }
 
+    /// Describes the parameters as the fields of a form. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fields(&self) -> impl serde::Serialize + use<> {
+        self.settings().map(|(parameter, value)| parameter.field(value)).collect::<Vec<_>>()
+    }
+
     /// Returns the specification with its effective values, if they differ from those in `text`.
     /// For example, `mesh:low=10` runs as `mesh:low=6`, because `low` cannot exceed `degree`.
     #[must_use]

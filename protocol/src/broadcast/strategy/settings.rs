@@ -3,6 +3,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use serde::Serialize;
+
 use crate::config::{PARAMETERS_MAX, RoundPhase};
 use crate::time::duration::parse_duration;
 
@@ -176,7 +178,30 @@ pub(super) struct Parameter {
     pub(super) values: Values,
 }
 
+/// A parameter as a field of a form.
+#[derive(Debug, Serialize)]
+pub(super) struct Field {
+    name: &'static str,
+    value: String,
+    /// The accepted values in words.
+    accepts: String,
+    /// The inclusive range, if it is an integer.
+    range: Option<(u32, u32)>,
+    /// The names, if it is one of several.
+    choices: Vec<&'static str>,
+}
+
 impl Parameter {
+    pub(super) fn field(&self, value: u32) -> Field {
+        let Self { name, values, .. } = self;
+        let (range, choices) = match values {
+            Values::Integers(min, max) => (Some((*min, *max)), Vec::new()),
+            Values::Names(names) => (None, names.clone()),
+            _ => (None, Vec::new()),
+        };
+        Field { name, value: values.text(value), accepts: values.describe(), range, choices }
+    }
+
     pub(super) fn describe(&self) -> String {
         let Self { name, values, default } = self;
         format!("{name} {} (default {})", values.describe(), values.text(*default))

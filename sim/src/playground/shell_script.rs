@@ -1,0 +1,58 @@
+//! Writes a run as a shell script that repeats it with real processes.
+
+use super::{Error, Run};
+use crate::simulator::experiment::script::{self, Operation};
+
+/// How much longer than the simulation the processes get, in milliseconds. Their timers have other
+/// phases, so they may need another heartbeat interval.
+const MARGIN_MS: u32 = 2_000;
+
+/// Returns the script for a run that is quiet from `until_ms` on.
+///
+/// It is a subshell with a network of its own, so pasting it changes neither the user's shell nor
+/// another network. It has no comments, which an interactive zsh would try to run.
+pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
+    // Building the graph validates the run.
+    run.graph()?;
+    let mut lines = vec![
+        "set -e".into(),
+        "export GOSSIP_NETWORK=playground".into(),
+        run.command(),
+        "trap 'gossip stop-network' EXIT".into(),
+    ];
+    // A fault would add to the latencies in a topology file.
+    let mut links = run.file.iter().flat_map(|file| &file.particulars.links);
+    let injects_delay = links.all(|(_, link)| link.latency.is_none());
+    if injects_delay {
+        lines.push(format!("gossip inject-faults --delay {}ms", run.delay_ms));
+    }
+    let (all, mut now_ms, mut fault_count) = (run.all_nodes(), 0, 0);
+    for step in &run.actions {
+        lines.extend((step.at_ms > now_ms).then(|| sleep(step.at_ms - now_ms)));
+        now_ms = step.at_ms;
+        match &step.operation {
+            // Fault 1 is the delay, which stays. Each removal renumbers the later ones.
+            Operation::Heal {} if injects_delay => {
+                lines.extend((0..fault_count).map(|_| "gossip heal-network 2".into()));
+                fault_count = 0;
+            }
+            Operation::Drop { datagram } => {
+                lines.push(format!("echo 'only the simulator can drop datagram {datagram}' >&2"));
+            }
+            operation @ (Operation::Degrade(_) | Operation::Partition { .. }) => {
+                lines.push(operation.command(&all));
+                fault_count += 1;
+            }
+            operation => lines.push(operation.command(&all)),
+        }
+    }
+    lines.push(sleep(until_ms.saturating_sub(now_ms).saturating_add(MARGIN_MS)));
+    if script::message_count(&run.actions) > 0 {
+        lines.push("gossip trace-message last".into());
+    }
+    Ok(format!("(\n{}\n)\n", lines.join("\n")))
+}
+
+fn sleep(milliseconds: u32) -> String {
+    format!("sleep {}", f64::from(milliseconds) / 1e3)
+}

@@ -1,0 +1,53 @@
+// The legend. It explains only what the picture has shown, and keeps facts apart from beliefs.
+
+import { clear, create, element, setChildren } from "./dom.js";
+import { make } from "./drawing.js";
+import { makeNode } from "./graph.js";
+import { MARKS, drawDial, drawMark } from "./marks.js";
+
+/** The keys are marks, or the classes of nodes and lines. */
+const FACTS = {
+  "node has origin": "origin",
+  "node has": "has the message",
+  "node has repaired": "has it by repair",
+  "node down": "crashed",
+  "node paused": "paused",
+  ...Object.fromEntries(Object.entries(MARKS).map(([name, { words }]) => [name, words])),
+  tree: "way of a first copy",
+  route: "who told whom",
+  "link cut": "cut link",
+  "link degraded": "degraded link",
+};
+const BELIEFS = {
+  timer: "timer towards suspicion",
+  suspicion: "suspects that neighbour",
+  "link unsure": "link in doubt",
+  "link eager": "eager link",
+  "link lazy": "lazy link",
+};
+const ICON_PIXELS = 20;
+
+/** @param {string} key */
+function icon(key) {
+  if (key in MARKS || key === "timer" || key === "suspicion") {
+    const canvas = create("canvas");
+    const { context } = clear(canvas, ICON_PIXELS, ICON_PIXELS);
+    context.transform(1.7 * ICON_PIXELS, 0, 0, 1.7 * ICON_PIXELS, ICON_PIXELS / 2, ICON_PIXELS / 2);
+    if (key in MARKS) drawMark(context, /** @type {keyof typeof MARKS} */ (key));
+    else drawDial(context, key === "timer" ? 0.65 : 1);
+    return canvas;
+  }
+  const svg = make("svg", { viewBox: "-.6 -.6 1.2 1.2", "aria-hidden": "true" });
+  (key.startsWith("node") ? makeNode(0.9, svg) : make("path", { d: "M-.7 0H.7" }, svg)).setAttribute("class", key);
+  return svg;
+}
+
+/** @param {Set<string>[]} shown What each pane has drawn. */
+export function drawLegend(shown) {
+  const [facts, beliefs] = [FACTS, BELIEFS].map((all) => Object.entries(all).filter(([key]) => shown.some((keys) => keys.has(key))));
+  const entry = (/** @type {[string, string]} */ [key, words]) => create("span", icon(key), words);
+  setChildren(element("legend"), [facts, beliefs, document.documentElement.dataset.theme], () => [
+    create("p", ...facts.map(entry)),
+    ...(beliefs.length > 0 ? [create("p", create("strong", "What nodes believe:"), ...beliefs.map(entry))] : []),
+  ]);
+}
