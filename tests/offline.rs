@@ -10,13 +10,16 @@ mod browser;
 mod harness;
 #[path = "study/page/steps.rs"]
 mod steps;
+#[path = "study/page/stories.rs"]
+mod stories;
 
 use std::path::Path;
 
-use browser::url_of;
+use browser::{Browser, url_of};
 use gossip_sim::playground::Playground;
 use serde_json::json;
 use steps::{Page, plays_everything};
+use stories::{ANSWERS, Hand, finishes_stories};
 
 fn offline_url() -> String {
     url_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("target/playground.html"))
@@ -25,7 +28,42 @@ fn offline_url() -> String {
 /// Runs all browser sessions that need a simulator against the offline file.
 #[test]
 fn offline_playground_works() {
-    plays_everything(&offline_url());
+    let page = Page::open(&offline_url());
+    plays_everything(&page);
+    page.finish();
+}
+
+#[test]
+fn stories_work_with_every_input_and_screen() {
+    let page = Page::open(&offline_url());
+    for hand in [Hand::Pointer("mouse"), Hand::Keyboard, Hand::Pointer("touch")] {
+        let touch = json!({ "enabled": matches!(hand, Hand::Pointer("touch")) });
+        page.browser.devtools("Emulation.setTouchEmulationEnabled", &touch);
+        for (size, scheme) in [((1100, 700), "light"), ((390, 844), "dark")] {
+            page.browser.screen(size, scheme, "reduce");
+            finishes_stories(&page, hand, ANSWERS.len());
+        }
+    }
+    page.finish();
+}
+
+#[test]
+fn a_story_works_in_firefox() {
+    let options = json!({ "args": ["-headless"], "prefs": { "ui.prefersReducedMotion": 1 } });
+    let browser = Browser::start_with(
+        &harness::make_directory(),
+        ("geckodriver", "Listening on 127.0.0.1:"),
+        &json!({ "moz:firefoxOptions": options }),
+    );
+    let page = Page::open_in(browser, &offline_url());
+    // This driver has no access to the console.
+    page.browser.eval(
+        "window.errors = [];
+         for (const type of ['error', 'unhandledrejection', 'securitypolicyviolation'])
+           addEventListener(type, (it) => window.errors.push(`${it.message ?? it.reason ?? type}`))",
+    );
+    finishes_stories(&page, Hand::Pointer("mouse"), 1);
+    assert_eq!(page.browser.eval("return window.errors"), json!([]));
 }
 
 /// For each strategy, the same simulation must give identical events in WebAssembly and natively.

@@ -50,9 +50,9 @@ const FILES: &[(&str, &str)] = files! {
     "../picture/page/": "page.css" "drawing.js";
     "web/": "index.html" "style.css" "charts.js" "controls.js" "diagram.js" "dom.js" "figures.js"
         "graph.js" "keys.js" "legend.js" "lesson.js" "link.js" "live.js" "log.js" "main.js"
-        "marks.js" "model.js" "moments.js" "narration.js" "overlay.js" "pane.js" "settings.js"
-        "simulated.js" "stories.js" "strategy.js" "terminal.js" "time.js" "transport.js"
-        "tuning.js" "words.js";
+        "marks.js" "model.js" "moments.js" "narration.js" "overlay.js" "pane.js" "panel.js"
+        "settings.js" "simulated.js" "stories.js" "strategy.js" "terminal.js" "time.js"
+        "transport.js" "tuning.js" "words.js";
 };
 
 /// A running server, which stops accepting connections when dropped.

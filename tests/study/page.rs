@@ -18,6 +18,7 @@ mod served;
 mod server;
 mod spread;
 mod steps;
+mod stories;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -77,13 +77,9 @@ impl Playback {
             run,
         };
         playback.report_states();
-        // The links of a settled network are there before any node has run.
-        (1..=playback.run.nodes).for_each(|node| playback.report_node(node));
         if let Some(until) = until {
             playback.advance(until, false)?;
-        }
-        playback.report_beliefs(&playback.run.all_nodes());
-        if until.is_some() {
+            playback.report_beliefs(&playback.run.all_nodes());
             playback.events.clear();
             playback.beliefs.clear();
         }

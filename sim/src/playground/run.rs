@@ -117,7 +117,7 @@ impl Run {
     /// Starts the simulation exactly as an experiment with the same script would.
     pub(super) fn start(&self) -> Result<Simulation, Error> {
         let workload = Workload { script: self.actions.clone(), ..Workload::default() };
-        Ok(self.experiment()?.begin_with(&self.graph()?, &workload).into_simulation())
+        Ok(self.experiment()?.prepare(&self.graph()?, &workload, true).into_simulation())
     }
 
     /// The coverage that a model predicts. None applies if the run does more than send messages.

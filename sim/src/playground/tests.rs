@@ -1,5 +1,7 @@
 //! Tests the playground's engine through the requests that the page makes.
 
+use std::collections::BTreeSet;
+
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -106,6 +108,41 @@ fn a_dropped_copy_arrives_only_by_repair() {
         assert_eq!(repaired, if repair { vec![true] } else { vec![] });
         let mut copies = of_kind(&later, "datagram").filter(|it| has_frame(it, "copy"));
         assert_eq!(copies.any(|copy| copy["purpose"] == "repair"), repair);
+    }
+}
+
+/// The beliefs of a fresh engine after `after` microseconds, up to the sixth second.
+fn beliefs(run: &Value, after: Option<u64>) -> Vec<Value> {
+    let request = json!({ "ask": "events", "run": run, "after": after, "until": 6_000_000 });
+    ask(&mut Playground::default(), &request)["beliefs"].as_array().unwrap().clone()
+}
+
+#[test]
+fn beliefs_do_not_depend_on_earlier_requests() {
+    let mut whole = beliefs(&eventful_run(), None);
+    whole.retain(|it| it["at"].as_u64() > Some(2_000_000));
+    assert!(!whole.is_empty() && whole == beliefs(&eventful_run(), Some(2_000_000)));
+}
+
+#[test]
+fn suspicion_begins_when_the_reported_timer_expires() {
+    let kill = json!({ "at-ms": 2000, "do": "kill", "nodes": [2] });
+    let run = json!({ "topology": "line", "nodes": 2, "actions": [kill] });
+    let events = events(&mut Playground::default(), &run, None, 6_000);
+    let suspicion = events.iter().find(|it| it["peers"] == json!([[2, "suspected"]])).unwrap();
+    let last = beliefs(&run, None).into_iter().rfind(|it| it["node"] == 1).unwrap();
+    assert_eq!(last["timer"][1], suspicion["at"]);
+}
+
+#[test]
+fn plumtree_makes_the_far_link_of_a_ring_lazy() {
+    for (strategy, expected) in [("flood", &[][..]), ("tree", &[(3, 4), (4, 3)])] {
+        let send = json!({ "at-ms": 1000, "do": "send", "node": 1, "text": "fig" });
+        let run =
+            json!({ "topology": "ring", "nodes": 5, "strategy": strategy, "actions": [send] });
+        let lazy = beliefs(&run, None).into_iter().filter(|it| it["lazy"] == true);
+        let ends = lazy.map(|it| (it["node"].as_u64().unwrap(), it["peer"].as_u64().unwrap()));
+        assert!(ends.collect::<BTreeSet<_>>().iter().eq(expected), "{strategy}");
     }
 }
 

@@ -5,7 +5,9 @@
 //! message sizes, bandwidths, regions and churn.
 //!
 //! Every experiment starts from a *settled* network: nodes know their neighbours' links and RTTs,
-//! heartbeats have their idle rate, and a random partner needs no handshake.
+//! heartbeats have their idle rate, and a random partner needs no handshake. The exception is a
+//! [script], whose neighbours first greet each other: stored scripts name datagrams by numbers that
+//! count those greetings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -172,6 +174,11 @@ impl Experiment {
     /// Like [`Experiment::begin`], under a workload.
     #[must_use]
     pub fn begin_with(&self, graph: &Graph, workload: &Workload) -> Running {
+        self.prepare(graph, workload, !workload.script.is_empty())
+    }
+
+    /// `is_scripted` also holds for the playground's script while that is still empty.
+    pub(crate) fn prepare(&self, graph: &Graph, workload: &Workload, is_scripted: bool) -> Running {
         let degree_max = graph.node_indices().map(|node| graph.neighbors(node).count()).max();
         let mut options = Options::new(graph, self.seeds.noise);
         options.latency = self.latency;
@@ -194,8 +201,14 @@ impl Experiment {
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.network.scripted_drops = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
-        simulation.plan_settled_start();
-        let idle_time = self.idle_time(workload, &simulation);
+        if is_scripted {
+            // Random partners still need no handshake.
+            let partners = simulation.config.directory.len();
+            simulation.incarnations = (partners > 0).then(|| vec![0; partners].into());
+        } else {
+            simulation.plan_settled_start();
+        }
+        let idle_time = self.idle_time(workload, &simulation, is_scripted);
         if !idle_time.is_zero() {
             let Effect { delay, jitter, .. } = self.effect;
             simulation.schedule(idle_time, Action::Faults(incidents::everywhere(self.effect)));
@@ -209,12 +222,17 @@ impl Experiment {
     }
 
     /// How long the network runs before any message or fault.
-    fn idle_time(&self, workload: &Workload, simulation: &Simulation) -> Duration {
+    fn idle_time(
+        &self,
+        workload: &Workload,
+        simulation: &Simulation,
+        is_scripted: bool,
+    ) -> Duration {
         let Spreading { strategy, rounds, .. } = self.spreading;
         let mut time = workload.settle;
         // The timers of a periodic strategy all fire at the start, which they never do again. Wait
         // for the replies, unless a script counts its times from the start.
-        if strategy.is_periodic() && workload.script.is_empty() {
+        if strategy.is_periodic() && !is_scripted {
             let two_rtts = 4 * (simulation.slowest_link() + workload.effective_options().batch);
             time = time.max(two_rtts).max(strategy.round().unwrap_or_default());
         }

@@ -11,7 +11,7 @@ import { passes } from "./words.js";
 /** @import { Model, NetworkEvent } from "./model.js" */
 
 /** The diagram spans this many link delays, and at least `WINDOW_MIN` microseconds. */
-const WINDOW_HOPS = 14;
+const WINDOW_HOPS = 8;
 const WINDOW_MIN = 20_000;
 /** The least distance between ticks. */
 const TICK_PIXELS = 60;

@@ -28,6 +28,9 @@ import { passes } from "./words.js";
 /** The classes of lines, from the bottom up. */
 const LINES = ["route", "link", "link lazy", "link eager", "tree", "link unsure", "link degraded", "link cut", "link picked", "path"];
 
+/** A smaller layout is spread out, so that its links have room for datagrams and timers. */
+const EXTENT_MIN = 11;
+
 /** With more link ends than this, nobody follows a single link, so further ones stay straight. */
 const BENT_LINKS_MAX = 1000;
 
@@ -68,6 +71,8 @@ export class Graph extends Viewport {
   watches = [];
   /** @type {Set<string>} What has been drawn so far, for the legend. */
   shown = new Set();
+  /** The factor on the layout's distances. */
+  spacing = 1;
   isBlank = true;
 
   /**
@@ -88,9 +93,12 @@ export class Graph extends Viewport {
   }
 
   /** @param {Layout} layout */
-  place({ nodes, bends }) {
+  place({ nodes: given, bends }) {
+    const extent = Math.max(...[given.map(({ x }) => x), given.map(({ y }) => y)].map((all) => Math.max(...all) - Math.min(...all)));
+    if (this.places.size === 0) this.spacing = Math.min(2, Math.max(1, EXTENT_MIN / extent));
+    const nodes = given.map((node) => ({ ...node, x: node.x * this.spacing, y: node.y * this.spacing }));
     this.places = new Map(nodes.map((node) => [node.n, node]));
-    this.bends = new Map(bends.flatMap(([a, b, bend]) => [[`${a} ${b}`, bend], [`${b} ${a}`, -bend]]));
+    this.bends = new Map(bends.flatMap(([a, b, bend]) => [[`${a} ${b}`, bend * this.spacing], [`${b} ${a}`, -bend * this.spacing]]));
     for (const node of nodes.filter(({ n }) => !this.nodes.has(n))) this.addNode(node);
     this.frame(nodes);
   }
@@ -276,7 +284,7 @@ export class Graph extends Viewport {
       const [from, to] = [this.places.get(node), this.places.get(peer)];
       if (!from || !to) continue;
       const [start, end] = model.belief(node, peer, time)?.timer ?? [time, Infinity];
-      const { x, y } = this.along(node, peer, (from.d / 2 + 0.05) / Math.hypot(to.x - from.x, to.y - from.y)).end;
+      const { x, y } = this.along(node, peer, (from.d / 2 + 0.2) / Math.hypot(to.x - from.x, to.y - from.y)).end;
       context.save();
       context.transform(size, 0, 0, size, x, y);
       drawDial(context, state === "suspected" ? 1 : Math.min(0.99, (time - start) / (end - start)));
@@ -302,8 +310,8 @@ export class Graph extends Viewport {
     context.translate(width / 2, height / 2);
     context.scale(scale, scale);
     context.translate(-x - w / 2, -y - h / 2);
-    // Marks stay visible in a large network, and leave room in a small one.
-    const size = Math.min(Math.max(1, 20 / scale), 1.8, 60 / scale);
+    // Marks stay visible in a large network.
+    const size = Math.min(Math.max(1, 20 / scale), 1.8);
     this.drawTimers(context, size, model, time);
     this.drawn = [];
     for (const datagram of flights) {
@@ -324,11 +332,11 @@ export class Graph extends Viewport {
       context.save();
       if (isDead || isFlash) context.globalAlpha = 1 - (0.7 * (time - Math.min(death, arrives))) / lingers;
       const mark = isDead ? "lost" : model.mark(datagram);
-      // Without a link, only a trail shows where a copy comes from.
+      // Without a link, only a line shows the way of a copy.
       if (!this.followsLinks && datagram.purpose === "payload") {
-        const tail = this.along(from, to, rim).end;
-        Object.assign(context, { strokeStyle: colour(MARKS[mark].colour), lineWidth: datagram === event ? 0.12 : 0.05 });
-        context.stroke(new Path2D(`M${tail.x} ${tail.y}L${position.x} ${position.y}`));
+        const [tail, head] = [rim, 1 - rim].map((fraction) => this.along(from, to, fraction).end);
+        Object.assign(context, { strokeStyle: colour(MARKS[mark].colour), lineWidth: datagram === event ? 0.14 : 0.04 });
+        context.stroke(new Path2D(`M${tail.x} ${tail.y}L${head.x} ${head.y}`));
       }
       context.transform(size, 0, 0, size, position.x, position.y);
       drawMark(context, mark, datagram === event);

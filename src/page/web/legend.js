@@ -13,7 +13,7 @@ const FACTS = {
   "node down": "crashed",
   "node paused": "paused",
   ...Object.fromEntries(Object.entries(MARKS).map(([name, { words }]) => [name, words])),
-  tree: "way of a first copy",
+  tree: "who told whom",
   route: "who told whom",
   "link cut": "cut link",
   "link degraded": "degraded link",
@@ -37,8 +37,8 @@ function icon(key) {
     else drawDial(context, key === "timer" ? 0.65 : 1);
     return canvas;
   }
-  const svg = make("svg", { viewBox: "-.6 -.6 1.2 1.2", "aria-hidden": "true" });
-  (key.startsWith("node") ? makeNode(0.9, svg) : make("path", { d: "M-.7 0H.7" }, svg)).setAttribute("class", key);
+  const svg = make("svg", { viewBox: key.startsWith("node") ? "-.6 -.6 1.2 1.2" : "-.35 -.35 .7 .7", "aria-hidden": "true" });
+  (key.startsWith("node") ? makeNode(0.9, svg) : make("path", { d: "M-.4 0H.41" }, svg)).setAttribute("class", key);
   return svg;
 }
 

@@ -10,7 +10,7 @@ import { STORIES } from "./stories.js";
 /** @import { Place } from "./link.js" */
 /** @import { Stop, Take } from "./narration.js" */
 /** @import { Story } from "./stories.js" */
-/** @import { Clock } from "./time.js" */
+/** @import { Page } from "./main.js" */
 
 /** @param {Story} [story] Without one, the first screen is shown. */
 function visit(story) {
@@ -42,7 +42,7 @@ export class Lesson {
    * @param {Story} story
    * @param {Take[]} takes
    * @param {Place} place Where to begin.
-   * @param {{clock: Clock, show: (take: Take) => void}} page
+   * @param {Page} page
    */
   constructor(story, takes, { step = 0, guess, value }, page) {
     this.story = story;
@@ -78,7 +78,7 @@ export class Lesson {
     const { story, takes, page, guess } = this;
     const { slides, value = story.slider?.first } = story.steps[number - 1] ?? {};
     const take = takes.find((it) => slides && it.value === chosen) ?? takes.find((it) => it.value === value) ?? takes[0];
-    if (take !== this.take) page.show(take);
+    if (take !== this.take) page.show(take.sources, take.labels);
     Object.assign(this, { number, take, stop: stopOf(story, take.sources, number), hasArrived: false });
     page.clock.stopAt = this.stop.time;
     history.replaceState(null, "", encodePlace({ story: story.id, step: number, guess, value: slides ? take.value : undefined }));
@@ -120,7 +120,7 @@ export class Lesson {
   onPlay() {
     const { clock } = this.page;
     if (clock.target < this.stop.time || this.number === 0) return;
-    if (this.isAtLastStep) clock.playFrom(0);
+    if (this.isAtLastStep) clock.playFrom();
     else this.playOn();
   }
 
@@ -129,11 +129,12 @@ export class Lesson {
     const { story: { choices, steps, slider }, stop: { time, caption, answer }, guess, takes, take } = this;
     this.hasArrived = true;
     this.page.clock.seek(time);
+    this.page.refresh();
     setChildren(element("caption"), caption, () => caption.map((part, index) => create(index % 2 ? "strong" : "span", part)));
     const verdict = element("verdict");
     verdict.hidden = answer === undefined || guess === undefined;
     verdict.className = guess === answer ? "right" : "wrong";
-    setText(verdict, `${guess === answer ? "As you predicted" : "Not as you predicted"}: ${choices[answer ?? 0].text}.`);
+    setText(verdict, `${guess === answer ? "You were right" : "Not quite. The answer"}: ${choices[answer ?? 0].text}.`);
     element("sweep").hidden = !steps[this.number - 1]?.slides;
     if (slider && take) {
       setText(element("slider-label"), `${slider.label} ${take.value}`);

@@ -1,8 +1,6 @@
 // Connects the source, the panes and the controls, and draws each frame.
 
 import { drawCurves } from "./charts.js";
-import { Controls } from "./controls.js";
-import { Diagram } from "./diagram.js";
 import { copy, element, input, keepFocus, notify, onChoice, select, setAttribute, setOptions, setText, setValue } from "./dom.js";
 import { still } from "./drawing.js";
 import { installKeys } from "./keys.js";
@@ -10,18 +8,17 @@ import { drawLegend } from "./legend.js";
 import { Lesson, installLessons } from "./lesson.js";
 import { decodeLink, decodePlace, encodeLink } from "./link.js";
 import { Live } from "./live.js";
-import { Log, showFilters } from "./log.js";
+import { showFilters } from "./log.js";
 import { countUntil } from "./model.js";
 import { simulateStory } from "./narration.js";
 import { COUNTERS, Pane } from "./pane.js";
+import { Panel } from "./panel.js";
 import { installSettings } from "./settings.js";
-import { Simulated } from "./simulated.js";
+import { SETTLED_MS, Simulated, startMs } from "./simulated.js";
 import { STORIES } from "./stories.js";
 import { parseStrategy, registry } from "./strategy.js";
-import { Terminal } from "./terminal.js";
 import { Clock } from "./time.js";
 import { ask } from "./transport.js";
-import { NetworkForm, StrategyForm } from "./tuning.js";
 import { LOUD_GROUPS } from "./words.js";
 
 /** @import { View } from "./graph.js" */
@@ -45,13 +42,11 @@ const MISSED_SHOWN = 10e6;
 /** The time line ends this many microseconds after the last activity. */
 const IDLE_SHOWN = 200_000;
 
-class Page {
+export class Page {
   /** @type {"welcome" | "story" | "explore"} */
   mode = "welcome";
   /** @type {Lesson | null} */
   lesson = null;
-  /** @type {StrategyForm[]} One for each pane. */
-  strategyForms = [];
   /** @type {Pane[]} */
   panes = [];
   /** @type {Pane | null} The pane that the side panel and the log are about: the one last pointed at. */
@@ -73,14 +68,10 @@ class Page {
     this.hello = hello;
     this.clock = new Clock(!hello.canRewind);
     registry.push(...hello.forms);
-    this.controls = new Controls(this.view, (action, isForOnePane) => this.act(action, isForOnePane ? this.focused : null), (change) => this.choose(change));
-    this.networkForm = new NetworkForm((change) => this.enqueue(() => this.rerun(this.runs.map((run) => ({ ...run, ...change(run) })))).catch(notify));
-    this.terminal = new Terminal();
-    this.log = new Log((event) => this.highlight(event));
-    this.diagram = new Diagram((event) => this.highlight(event));
+    /** @type {Panel} */
+    this.panel = new Panel(this);
     const messages = select("message");
     messages.addEventListener("change", () => { this.pickedMessage = messages.selectedIndex < messages.length - 1 ? messages.value : ""; });
-    element("events").addEventListener("toggle", () => element("events").scrollIntoView({ block: "nearest" }));
     installKeys(new Map([
       ["escape", () => this.selectNodes([], false)], ["f", () => this.focused?.graph.fit()],
       ["+", () => this.focused?.graph.zoom(1.4)], ["-", () => this.focused?.graph.zoom(1 / 1.4)],
@@ -93,6 +84,11 @@ class Page {
 
   get runs() {
     return this.panes.flatMap(({ run }) => run ?? []);
+  }
+
+  /** Whether all actions have taken effect. Until then, a control keeps the user's choice. */
+  get isSettled() {
+    return this.pendingActions === 0 && (!this.clock.isLive || performance.now() > this.actedAt + REPORTED_WITHIN_MS);
   }
 
   async start() {
@@ -154,6 +150,7 @@ class Page {
    * @param {Iterable<string>} groups The filters to switch on.
    */
   enter(mode, groups) {
+    if (this.mode === "welcome") this.clock.speed.value = "0.25";
     document.body.dataset.mode = this.mode = mode;
     this.lesson = null;
     this.clock.stopAt = Infinity;
@@ -164,11 +161,12 @@ class Page {
 
   /** The first screen, on which a message spreads again and again. */
   async welcome() {
-    const source = await Simulated.open({ ...this.hello.run, actions: [{ "at-ms": 0, do: "send", node: 1, text: "banana" }] });
+    const source = await Simulated.open({ ...this.hello.run, actions: [{ "at-ms": SETTLED_MS, do: "send", node: 1, text: "banana" }] });
+    await source.reach(SETTLED_MS * 1000);
     this.enter("welcome", ["copies"]);
     this.show([source]);
     this.clock.speed.value = "0.1";
-    if (still.matches) this.clock.seek(1500 * source.run["delay-ms"]);
+    if (still.matches) this.clock.seek(this.clock.start + 1500 * source.run["delay-ms"]);
   }
 
   /** @param {Place} place */
@@ -177,7 +175,13 @@ class Page {
     if (!story) throw new Error("there is no such story");
     const takes = await simulateStory(story);
     this.enter("story", story.frames);
-    this.lesson = new Lesson(story, takes, place, { clock: this.clock, show: ({ sources, labels }) => this.show(sources, labels) });
+    this.lesson = new Lesson(story, takes, place, this);
+  }
+
+  /** Draws everything anew, so that the legend lists only what is visible now. */
+  refresh() {
+    for (const pane of this.panes) pane.forgetDrawing();
+    this.choose({});
   }
 
   /** Leaves the story or the first screen, and gives the user control of its runs. */
@@ -196,7 +200,7 @@ class Page {
   async load(runs, discards = false) {
     const sources = await Promise.all(runs.map((run) => Simulated.open(run)));
     if (sources.some(({ run }) => run.nodes !== sources[0].run.nodes)) throw new Error("both panes must have the same number of nodes");
-    if (this.mode === "welcome") this.clock.speed.value = "0.25";
+    await Promise.all(sources.map((source) => source.reach(SETTLED_MS * 1000)));
     if (this.mode !== "explore") this.enter("explore", LOUD_GROUPS);
     this.show(sources);
     this.record(discards);
@@ -205,13 +209,13 @@ class Page {
 
   /**
    * Replays the current message under other conditions.
-   * @param {Run[]} runs
+   * @param {(run: Run) => Partial<Run>} change
    */
-  async rerun(runs) {
-    const from = this.sentAt;
+  async rerun(change) {
+    const [from, runs] = [this.sentAt, this.runs.map((run) => ({ ...run, ...change(run) }))];
     // The number of a dropped datagram would now name another.
     await this.load(runs.map((run) => ({ ...run, actions: run.actions.filter((action) => action.do !== "drop") })), true);
-    this.clock.playFrom(from ?? 0);
+    this.clock.playFrom(from);
   }
 
   /** When the message that is shown was sent. */
@@ -221,7 +225,7 @@ class Page {
 
   replay() {
     if (!this.lesson) this.pickedMessage = this.view.message;
-    this.clock.playFrom(this.sentAt ?? 0);
+    this.clock.playFrom(this.sentAt);
   }
 
   /**
@@ -247,14 +251,13 @@ class Page {
     for (const pane of this.panes) {
       for (const type of ["pointerdown", "focusin"]) pane.root.addEventListener(type, () => { this.focused = pane; });
     }
-    const names = sources.length > 1 ? ["Left strategy", "Right strategy"] : ["Strategy"];
-    this.strategyForms = this.panes.map((pane, index) => new StrategyForm(names[index], (strategy) => this.act({ do: "set-strategy", strategy }, pane)));
-    element("strategies").replaceChildren(...this.strategyForms.map(({ root }) => root));
+    this.panel.onPanes(this.panes);
     setAttribute(element("compare"), "aria-pressed", String(sources.length > 1));
     this.focused = this.panes[0];
     this.pickedMessage = "";
-    this.clock.playFrom(0);
-    this.choose({ time: 0, message: "", nodes: [], event: null });
+    if (this.hello.canRewind) this.clock.start = Math.min(...this.runs.map(startMs)) * 1000;
+    this.clock.playFrom();
+    this.choose({ time: this.clock.start, message: "", nodes: [], event: null });
   }
 
   /** Adds a pane with the same graph and actions and another strategy, or removes it. */
@@ -358,7 +361,7 @@ class Page {
     const hasEnded = sources.some((source) => source.hasEnded && source.until === horizon);
     clock.idleFrom = Math.max(...sources.map((source) => (source instanceof Simulated ? source.activeUntil : 0))) + IDLE_SHOWN;
     clock.playsIdle = view.groups.has("heartbeats");
-    if (this.mode === "welcome" && clock.isPlaying && clock.isWaiting) clock.playFrom(0);
+    if (this.mode === "welcome" && clock.isPlaying && clock.isWaiting) clock.playFrom();
     if (clock.isLive || this.pendingActions === 0) view.time = clock.tick((now - this.framedAt) * 1000, horizon, hasEnded);
     this.framedAt = now;
     // A story has its events already.
@@ -369,12 +372,13 @@ class Page {
     if (now - this.figuresAt >= FIGURES_INTERVAL_MS && this.focused) {
       this.figuresAt = now;
       this.drawFigures(this.focused);
-      this.drawControls(this.focused);
-      this.drawRemark(this.focused, hasEnded && view.time >= horizon);
+      this.panel.draw(this.focused);
+      this.drawStatus(this.focused, hasEnded && view.time >= horizon);
       keepFocus();
     }
     this.panes.forEach((pane, index) => pane.drawGraph(view, stop?.highlights[index] ?? []));
-    if (this.mode === "explore" && element("events").hasAttribute("open") && this.focused) this.diagram.draw(this.focused.source.model, view);
+    if (this.mode === "explore" && this.focused) this.panel.drawDiagram(this.focused);
+    if (this.figuresAt === now) drawLegend(this.panes.map(({ graph }) => graph.shown));
     clock.draw(view.time);
   }
 
@@ -391,35 +395,17 @@ class Page {
     }
     element("coverage").hidden = messages.length === 0 || (this.mode !== "explore" && lesson?.story.chart !== "coverage");
     drawCurves(this.models, panes.map((pane) => pane.drawHeading(panes, view.time)), view);
-    drawLegend(panes.map(({ graph }) => graph.shown));
     lesson?.drawCharts(view.time);
-  }
-
-  /** @param {Pane} focused */
-  drawControls({ source, graph, run }) {
-    const { clock, view } = this;
-    const { model } = source;
-    if (this.mode !== "explore") return this.controls.drawNode(source, view);
-    if (!clock.isLive) graph.drawMotion(model, view);
-    const canDrop = !clock.isLive && !clock.isPlaying;
-    const inFlight = canDrop ? graph.drawn.map(({ datagram }) => datagram) : [];
-    this.controls.draw(source, view, inFlight.filter(({ arrives, lost }) => !lost && arrives > view.time + 1000));
-    if (element("events").hasAttribute("open")) this.log.draw(model, view);
-    this.terminal.draw(source).catch(notify);
-    // A control keeps the user's choice until that has taken effect.
-    if (this.pendingActions > 0 || source.until < 0 || (clock.isLive && performance.now() < this.actedAt + REPORTED_WITHIN_MS)) return;
-    this.strategyForms.forEach((form, index) => form.draw(this.models[index].strategy(view.time) ?? ""));
-    if (run) this.networkForm.draw(run, model.peers(1, 0).length);
-    const slowMotion = model.faultsAt(Infinity).find((fault) => fault.fault === "slow-motion");
-    setValue(select("slow-motion"), String(slowMotion?.milliseconds ?? 0));
   }
 
   /**
    * @param {Pane} focused
    * @param {boolean} isAtEnd
    */
-  drawRemark({ source: { model } }, isAtEnd) {
+  drawStatus({ source: { model } }, isAtEnd) {
     const { clock, view } = this;
+    const slowMotion = model.faultsAt(Infinity).find((fault) => fault.fault === "slow-motion");
+    if (this.isSettled) setValue(select("slow-motion"), String(slowMotion?.milliseconds ?? 0));
     let remark = "";
     if (view.time < model.missedAt.counted + MISSED_SHOWN) {
       remark = "This page missed some events, because there were too many or it was hidden. Figures with ≥ may be higher.";

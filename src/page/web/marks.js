@@ -9,9 +9,9 @@ export const MARKS = {
   first: { words: "first copy", colour: "first", isFilled: true, shape: circle(0.24) },
   duplicate: { words: "duplicate", colour: "duplicate", isFilled: false, shape: circle(0.17) },
   copy: { words: "copy, first or not", colour: "first", isFilled: false, shape: new Path2D("M0 -.2L.2 0L0 .2L-.2 0z") },
-  signal: { words: "signal, such as a request or an acknowledgement", colour: "signal", isFilled: true, shape: new Path2D("M0 -.18L.17 .13H-.17z") },
+  signal: { words: "signal (no payload)", colour: "signal", isFilled: true, shape: new Path2D("M0 -.18L.17 .13H-.17z") },
   repair: { words: "repair", colour: "repair", isFilled: true, shape: new Path2D("M-.18 -.18h.36v.36h-.36z") },
-  idle: { words: "heartbeat or probe", colour: "belief", isFilled: true, shape: circle(0.09) },
+  idle: { words: "heartbeat or probe", colour: "belief", isFilled: true, shape: circle(0.1) },
   lost: { words: "lost", colour: "lost", isFilled: false, shape: new Path2D("M-.2 -.2l.4 .4m0 -.4l-.4 .4") },
 };
 

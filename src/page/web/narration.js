@@ -2,7 +2,7 @@
 
 import { GROUPS, figure, sceneOf } from "./figures.js";
 import { findMoment } from "./moments.js";
-import { Simulated } from "./simulated.js";
+import { Simulated, startMs } from "./simulated.js";
 
 /** @import { Scene } from "./figures.js" */
 /** @import { Datagram } from "./model.js" */
@@ -61,11 +61,11 @@ function holds(choice, scenes) {
 export function stopOf({ question, choices, steps }, sources, number) {
   const step = steps[number - 1];
   /** @type {ReturnType<typeof findMoment>} */
-  let found = { time: 0 };
+  let found = { time: startMs(sources[0].run) * 1000 };
   // Steps with another value of the slider are about another run.
   for (const { at } of steps.slice(0, number).filter(({ value }) => value === step.value)) found = findMoment(sources, at, found.time);
   const scenes = sources.map((source) => sceneOf(source, found));
-  if (!step) return { time: 0, caption: captionOf(question, scenes), highlights: [] };
+  if (!step) return { ...found, caption: captionOf(question, scenes), highlights: [] };
   const involved = (/** @type {number} */ pane) => (pane === (step.at.pane ?? 0) && found.nodes) || [];
   return {
     ...found,

@@ -60,6 +60,11 @@ export class Pane {
     notify(`Saved. ${file ? `Put ${file.particulars.file} beside it, then run` : "Run"}: gossip run-experiment playground.toml`);
   }
 
+  forgetDrawing() {
+    this.drawnKey = "";
+    this.graph.shown.clear();
+  }
+
   /**
    * Draws one frame of the animation.
    * @param {View} view
@@ -124,7 +129,7 @@ export class Pane {
     const round = roundLength(model.strategy(time) ?? "");
     const end = Math.min(time, fraction === 1 ? model.receipts(id, time)[have - 1].at : model.activeUntil);
     const requests = model.isReported ? 0 : model.requestCount(sent ?? time, time);
-    show("round", plain(Math.ceil((end - (sent ?? end)) / round)), requests > 0 ? counted(requests, "request") : "");
+    show("round", plain(Math.ceil((end - (sent ?? end)) / round)) + (fraction === 1 ? ", done" : ""), requests > 0 ? counted(requests, "request") : "");
     const { copies, payloads } = model.copyCount(id, time);
     show("copies", bound(sent) + plain(copies), payloads < copies ? `${plain(payloads)} with payload` : "");
     const cost = model.cost(time);

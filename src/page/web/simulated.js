@@ -12,11 +12,16 @@ import { ask } from "./transport.js";
  *   healing: boolean, partners: string, file?: {particulars: {file: string}}, actions: (Action & {"at-ms": number})[]}} Run
  */
 
+/** By this time the nodes have greeted their neighbours, which the page skips. */
+export const SETTLED_MS = 2000;
 /** The most simulated time in one request. */
 const PERIOD_MAX = 5e6;
 /** A run is taken to be idle after this long without activity, which exceeds the protocol's timeouts. */
 const IDLE_AFTER = 10e6;
 const RETRY_MS = 5000;
+
+/** @type {(run: Run) => number} Where the time line begins, in milliseconds. */
+export const startMs = ({ actions }) => Math.min(SETTLED_MS, actions[0]?.["at-ms"] ?? Infinity);
 
 export class Simulated {
   model = new Model(false);
@@ -39,7 +44,7 @@ export class Simulated {
 
   /** The time of the last action, or of the last known event other than idle traffic. */
   get activeUntil() {
-    return Math.max(this.model.activeUntil, (this.run.actions.at(-1)?.["at-ms"] ?? 0) * 1000);
+    return Math.max(SETTLED_MS * 1000, this.model.activeUntil, (this.run.actions.at(-1)?.["at-ms"] ?? 0) * 1000);
   }
 
   /** Whether enough has been simulated to expect no more activity. */

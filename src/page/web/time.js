@@ -16,6 +16,8 @@ const STEP_MAX = 1e6;
 export class Clock {
   /** The time to show, as soon as the sources have reached it. */
   target = 0;
+  /** The start of the time line. */
+  start = 0;
   /** Only idle traffic comes after this time, so the time line ends here. */
   idleFrom = 0;
   /** Whether playing continues through that idle time. Otherwise it waits for the next action. */
@@ -37,8 +39,7 @@ export class Clock {
     return this.stopAt === Infinity && !this.isLive && !this.playsIdle && this.target >= this.idleFrom;
   }
 
-  /** @param {number} time */
-  playFrom(time) {
+  playFrom(time = this.start) {
     this.seek(time);
     this.isPlaying = true;
   }
@@ -49,7 +50,7 @@ export class Clock {
    */
   seek(time) {
     this.isPlaying = false;
-    this.target = Math.max(0, time);
+    this.target = Math.max(this.start, time);
   }
 
   /**
@@ -98,6 +99,7 @@ export class Clock {
     setText(element("time"), seconds(time));
     const end = this.stopAt < Infinity ? this.stopAt : Math.max(this.idleFrom, this.playsIdle ? time : 0);
     setAttribute(element("idle"), "class", this.isWaiting ? "on" : "");
+    setAttribute(this.slider, "min", String(this.start / 1000));
     setAttribute(this.slider, "max", String(Math.ceil(end / 1000)));
     setAttribute(this.slider, "aria-valuetext", seconds(time));
     this.slider.valueAsNumber = Math.round(this.target / 1000);

@@ -1,6 +1,7 @@
 // The controls for a pane's strategy and its parameters, and for the network's degree, loss and repair.
 
 import { create, element, input, onChoice, setChildren, setOptions, setText, setValue } from "./dom.js";
+import { SETTLED_MS, startMs } from "./simulated.js";
 import { parseStrategy, registry, strategyText } from "./strategy.js";
 
 /** @import { Run } from "./simulated.js" */
@@ -48,7 +49,7 @@ export class StrategyForm {
 }
 
 /** @param {Run["actions"][number]} action The slider's loss is a fault on all links from the start. */
-const isInitialLoss = (action) => action.do === "degrade" && action["at-ms"] === 0 && !action.nodes?.length && !action["delay-ms"];
+const isInitialLoss = (action) => action.do === "degrade" && action["at-ms"] <= SETTLED_MS && !action.nodes?.length && !action["delay-ms"];
 
 export class NetworkForm {
   /** Whether a control has been moved, but not yet released. */
@@ -58,9 +59,9 @@ export class NetworkForm {
   constructor(rerun) {
     input("degree").addEventListener("change", () => rerun(() => ({ topology: `random:${input("degree").value}` })));
     input("repair").addEventListener("change", () => rerun(() => ({ repair: input("repair").checked })));
-    input("initial-loss").addEventListener("change", () => rerun(({ actions }) => {
-      const loss = { "at-ms": 0, do: "degrade", "loss-percent": input("initial-loss").valueAsNumber };
-      return { actions: [...(loss["loss-percent"] > 0 ? [loss] : []), ...actions.filter((it) => !isInitialLoss(it))] };
+    input("initial-loss").addEventListener("change", () => rerun((run) => {
+      const loss = { "at-ms": startMs(run), do: "degrade", "loss-percent": input("initial-loss").valueAsNumber };
+      return { actions: [...(loss["loss-percent"] > 0 ? [loss] : []), ...run.actions.filter((it) => !isInitialLoss(it))] };
     }));
     for (const type of ["input", "change", "focusout"]) element("network").addEventListener(type, () => { this.isMoving = type === "input"; });
   }

@@ -1,4 +1,4 @@
-//! Headless Chromium, driven by chromedriver over the W3C WebDriver protocol.
+//! Headless Chromium or Firefox, driven over the W3C WebDriver protocol.
 //!
 //! A [`Browser`] has its own profile, logs its requests and console messages, and is stopped with
 //! its driver even if the test fails. Its language is English on every machine.
@@ -37,6 +37,7 @@ pub(crate) const END: &str = "\u{e010}";
 
 pub(crate) struct Browser {
     driver: Child,
+    output: Lines,
     /// The URL of the WebDriver session.
     session: Option<String>,
     directory: PathBuf,
@@ -44,7 +45,30 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) fn start(directory: &Path) -> Self {
-        let driver = Command::new("chromedriver")
+        let profile = directory.join("profile");
+        fs::create_dir_all(&profile).unwrap();
+        let mut flags: Vec<String> = FLAGS.iter().map(ToString::to_string).collect();
+        flags.push(format!("--user-data-dir={}", profile.display()));
+        let capabilities = json!({
+            "goog:chromeOptions": { "args": flags },
+            "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
+        });
+        let driver = ("chromedriver", "started successfully on port ");
+        let browser = Self::start_with(directory, driver, &capabilities);
+        // Leave the start page, and discard the log of its requests.
+        browser.go("about:blank");
+        browser.fetched();
+        browser
+    }
+
+    /// Starts any driver, which prints its port after `prefix`. Only Chromium's has logs and
+    /// emulates screens.
+    pub(crate) fn start_with(
+        directory: &Path,
+        (program, prefix): (&str, &str),
+        capabilities: &Value,
+    ) -> Self {
+        let mut driver = Command::new(program)
             .arg("--port=0")
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap())
@@ -53,31 +77,22 @@ impl Browser {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("this test needs chromedriver and Chromium, which scripts/test --all installs");
-        let mut browser = Self { driver, session: None, directory: directory.to_owned() };
-        let address = format!("http://127.0.0.1:{}", browser.port());
-        let profile = directory.join("profile");
-        fs::create_dir_all(&profile).unwrap();
-        let mut flags: Vec<String> = FLAGS.iter().map(ToString::to_string).collect();
-        flags.push(format!("--user-data-dir={}", profile.display()));
-        let capabilities = json!({ "capabilities": { "alwaysMatch": {
-            "goog:chromeOptions": { "args": flags },
-            "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
-        } } });
+            .unwrap_or_else(|error| {
+                panic!("no {program} ({error}); scripts/test-playground installs it")
+            });
+        let output = Lines::of(driver.stdout.take().unwrap());
+        let mut browser = Self { driver, output, session: None, directory: directory.to_owned() };
+        let address = format!("http://127.0.0.1:{}", browser.port(prefix));
+        let capabilities = json!({ "capabilities": { "alwaysMatch": capabilities } });
         let session = send_request(minreq::post(format!("{address}/session")), Some(&capabilities));
         let id = session["sessionId"].as_str().unwrap_or_else(|| panic!("no session: {session}"));
         browser.session = Some(format!("{address}/session/{id}"));
-        // Leave the start page, and discard the log of its requests.
-        browser.post("url", &json!({ "url": "about:blank" }));
-        browser.fetched();
         browser
     }
 
     /// Waits until the driver is ready, and returns the port that it prints.
-    fn port(&mut self) -> u16 {
-        let mut lines = Lines::of(self.driver.stdout.take().unwrap());
-        let prefix = "started successfully on port ";
-        let line = lines.until("chromedriver's port", |line| line.contains(prefix));
+    fn port(&mut self, prefix: &str) -> u16 {
+        let line = self.output.until("the driver's port", |line| line.contains(prefix));
         let (_, port) = line.split_once(prefix).unwrap();
         port.trim_end_matches('.').parse().unwrap()
     }
@@ -141,6 +156,20 @@ impl Browser {
         self.post(&format!("{}/click", self.find(selector)), &json!({}));
     }
 
+    /// Presses the middle of an element with a `mouse` or by `touch`.
+    pub(crate) fn point_at(&self, selector: &str, kind: &str) {
+        let origin = self.post("element", &json!({ "using": "css selector", "value": selector }));
+        let actions = json!([
+            { "type": "pointerMove", "origin": origin, "x": 0, "y": 0, "duration": 0 },
+            { "type": "pointerDown", "button": 0 },
+            { "type": "pointerUp", "button": 0 },
+        ]);
+        let pointer = json!({
+            "type": "pointer", "id": kind, "parameters": { "pointerType": kind }, "actions": actions,
+        });
+        self.post("actions", &json!({ "actions": [pointer] }));
+    }
+
     /// Types a text into a field, in place of its contents.
     pub(crate) fn fill(&self, selector: &str, text: &str) {
         // Ctrl-A, then release the modifier.
@@ -173,7 +202,7 @@ impl Browser {
     }
 
     /// Sends a command of Chromium's own debugging protocol.
-    fn devtools(&self, command: &str, parameters: &Value) {
+    pub(crate) fn devtools(&self, command: &str, parameters: &Value) {
         self.post("goog/cdp/execute", &json!({ "cmd": command, "params": parameters }));
     }
 

@@ -3,13 +3,22 @@
 
 use super::served::Served;
 use super::steps::{Page, plays_everything, sends_crashes_partitions_and_heals};
+use super::stories::{Hand, finishes_stories};
 use crate::harness::Lab;
 
 #[test]
 fn served_playground_works() {
     let lab = Lab::new();
     let served = Served::start(&lab, "open-playground");
-    plays_everything(&served.url);
+    let page = Page::open(&served.url);
+    plays_everything(&page);
+    // `tests/offline.rs` reads all stories.
+    page.browser.screen((1100, 800), "light", "reduce");
+    for hand in [Hand::Keyboard, Hand::Pointer("mouse")] {
+        page.go("");
+        finishes_stories(&page, hand, 1);
+    }
+    page.finish();
     served.interrupt();
 }
 

@@ -9,10 +9,12 @@ use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use gossip_node::runtime::clock;
 use serde_json::{Value, json};
 
 use super::served::Served;
+use super::steps::released_run;
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_for};
 
 /// The status code of an HTTP response, or an empty string if there was no response.
@@ -112,9 +114,84 @@ fn browser_gets_an_address_that_works_once() {
     let ((host, path), url) = (served.host_and_path(), read());
     let launch_path = url.trim().split_once(host).unwrap().1;
     let get = || served.exchange(&format!("GET {launch_path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
+    let head = served.exchange(&format!("HEAD {launch_path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
+    assert!(status(&head) == "200" && !head.contains(path), "{head}");
     assert!(launch_path != path && get().contains(&format!("Location: {path}\r\n")));
     assert_eq!(status(&get()), "403");
     served.interrupt();
+}
+
+#[test]
+fn browser_variable_is_a_list_of_commands() {
+    let lab = Lab::new();
+    let (browser, opened) = (lab.directory().join("my browser"), lab.directory().join("opened"));
+    fs::write(&browser, "#!/bin/sh\nIFS='|'; echo \"$*\" > opened\n").unwrap();
+    fs::set_permissions(&browser, fs::Permissions::from_mode(0o755)).unwrap();
+    for (list, before, after) in [
+        ("./missing %s::./my browser", "", ""),
+        ("'./my browser' --new-tab", "--new-tab|", ""),
+        ("sh 'my browser' \"--app=%s\"  $HOME:./missing", "--app=", "|$HOME"),
+    ] {
+        fs::write(&opened, "").unwrap();
+        let child = lab.command("open-playground --json").env("BROWSER", list).spawn().unwrap();
+        let (served, read) = (Served::of(child), || fs::read_to_string(&opened).unwrap());
+        wait_for(list, || read().ends_with('\n'));
+        let (start, arguments) = (format!("{before}http://{}/", served.host_and_path().0), read());
+        let is_right = arguments.starts_with(&start) && arguments.ends_with(&format!("/{after}\n"));
+        assert!(is_right, "{list}: {arguments}");
+    }
+}
+
+#[test]
+fn released_link_has_the_same_deliveries() {
+    let (lab, released) = (Lab::new(), released_run());
+    let encoded = released["link"].as_str().unwrap().strip_prefix("#v1.").unwrap();
+    let runs: Value =
+        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(encoded).unwrap()).unwrap();
+    let request = json!({ "ask": "events", "run": runs[0], "until": 8_000_000 });
+    let answer = Served::start(&lab, "open-playground").ask(&request);
+    let received =
+        answer["events"].as_array().unwrap().iter().filter(|it| it["event"] == "received");
+    let deliveries: Value = received.map(|it| json!([it["at"], it["id"], it["path"]])).collect();
+    assert_eq!(deliveries, released["deliveries"]);
+}
+
+/// The message must pass the healed faults, keep its delay, and stop at the crashed node.
+#[test]
+fn shell_script_repeats_a_run_with_processes() {
+    let (lab, text) = (Lab::new(), "-'\n) $(touch injected)");
+    let served = Served::start(&lab, "open-playground line -n 5 --overlay fixed");
+    let mut run = served.ask(&json!({ "ask": "hello" }))["run"].take();
+    run["actions"] = json!([
+        { "at-ms": 300, "do": "partition", "nodes": [1] },
+        { "at-ms": 300, "do": "degrade", "loss-percent": 100 },
+        { "at-ms": 300, "do": "heal" },
+        { "at-ms": 400, "do": "kill", "nodes": [4] },
+        { "at-ms": 400, "do": "partition", "nodes": [5] },
+        { "at-ms": 500, "do": "send", "node": 1, "text": text },
+    ]);
+    let events = served.ask(&json!({ "ask": "events", "run": run, "until": 3_000_000 }));
+    let simulated = events["events"].as_array().unwrap().iter().filter(|it| it["id"] == "1.1");
+    let script = served.ask(&json!({ "ask": "script", "run": run, "until-ms": 1_000 }));
+    // This `gossip` uses the test's ports, and allows for a busy machine before it traces.
+    let wrapper = format!(
+        r#"gossip() {{ case $1 in
+             start-network) "$0" "$@" --ports-origin {} >&2 ;;
+             trace-message) "$0" wait-message last --coverage 75% --timeout 60s >&2
+               "$0" list-faults > faults; "$0" "$@" --json ;;
+             *) "$0" "$@" >&2 ;;
+           esac; }}; {}"#,
+        lab.ports_origin(),
+        script["text"].as_str().unwrap(),
+    );
+    let shell = lab.tool("sh").args(["-c", &wrapper, env!("CARGO_BIN_EXE_gossip")]).spawn();
+    let output: Value = serde_json::from_str(&finish(shell.unwrap()).ok("the script")).unwrap();
+    let nodes = output["traces"][0]["nodes"].as_array().unwrap();
+    let real = nodes.iter().filter(|it| it["receipt"].is_object());
+    assert!(real.map(|it| &it["node"]).eq(simulated.map(|it| &it["node"])), "{output}");
+    assert_eq!(output["traces"][0]["text"], text);
+    assert!(fs::read_to_string(lab.directory().join("faults")).unwrap().contains("delay"));
+    lab.run("--network playground send-message 1 fig").fails("a stopped network");
 }
 
 /// Healing from the page removes every fault except slow motion. Ending the command removes only

@@ -7,13 +7,20 @@
 //! runs in the URL fragment, so that a link reproduces them.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use gossip_protocol::StrategyChoice;
 use serde_json::{Value, json};
 
-use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, ENTER};
+use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, ENTER};
+use super::stories::stops_and_keeps_its_place;
 use crate::harness::make_directory;
 
 /// A text that would become HTML or a shell command unless the page escapes it.
 const MARKUP: &str = "</script><img src=x onerror=alert(1)> <b>'\"&amp; $(id)";
+
+/// A link of release 9194e42 with every kind of action, and the deliveries that it had there.
+pub(crate) fn released_run() -> Value {
+    serde_json::from_str(include_str!("../../compat/releases/9194e42/playground.json")).unwrap()
+}
 
 /// A browser that shows the interactive page.
 pub(crate) struct Page {
@@ -25,13 +32,17 @@ impl Page {
     pub(crate) fn open(url: &str) -> Self {
         let browser = Browser::start(&make_directory());
         browser.screen((1100, 800), "light", "no-preference");
+        Self::open_in(browser, url)
+    }
+
+    pub(crate) fn open_in(browser: Browser, url: &str) -> Self {
         let page = Self { browser, url: url.into() };
         page.go("");
         page
     }
 
     /// Loads the page anew, with this fragment.
-    fn go(&self, fragment: &str) {
+    pub(crate) fn go(&self, fragment: &str) {
         self.browser.go("about:blank");
         self.browser.go(&format!("{}{fragment}", self.url));
         self.browser.until("document.querySelector('.node.up')");
@@ -39,7 +50,7 @@ impl Page {
 
     /// Clicks a control once it is shown.
     #[track_caller]
-    fn click(&self, selector: &str) {
+    pub(crate) fn click(&self, selector: &str) {
         self.browser
             .until(&format!("document.querySelector({})?.checkVisibility()", json!(selector)));
         self.browser.click_on(selector);
@@ -60,7 +71,7 @@ impl Page {
 
     /// Waits until exactly `count` elements match `selector`.
     #[track_caller]
-    fn until_count(&self, selector: &str, count: usize) {
+    pub(crate) fn until_count(&self, selector: &str, count: usize) {
         self.browser
             .until(&format!("document.querySelectorAll({}).length === {count}", json!(selector)));
     }
@@ -90,7 +101,7 @@ impl Page {
         self.browser.eval(&format!("return {} < {}", x(a), x(b))) == true
     }
 
-    fn fragment(&self) -> String {
+    pub(crate) fn fragment(&self) -> String {
         self.browser.eval("return location.hash").as_str().unwrap().into()
     }
 
@@ -128,7 +139,7 @@ pub(crate) fn sends_crashes_partitions_and_heals(page: &Page) {
     page.until_text(".coverage", "2 of 5");
     page.click("#heal");
     page.until_text(".coverage", "100 %, 5 of 5");
-    page.until_count(".node.has", 5);
+    page.until_count(".pane .node.has", 5);
 
     // The second message must appear as plain text, be quoted in the equivalent shell command, and
     // create no HTML elements.
@@ -162,10 +173,10 @@ fn rewinds_forks_and_shares(page: &Page) {
     // Coverage counts only live nodes, and node 1 has been killed by now.
     page.until_text(".coverage", "3 of 3");
     page.seek(1_200);
-    page.until_count(".node.has", 3);
+    page.until_count(".pane .node.has", 3);
     page.click("#previous");
     page.until_text("#time", "1.150");
-    page.until_count(".node.has", 2);
+    page.until_count(".pane .node.has", 2);
 
     // Clicking a row of the log selects its datagram. Drop the copy from node 2 to node 3.
     page.click("#events summary");
@@ -179,7 +190,7 @@ fn rewinds_forks_and_shares(page: &Page) {
     let shows_the_fork = || {
         page.seek(6_000);
         page.until_text(".coverage", "2 of 4");
-        page.until_count(".node.down", 0);
+        page.until_count(".pane .node.down", 0);
     };
     shows_the_fork();
     let forked = page.fragment();
@@ -206,6 +217,7 @@ fn rewinds_forks_and_shares(page: &Page) {
 /// as an experiment file.
 fn builds_changes_and_saves_a_network(page: &Page) {
     page.go("");
+    page.click("#explore");
     page.click("#new");
     page.browser.click_on("#set-topology :nth-child(2)");
     // 300 nodes exceed the limit, so the dialog stays open for a second attempt.
@@ -214,7 +226,7 @@ fn builds_changes_and_saves_a_network(page: &Page) {
     page.browser.fill("#set-nodes", &format!("3{ENTER}"));
     page.until_count(".node.up", 3);
     page.until_count("dialog[open]", 0);
-    page.seek(1_000);
+    page.seek(3_000);
     page.browser.fill("#selection", "2,3");
     page.click("#cut");
     page.until_text("#commands", "--from 2-3 --to 2-3 --loss 100%");
@@ -222,55 +234,105 @@ fn builds_changes_and_saves_a_network(page: &Page) {
     page.until_text("#commands", "set-strategy tree");
     page.send(1, "fig");
     page.until_text("#commands", "send-message");
-    page.seek(1_500);
+    page.seek(3_500);
     page.until_text(".coverage", "2 of 3");
-    page.until_count(".link.cut:not([d=''])", 1);
+    page.until_count(".pane .link.cut:not([d=''])", 1);
 
     // Intercept the download, and keep the file's text in `window.saved`.
     page.browser.eval("URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return 'data:,'; }");
     page.click(".save");
     page.browser.until("window.saved?.includes('loss-percent = 100')");
+    page.until_count("#notice:not([hidden], .error)", 1);
 }
 
-/// After an invalid link, the page must give the reason and show the default network of 16 nodes.
+/// After an invalid link, the page must give the reason and show the default network of 32 nodes.
 fn refuses_bad_links(page: &Page) {
     let markup = json!([{ "topology": MARKUP }]);
     for (fragment, reason) in [
         (fragment_for(&json!([{ "nodes": 1_000_000 }])), "256"),
         (fragment_for(&markup), "topology"),
         ("#v1.W3s".into(), "incomplete"),
+        (format!("#story={MARKUP}"), "story"),
         ("#v2.x".into(), "later release"),
     ] {
         page.go(&fragment);
-        page.until_text("#notice", reason);
-        page.until_count(".node", 16);
+        page.until_text("#notice.error", reason);
+        page.until_count(".pane .node", 32);
         page.until_count("img, b", 0);
     }
 }
 
-/// A story is a guided scenario in which the user predicts the result by choosing an answer.
-fn finishes_each_story(page: &Page) {
-    // For each story: the position of the right answer, and a value that the result must mention.
-    let stories = [(3, "1.6 s"), (2, "100 %"), (2, "8 of 16"), (2, "100 %"), (3, "23 for 24")];
-    page.click("#stories");
-    page.browser.click_on("#stories [value='0']");
-    for (index, (choice, expected_value)) in stories.into_iter().enumerate() {
-        page.click(&format!("#story-choices :nth-child({choice}):enabled"));
-        page.click("#story-skip");
-        page.until_text("#story-result", expected_value);
-        let result = page.text("#story-result");
-        assert!(result.as_str().unwrap().starts_with("Right."), "{result}");
-        page.click(if index + 1 < stories.len() { "#story-next" } else { "#story-close" });
-    }
+/// The controls change the outcome, and the counters say how it came about.
+fn tunes_a_run(page: &Page) {
+    page.go(&fragment_for(&json!([{ "topology": "random:4", "nodes": 16 }])));
+    page.seek(3_000);
+    page.send(1, "fig");
+    page.until_text("#commands", "fig");
+    page.seek(9_000);
+    // A flood sends a copy each way over each link. The time line ends soon after it.
+    page.until_text(".copies dd", "64");
+    page.browser.until("document.getElementById('seek').max < 4000");
+    page.click("#replay");
+    page.browser.until("parseFloat(document.getElementById('time').textContent) < 4");
+    page.browser.eval("document.getElementById('degree').focus()");
+    page.browser.press(ARROW_RIGHT);
+    page.until_text("#commands", "random:5");
+    page.seek(4_000);
+    page.until_text(".copies dd", "80");
+
+    page.browser.click_on(".strategy [value='push']");
+    page.until_text("#strategies p", "push".parse::<StrategyChoice>().unwrap().summary());
+    page.browser.fill("[name=fanout]", &format!("1{ENTER}"));
+    page.until_text(".pane h2", "push:fanout=1");
+    page.send(1, "plum");
+    page.until_text("#commands", "plum");
+    page.seek(15_000);
+    page.until_text(".coverage", "16 of 16");
+    let repaired = page.browser.eval("return document.querySelectorAll('.pane .repaired').length");
+    page.until_text(".coverage dd + dd", &repaired.to_string());
+    page.click("#repair");
+    page.until_text("#commands", "--repair off");
+    page.browser.eval("document.getElementById('initial-loss').focus()");
+    page.browser.press(END);
+    page.until_text("#commands", "--loss 100%");
+    page.seek(6_000);
+    page.until_text(".coverage", ", 1 of 16");
 }
 
-/// Runs every session that needs a simulator, in the playground at `url`.
-pub(crate) fn plays_everything(url: &str) {
-    let page = Page::open(url);
-    plays_the_basics(&page);
-    rewinds_forks_and_shares(&page);
-    builds_changes_and_saves_a_network(&page);
-    refuses_bad_links(&page);
-    finishes_each_story(&page);
-    page.finish();
+/// A crash changes no link until a neighbour suspects it, and Space then repeats no action.
+fn separates_facts_from_beliefs(page: &Page) {
+    let doubted = ".pane .link.unsure:not([d=''])";
+    page.go(&fragment_for(&json!([{ "topology": "circular", "nodes": 6 }])));
+    page.seek(3_000);
+    page.click("[data-node='1']");
+    page.click("#kill");
+    page.until_text("#send:enabled:not([hidden])", "2");
+    page.until_count(doubted, 0);
+    let before = page.fragment();
+    page.browser.until("document.activeElement.id === 'start'");
+    page.browser.press(" ");
+    page.until_count("#play[aria-label='Pause']", 1);
+    page.seek(5_500);
+    page.until_count(doubted, 1);
+    assert_eq!((page.fragment(), page.text("#notice-text")), (before, json!("")));
+}
+
+fn opens_a_released_link(page: &Page) {
+    let released = released_run();
+    page.go(released["link"].as_str().unwrap());
+    page.seek(8_000);
+    page.until_text(".coverage", "8 of 8");
+    assert_eq!(page.fragment(), released["link"]);
+}
+
+/// Runs every session that needs a simulator.
+pub(crate) fn plays_everything(page: &Page) {
+    plays_the_basics(page);
+    rewinds_forks_and_shares(page);
+    builds_changes_and_saves_a_network(page);
+    refuses_bad_links(page);
+    tunes_a_run(page);
+    separates_facts_from_beliefs(page);
+    opens_a_released_link(page);
+    stops_and_keeps_its_place(page);
 }
