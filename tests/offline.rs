@@ -19,30 +19,28 @@ use browser::{Browser, url_of};
 use gossip_sim::playground::Playground;
 use serde_json::json;
 use steps::{Page, plays_everything};
-use stories::{ANSWERS, Hand, finishes_stories};
+use stories::{ANSWERS, Hand, finishes_stories, stops_and_keeps_its_place};
 
 fn offline_url() -> String {
     url_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("target/playground.html"))
 }
 
-/// Runs all browser sessions that need a simulator against the offline file.
+/// One browser runs all these sessions, because starting it takes longer than most of them.
 #[test]
 fn offline_playground_works() {
     let page = Page::open(&offline_url());
     plays_everything(&page);
-    page.finish();
-}
-
-#[test]
-fn stories_work_with_every_input_and_screen() {
-    let page = Page::open(&offline_url());
-    for hand in [Hand::Pointer("mouse"), Hand::Keyboard, Hand::Pointer("touch")] {
+    stops_and_keeps_its_place(&page);
+    page.click("#home");
+    for (hand, size, scheme) in [
+        (Hand::Pointer("mouse"), (1100, 700), "light"),
+        (Hand::Keyboard, (800, 700), "dark"),
+        (Hand::Pointer("touch"), (390, 844), "light"),
+    ] {
         let touch = json!({ "enabled": matches!(hand, Hand::Pointer("touch")) });
         page.browser.devtools("Emulation.setTouchEmulationEnabled", &touch);
-        for (size, scheme) in [((1100, 700), "light"), ((390, 844), "dark")] {
-            page.browser.screen(size, scheme, "reduce");
-            finishes_stories(&page, hand, ANSWERS.len());
-        }
+        page.browser.screen(size, scheme, "reduce");
+        finishes_stories(&page, hand, ANSWERS.len());
     }
     page.finish();
 }

@@ -12,13 +12,13 @@
 //! copy.
 
 mod browser;
+mod exploring;
 mod interactive;
 mod reports;
 mod served;
 mod server;
 mod spread;
 mod steps;
-mod stories;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -4,8 +4,8 @@ use super::{Error, Run};
 use crate::simulator::experiment::script::{self, Operation};
 
 /// How much longer than the simulation the processes get, in milliseconds. Their timers have other
-/// phases, so they may need another heartbeat interval.
-const MARGIN_MS: u32 = 2_000;
+/// phases, so they may wait longer for a heartbeat or a probe.
+const MARGIN_MS: u32 = 4_000;
 
 /// Returns the script for a run that is quiet from `until_ms` on.
 ///

@@ -204,7 +204,7 @@ impl Experiment {
         if is_scripted {
             // Random partners still need no handshake.
             let partners = simulation.config.directory.len();
-            simulation.incarnations = (partners > 0).then(|| vec![0; partners].into());
+            simulation.incarnations = (partners > 0).then(|| vec![1; partners].into());
         } else {
             simulation.plan_settled_start();
         }

@@ -11,7 +11,7 @@ export const MARKS = {
   copy: { words: "copy, first or not", colour: "first", isFilled: false, shape: new Path2D("M0 -.2L.2 0L0 .2L-.2 0z") },
   signal: { words: "signal (no payload)", colour: "signal", isFilled: true, shape: new Path2D("M0 -.18L.17 .13H-.17z") },
   repair: { words: "repair", colour: "repair", isFilled: true, shape: new Path2D("M-.18 -.18h.36v.36h-.36z") },
-  idle: { words: "heartbeat or probe", colour: "belief", isFilled: true, shape: circle(0.1) },
+  idle: { words: "heartbeat or other upkeep", colour: "belief", isFilled: true, shape: circle(0.1) },
   lost: { words: "lost", colour: "lost", isFilled: false, shape: new Path2D("M-.2 -.2l.4 .4m0 -.4l-.4 .4") },
 };
 

@@ -134,7 +134,7 @@ export class Pane {
     show("copies", bound(sent) + plain(copies), payloads < copies ? `${plain(payloads)} with payload` : "");
     const cost = model.cost(time);
     const purposes = ["payload", "signal", "repair"].filter((it) => cost[it] > 0).map((it) => `${plain(cost[it])} ${it}`);
-    show("cost", `${bound()}${counted(cost.datagrams, "datagram")}, ${kilobytes(cost.bytes)}`, purposes.join(" + "));
+    show("cost", `${bound()}${counted(cost.datagrams, "datagram")}, ${kilobytes(cost.bytes)}`, purposes.join(" + ") + (requests > 0 ? ", without requests" : ""));
     for (const name of COUNTERS) this.part(`.${name}`).hidden = !wanted.includes(name) || (name === "round" && !round);
   }
 }

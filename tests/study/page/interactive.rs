@@ -1,9 +1,9 @@
 //! The interactive page in a browser, as `open-playground` and `open-network` serve it.
 //! `tests/offline.rs` tests the same page as a standalone file.
 
+use super::exploring;
 use super::served::Served;
 use super::steps::{Page, plays_everything, sends_crashes_partitions_and_heals};
-use super::stories::{Hand, finishes_stories};
 use crate::harness::Lab;
 
 #[test]
@@ -12,12 +12,12 @@ fn served_playground_works() {
     let served = Served::start(&lab, "open-playground");
     let page = Page::open(&served.url);
     plays_everything(&page);
+    exploring::tunes_a_run(&page);
+    exploring::separates_facts_from_beliefs(&page);
+    exploring::opens_a_released_link(&page);
     // `tests/offline.rs` reads all stories.
-    page.browser.screen((1100, 800), "light", "reduce");
-    for hand in [Hand::Keyboard, Hand::Pointer("mouse")] {
-        page.go("");
-        finishes_stories(&page, hand, 1);
-    }
+    page.go("#story=ring&step=4&guess=2");
+    page.until_count("#verdict.right:not([hidden])", 1);
     page.finish();
     served.interrupt();
 }

@@ -13,8 +13,8 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use gossip_node::runtime::clock;
 use serde_json::{Value, json};
 
+use super::exploring::released_run;
 use super::served::Served;
-use super::steps::released_run;
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_for};
 
 /// The status code of an HTTP response, or an empty string if there was no response.

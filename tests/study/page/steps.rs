@@ -7,20 +7,13 @@
 //! runs in the URL fragment, so that a link reproduces them.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use gossip_protocol::StrategyChoice;
 use serde_json::{Value, json};
 
-use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, ENTER};
-use super::stories::stops_and_keeps_its_place;
+use super::browser::{ARROW_LEFT, ARROW_RIGHT, Browser, ENTER};
 use crate::harness::make_directory;
 
 /// A text that would become HTML or a shell command unless the page escapes it.
 const MARKUP: &str = "</script><img src=x onerror=alert(1)> <b>'\"&amp; $(id)";
-
-/// A link of release 9194e42 with every kind of action, and the deliveries that it had there.
-pub(crate) fn released_run() -> Value {
-    serde_json::from_str(include_str!("../../compat/releases/9194e42/playground.json")).unwrap()
-}
 
 /// A browser that shows the interactive page.
 pub(crate) struct Page {
@@ -56,11 +49,6 @@ impl Page {
         self.browser.click_on(selector);
     }
 
-    fn text(&self, selector: &str) -> Value {
-        self.browser
-            .eval(&format!("return document.querySelector({}).textContent", json!(selector)))
-    }
-
     /// Waits until the text of the first element that matches `selector` contains `part`.
     #[track_caller]
     pub(crate) fn until_text(&self, selector: &str, part: &str) {
@@ -77,7 +65,7 @@ impl Page {
     }
 
     /// Selects a node, and sends a message from it.
-    fn send(&self, node: u32, text: &str) {
+    pub(crate) fn send(&self, node: u32, text: &str) {
         self.browser.fill("#selection", &node.to_string());
         self.until_text("#send", &format!("node {node}"));
         self.browser.fill("#message-text", text);
@@ -85,7 +73,7 @@ impl Page {
     }
 
     /// Pauses the simulation at `time`, in milliseconds.
-    fn seek(&self, time: u32) {
+    pub(crate) fn seek(&self, time: u32) {
         self.browser.eval(&format!(
             "const seek = document.getElementById('seek'); seek.value = seek.max = {time}; \
              seek.dispatchEvent(new Event('input'))"
@@ -114,7 +102,7 @@ impl Page {
 }
 
 /// The URL fragment that makes the page load these runs.
-fn fragment_for(runs: &Value) -> String {
+pub(crate) fn fragment_for(runs: &Value) -> String {
     format!("#v1.{}", BASE64_URL_SAFE_NO_PAD.encode(runs.to_string()))
 }
 
@@ -262,77 +250,10 @@ fn refuses_bad_links(page: &Page) {
     }
 }
 
-/// The controls change the outcome, and the counters say how it came about.
-fn tunes_a_run(page: &Page) {
-    page.go(&fragment_for(&json!([{ "topology": "random:4", "nodes": 16 }])));
-    page.seek(3_000);
-    page.send(1, "fig");
-    page.until_text("#commands", "fig");
-    page.seek(9_000);
-    // A flood sends a copy each way over each link. The time line ends soon after it.
-    page.until_text(".copies dd", "64");
-    page.browser.until("document.getElementById('seek').max < 4000");
-    page.click("#replay");
-    page.browser.until("parseFloat(document.getElementById('time').textContent) < 4");
-    page.browser.eval("document.getElementById('degree').focus()");
-    page.browser.press(ARROW_RIGHT);
-    page.until_text("#commands", "random:5");
-    page.seek(4_000);
-    page.until_text(".copies dd", "80");
-
-    page.browser.click_on(".strategy [value='push']");
-    page.until_text("#strategies p", "push".parse::<StrategyChoice>().unwrap().summary());
-    page.browser.fill("[name=fanout]", &format!("1{ENTER}"));
-    page.until_text(".pane h2", "push:fanout=1");
-    page.send(1, "plum");
-    page.until_text("#commands", "plum");
-    page.seek(15_000);
-    page.until_text(".coverage", "16 of 16");
-    let repaired = page.browser.eval("return document.querySelectorAll('.pane .repaired').length");
-    page.until_text(".coverage dd + dd", &repaired.to_string());
-    page.click("#repair");
-    page.until_text("#commands", "--repair off");
-    page.browser.eval("document.getElementById('initial-loss').focus()");
-    page.browser.press(END);
-    page.until_text("#commands", "--loss 100%");
-    page.seek(6_000);
-    page.until_text(".coverage", ", 1 of 16");
-}
-
-/// A crash changes no link until a neighbour suspects it, and Space then repeats no action.
-fn separates_facts_from_beliefs(page: &Page) {
-    let doubted = ".pane .link.unsure:not([d=''])";
-    page.go(&fragment_for(&json!([{ "topology": "circular", "nodes": 6 }])));
-    page.seek(3_000);
-    page.click("[data-node='1']");
-    page.click("#kill");
-    page.until_text("#send:enabled:not([hidden])", "2");
-    page.until_count(doubted, 0);
-    let before = page.fragment();
-    page.browser.until("document.activeElement.id === 'start'");
-    page.browser.press(" ");
-    page.until_count("#play[aria-label='Pause']", 1);
-    page.seek(5_500);
-    page.until_count(doubted, 1);
-    assert_eq!((page.fragment(), page.text("#notice-text")), (before, json!("")));
-}
-
-fn opens_a_released_link(page: &Page) {
-    let released = released_run();
-    page.go(released["link"].as_str().unwrap());
-    page.seek(8_000);
-    page.until_text(".coverage", "8 of 8");
-    assert_eq!(page.fragment(), released["link"]);
-}
-
-/// Runs every session that needs a simulator.
+/// Runs the sessions that both the served and the offline playground must pass.
 pub(crate) fn plays_everything(page: &Page) {
     plays_the_basics(page);
     rewinds_forks_and_shares(page);
     builds_changes_and_saves_a_network(page);
     refuses_bad_links(page);
-    tunes_a_run(page);
-    separates_facts_from_beliefs(page);
-    opens_a_released_link(page);
-    stops_and_keeps_its_place(page);
 }

@@ -15,8 +15,8 @@ pub(crate) const ANSWERS: [(&str, u32); 7] = [
     ("pull", 2),
     ("ring", 3),
     ("repair", 2),
-    ("partition", 2),
     ("crash", 3),
+    ("partition", 2),
     ("plumtree", 2),
 ];
 

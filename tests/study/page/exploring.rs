@@ -1,0 +1,76 @@
+//! Sessions in the playground that do not depend on how the page reaches its engine, and so run only
+//! against the served page.
+
+use gossip_protocol::StrategyChoice;
+use serde_json::{Value, json};
+
+use super::browser::{ARROW_RIGHT, END, ENTER};
+use super::steps::{Page, fragment_for};
+
+/// A link of release 9194e42 with every kind of action, and the deliveries that it had there.
+pub(crate) fn released_run() -> Value {
+    serde_json::from_str(include_str!("../../compat/releases/9194e42/playground.json")).unwrap()
+}
+
+/// The controls change the outcome, and the counters say how it came about.
+pub(crate) fn tunes_a_run(page: &Page) {
+    page.go(&fragment_for(&json!([{ "topology": "random:4", "nodes": 16 }])));
+    page.seek(3_000);
+    page.send(1, "fig");
+    page.until_text("#commands", "fig");
+    page.seek(9_000);
+    // A flood sends a copy each way over each link. The time line ends soon after it.
+    page.until_text(".copies dd", "64");
+    page.browser.until("document.getElementById('seek').max < 4000");
+    page.click("#replay");
+    page.browser.until("parseFloat(document.getElementById('time').textContent) < 4");
+    page.browser.eval("document.getElementById('degree').focus()");
+    page.browser.press(ARROW_RIGHT);
+    page.until_text("#commands", "random:5");
+    page.seek(4_000);
+    page.until_text(".copies dd", "80");
+
+    page.browser.click_on(".strategy [value='push']");
+    page.until_text("#strategies p", "push".parse::<StrategyChoice>().unwrap().summary());
+    page.browser.fill("[name=fanout]", &format!("1{ENTER}"));
+    page.until_text(".pane h2", "push:fanout=1");
+    page.send(1, "plum");
+    page.until_text("#commands", "plum");
+    page.seek(15_000);
+    page.until_text(".coverage", "16 of 16");
+    let repaired = page.browser.eval("return document.querySelectorAll('.pane .repaired').length");
+    page.until_text(".coverage dd + dd", &repaired.to_string());
+    page.click("#repair");
+    page.until_text("#commands", "--repair off");
+    page.browser.eval("document.getElementById('initial-loss').focus()");
+    page.browser.press(END);
+    page.until_text("#commands", "--loss 100%");
+    page.seek(6_000);
+    page.until_text(".coverage", ", 1 of 16");
+}
+
+/// A crash changes no link until a neighbour suspects it, and Space then repeats no action.
+pub(crate) fn separates_facts_from_beliefs(page: &Page) {
+    let doubted = ".pane .link.unsure:not([d=''])";
+    page.go(&fragment_for(&json!([{ "topology": "circular", "nodes": 6 }])));
+    page.seek(3_000);
+    page.browser.point_at("[data-node='1']", "touch");
+    page.click("#kill");
+    page.until_text("#send:enabled:not([hidden])", "2");
+    page.until_count(doubted, 0);
+    let before = page.fragment();
+    page.browser.until("document.activeElement.id === 'start'");
+    page.browser.press(" ");
+    page.until_count("#play[aria-label='Pause']", 1);
+    page.seek(5_500);
+    page.until_count(doubted, 1);
+    assert_eq!((page.fragment(), page.browser.text("notice-text")), (before, String::new()));
+}
+
+pub(crate) fn opens_a_released_link(page: &Page) {
+    let released = released_run();
+    page.go(released["link"].as_str().unwrap());
+    page.seek(8_000);
+    page.until_text(".coverage", "8 of 8");
+    assert_eq!(page.fragment(), released["link"]);
+}
