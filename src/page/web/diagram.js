@@ -1,6 +1,6 @@
 // The space-time diagram: a row for each node, time to the right, and a line for each datagram.
 
-import { clear, colour, find } from "./dom.js";
+import { clear, colour, find, isStale } from "./dom.js";
 import { still } from "./drawing.js";
 import { MARKS, drawMark } from "./marks.js";
 import { countUntil } from "./model.js";
@@ -73,6 +73,7 @@ export class Diagram {
    * @param {View} view
    */
   draw(model, view) {
+    if (!isStale(this.canvas, [model, model.events.length, view.time, view.event, view.nodes, view.groups.size])) return;
     const { context, width, height } = clear(this.canvas);
     const [start, end] = this.period(model, view);
     const now = Math.min(end, view.time);

@@ -130,6 +130,21 @@ export function setOptions(list, options, value) {
   setChildren(list, [options, value], () => options.map(([own, text]) => new Option(text, own, false, own === value)));
 }
 
+/** @type {WeakMap<HTMLCanvasElement, unknown[]>} */
+const canvasInputs = new WeakMap();
+
+/**
+ * Whether a canvas must be redrawn, because its size, the theme or one of `inputs` has changed.
+ * @param {HTMLCanvasElement} canvas
+ * @param {unknown[]} inputs
+ */
+export function isStale(canvas, inputs) {
+  const before = canvasInputs.get(canvas);
+  const now = [...inputs, canvas.clientWidth, canvas.clientHeight, devicePixelRatio, document.documentElement.dataset.theme];
+  canvasInputs.set(canvas, now);
+  return now.some((value, index) => value !== before?.[index]);
+}
+
 /**
  * Clears a canvas, and returns its context and size in CSS pixels.
  * @param {HTMLCanvasElement} canvas

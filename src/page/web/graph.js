@@ -1,6 +1,6 @@
 // One network as a drawing. Nodes and links are SVG, and the moving datagrams are on a canvas above.
 
-import { clear, colour, setAttribute, setText } from "./dom.js";
+import { clear, colour, isStale, setAttribute, setText } from "./dom.js";
 import { DIRECTIONS, Viewport, make, nearest, parabola, still } from "./drawing.js";
 import { MARKS, drawDial, drawMark } from "./marks.js";
 import { covers } from "./model.js";
@@ -299,6 +299,8 @@ export class Graph extends Viewport {
    * @param {View} view
    */
   drawMotion(model, { time, groups, event }) {
+    // `drawLinks` replaces the watches whenever the events or the filters change.
+    if (!isStale(this.canvas, [model, time, event, this.view, this.watches])) return;
     const flights = model.flights(time - FLASH, time).filter((datagram) => passes(datagram, groups));
     const wasBlank = this.isBlank;
     this.isBlank = flights.length + this.watches.length === 0;

@@ -102,7 +102,8 @@ export class Clock {
     setAttribute(this.slider, "min", String(this.start / 1000));
     setAttribute(this.slider, "max", String(Math.ceil(end / 1000)));
     setAttribute(this.slider, "aria-valuetext", seconds(time));
-    this.slider.valueAsNumber = Math.round(this.target / 1000);
+    const position = Math.round(Math.min(this.target, end) / 1000);
+    if (this.slider.valueAsNumber !== position) this.slider.valueAsNumber = position;
     setAttribute(element("play"), "aria-label", this.isPlaying ? "Pause" : "Play");
     setAttribute(find("#play-icon", SVGPathElement), "d", this.isPlaying ? "M5 4h5v16H5zM14 4h5v16h-5z" : "M6 3v18l15-9z");
   }
