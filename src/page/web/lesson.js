@@ -148,7 +148,7 @@ export class Lesson {
     const onwards = story === STORIES.at(-1) ? "All stories" : "Next story";
     const position = number === 0 ? "Your prediction" : `Step ${number} of ${story.steps.length}`;
     setText(element("story-position"), `Story ${STORIES.indexOf(story) + 1} of ${STORIES.length} · ${position}`);
-    setText(element("story-next"), !hasArrived ? "Skip ahead" : this.isAtLastStep ? onwards : "Next");
+    setText(element("story-next"), !hasArrived ? "Skip" : this.isAtLastStep ? onwards : "Next");
     Object.assign(element("story-progress"), { max: story.steps.length, value: number });
     setAttribute(element("narration"), "aria-busy", String(!hasArrived));
     element("story-choices").hidden = number > 0;
