@@ -116,6 +116,10 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
             "pass a matrix of latencies to --regions, or else {CONVERT}; if each row is one link, \
              name its columns, such as {first_two}"
         ),
+        // Its second column is the relation between the nodes.
+        Ambiguity::Resembles("Cytoscape SIF") => {
+            format!("{CONVERT}; if each row is one link, add {}", option("columns", "1,3"))
+        }
         Ambiguity::Resembles(_) => {
             format!("{CONVERT}; if each row is one link, name its columns, such as {first_two}")
         }

@@ -39,11 +39,21 @@ fn separator_is_detected_per_file() {
             "sep=;\n5;6\n6;7\n7;5\n7;9\n",
             "5 6\n6,7\n7;5\n7\t9\n",
             "5 -- 6\n6 -- 7;\n7 <-> 5 [color=red, penwidth=2]\n7 - 9\n",
+            "5 <----> 6\n6 ----- 7\n7 <==> 5\n7 ⟷ 9\n",
+            "5<---->6\n6-----7\n7<==>5\n7⟷9\n",
             "5--6\n6--7\n7--5\n7--9\n",
             "5\t--\t6\n6\t--\t7\n7\t--\t5\n7\t--\t9\n",
         ],
         KITE,
     );
+}
+
+#[test]
+fn long_arrows_are_not_nodes() {
+    let ring = "n1 <----> n2\nn2 <----> n3\nn3 <----> n4\nn4 <----> n1\n";
+    assert_read(&[ring], "n1-n2 n1-n4 n2-n3 n3-n4");
+    let directed = |arrow| import_error(ring.replace("<---->", arrow)).to_string();
+    assert_eq!(directed("---->"), directed("->"));
 }
 
 #[test]

@@ -61,9 +61,17 @@ impl Meaning {
         let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
         // Skip the `s` in units such as `Mbit/s`.
         let last_word = words.rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
+        // `avgrtt` and `minRttUs`, but not `starttime`.
+        let is_rtt = |word: &str| {
+            word.starts_with("rtt")
+                || word.ends_with("rtt")
+                || word.contains("Rtt")
+                || word.ends_with("RTT")
+        };
         let is_related = || {
             RELATED_SUBSTRINGS.iter().any(|part| normalised.contains(part))
                 || RELATED_FIRST_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
+                || name.split(|c: char| !c.is_ascii_alphabetic()).any(is_rtt)
                 || RELATED_UNITS.iter().any(|unit| last_word.eq_ignore_ascii_case(unit))
         };
         match normalised.as_str() {
@@ -163,10 +171,19 @@ mod tests {
 
     #[test]
     fn related_names_are_recognised() {
-        for name in ["delay", "rtt_ms", "host_bandwidth_up", "latency_p99", "LinkSpeedRaw"] {
+        for name in [
+            "delay",
+            "rtt_ms",
+            "avgrtt",
+            "p50_rtt",
+            "minRttUs",
+            "host_bandwidth_up",
+            "latency_p99",
+            "LinkSpeedRaw",
+        ] {
             assert_eq!(Meaning::of(name), Meaning::Related(name.into()));
         }
-        for name in ["weight", "glossary", "mapping", "Latitude"] {
+        for name in ["weight", "glossary", "mapping", "startTime", "Latitude"] {
             assert_eq!(Meaning::of(name), Meaning::Other, "{name}");
         }
     }

@@ -19,7 +19,7 @@ use super::error::{Ambiguity, ReadError, Unread as GraphError};
 use super::format::Table;
 use super::label::excerpt;
 use super::link_traits::is_quantity;
-use super::notice::Warning;
+use super::notice::{Warning, examples};
 use super::options::{ImportOptions, Separator};
 use crate::topology::LINKS_MAX;
 
@@ -37,6 +37,9 @@ use layout::Layout;
 use line::is_number;
 use rows::{Row, Rows};
 use sample::{PREAMBLE_ROWS_MAX, Sample};
+
+/// The maximum number of ignored columns that are named.
+const IGNORED_COLUMNS_MAX: usize = 32;
 
 /// Reads an edge list and returns its layout, unless it has no rows.
 pub(super) fn read(
@@ -71,7 +74,7 @@ pub(super) fn read(
     // After the last row, `row` holds only the comments at the end of the file.
     reader.has_comments |= row.comments().next().is_some();
     reader.finish(&sample.rows)?;
-    Ok(Some(reader.table(separator)))
+    Ok(Some(reader.table(separator, &sample.rows)))
 }
 
 /// Rejects a file with too many rows, before any row is parsed. The rows are counted only if the
@@ -312,7 +315,17 @@ impl<'r> Reader<'r> {
     }
 
     /// Describes how the file was read, for the user.
-    fn table(&self, separator: Separator) -> Table {
+    fn table(&self, separator: Separator, sample: &[Row<'_>]) -> Table {
+        let is_ignored = |column: &usize| {
+            matches!(self.meanings[*column], Meaning::Related(_) | Meaning::Other)
+                && !self.layout.ends.contains(column)
+                && !self.layout.names[*column].is_empty()
+                && !sample.iter().any(|row| line::has_attributes(row.cell(*column)))
+        };
+        let ignored = || (0..self.meanings.len()).filter(is_ignored);
+        let name = |column| self.layout.column(column).to_string();
+        let first: Vec<String> = ignored().take(IGNORED_COLUMNS_MAX).map(name).collect();
+        let ignored = (!first.is_empty()).then(|| examples(&first, ignored().count()));
         /// The maximum number of property columns that are listed.
         const PROPERTIES_MAX: usize = 8;
         let layout = self.layout;
@@ -323,6 +336,7 @@ impl<'r> Reader<'r> {
             _ => None,
         };
         Table {
+            ignored,
             separator,
             titles: layout.titles,
             has_header: !layout.names.is_empty(),

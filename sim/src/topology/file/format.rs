@@ -106,6 +106,8 @@ impl Dialect {
         }
         let properties = self.table.iter().flat_map(|table| &table.properties);
         details.extend(properties.map(|(property, column)| format!("{property} from {column}")));
+        let ignored = self.table.iter().flat_map(|table| &table.ignored);
+        details.extend(ignored.map(|columns| format!("ignoring {columns}")));
         details
     }
 }
@@ -124,4 +126,6 @@ pub struct Table {
     pub ends: [Column; 2],
     /// The link properties that have a column.
     pub properties: Vec<(&'static str, Column)>,
+    /// The list of the named columns that have no effect, if there are any.
+    pub(super) ignored: Option<String>,
 }

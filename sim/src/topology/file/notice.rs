@@ -119,7 +119,7 @@ pub enum Warning {
 }
 
 /// Formats the `first` few of `count` items as `a, b, c and 7 more`.
-fn examples(first: &[String], count: usize) -> String {
+pub(super) fn examples(first: &[String], count: usize) -> String {
     match count.saturating_sub(first.len()) {
         0 => first.join(", "),
         more => format!("{} and {more} more", first.join(", ")),

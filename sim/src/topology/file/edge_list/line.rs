@@ -5,11 +5,6 @@ use crate::topology::file::link_traits::is_unit;
 /// The characters that separate columns in CSV dialects.
 pub(super) const DELIMITERS: [char; 4] = ['\t', ';', ',', '|'];
 
-/// The arrows that may stand between two nodes. Each is listed before any shorter arrow that it
-/// contains, so that the longest match wins.
-const ARROWS: [&str; 13] =
-    ["<-->", "<->", "-->", "<--", "---", "--", "->", "<-", "=>", "→", "←", "↔", "-"];
-
 /// Splits off the first line, without its line end.
 pub(super) fn first_line(text: &str) -> (&str, &str) {
     let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
@@ -124,8 +119,22 @@ pub(super) fn unquote(text: &str) -> &str {
 /// Returns `Some(true)` for a directed arrow such as `->`, `Some(false)` for an undirected one such
 /// as `--` or `<->`, and `None` if the cell is not an arrow.
 pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
-    let is_directed = || cell.contains(['<', '←']) != cell.contains(['>', '→']);
-    ARROWS.contains(&cell).then(is_directed)
+    let is_directed = || cell.contains(['<', '←', '⟵']) != cell.contains(['>', '→', '⟶']);
+    (leading_arrow(cell) == Some(cell)).then(is_directed)
+}
+
+/// The arrow that `text` starts with. Its shaft may have any length, as in `<---->` or `==>`.
+fn leading_arrow(text: &str) -> Option<&str> {
+    let shaft = text.strip_prefix('<').unwrap_or(text);
+    let rest = match shaft.chars().next()? {
+        '-' => {
+            let head = shaft.trim_start_matches('-');
+            head.strip_prefix('>').unwrap_or(head)
+        }
+        '=' => shaft.trim_start_matches('=').strip_prefix('>')?,
+        _ => text.strip_prefix(['→', '←', '↔', '⟶', '⟵', '⟷'])?,
+    };
+    Some(&text[..text.len() - rest.len()])
 }
 
 /// Splits `a -> b` at its first arrow, into the source, the arrow and the rest. In a line without
@@ -136,15 +145,17 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
     // look for a lone hyphen or for any other arrow.
     let spaced = |is_hyphen: bool| {
         let mut words = words(line, char::is_whitespace).skip(1);
-        let arrow = words.find(|word| ARROWS.contains(word) && (*word == "-") == is_hyphen)?;
+        let arrow =
+            words.find(|word| arrow_direction(word).is_some() && (*word == "-") == is_hyphen)?;
         // `arrow` is a slice of `line`, so the difference of their addresses is its offset.
         Some((arrow.as_ptr().addr() - line.as_ptr().addr(), arrow))
     };
     // Finds the first arrow in a line without any spaces.
     let unspaced = || {
-        let arrows = ARROWS.iter().filter(|arrow| **arrow != "-");
-        let found = arrows.filter_map(|arrow| Some((line.find(arrow)?, *arrow)));
-        found.min_by_key(|(offset, _)| *offset).filter(|_| !line.contains(char::is_whitespace))
+        // Starting again within a run of `=` would take quadratic time.
+        let starts = line.char_indices().filter(|(at, c)| *c != '=' || !line[..*at].ends_with('='));
+        let mut found = starts.filter_map(|(at, _)| Some((at, leading_arrow(&line[at..])?)));
+        found.find(|(_, arrow)| *arrow != "-").filter(|_| !line.contains(char::is_whitespace))
     };
     // A lone hyphen counts only if there is no other arrow between spaces.
     let (spaced_arrow, spaced_hyphen) = (|| spaced(false), || spaced(true));
