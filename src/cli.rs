@@ -505,6 +505,10 @@ mod tests {
             parse("--o=fixed");
             parse(if command == "start-network" { "--re=off" } else { "--g=1" });
         }
+        for end in "--lat".len().."--latency-unit".len() {
+            let option = &"--latency-unit"[..end];
+            Cli::try_parse_from(["gossip", "simulate", "--regions=a", option, "s"]).unwrap();
+        }
         Cli::try_parse_from(["gossip", "start-network", "--no=4"]).unwrap();
         Cli::try_parse_from(["gossip", "run-node", "--key-file=k", "--m=1", "--t=a=1"]).unwrap();
     }

@@ -463,7 +463,7 @@ pub(crate) struct Case {
 pub(crate) struct Results {
     /// The experiment's title.
     pub(crate) title: String,
-    /// The version of `gossip`.
+    /// The version of `gossip` that wrote this document.
     pub(crate) program: &'static str,
     /// The number of runs planned per case.
     pub(crate) seed_count: u32,
@@ -477,6 +477,17 @@ pub(crate) struct Results {
     pub(crate) expectations: Vec<Expectation>,
     /// The conditions in words, one entry per line of text.
     pub(crate) description: Vec<String>,
+    /// The versions of `gossip` that made the runs.
+    pub(crate) versions: Vec<RunVersion>,
+}
+
+/// The runs that one version of `gossip` made.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RunVersion {
+    /// Such as `0.1.3`, or `0.1.2 or earlier` if it was inferred from the folder; null if unknown.
+    pub(crate) version: Option<String>,
+    /// The number of runs.
+    pub(crate) run_count: usize,
 }
 
 /// The result of checking an expectation in one case.

@@ -160,7 +160,10 @@ impl Error {
             free_space_or(
                 error,
                 "or use a file on another disk",
-                "check the path and its permissions, or use another one",
+                match error.kind() {
+                    io::ErrorKind::FileTooLarge => "use a smaller file",
+                    _ => "check the path and its permissions, or use another one",
+                },
             ),
         )
     }

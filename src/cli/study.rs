@@ -23,6 +23,7 @@ pub(crate) mod setup;
 mod sweep_plots;
 mod terminal;
 mod theory_notes;
+pub(crate) mod versions;
 pub(crate) mod workload;
 mod workload_error;
 mod workload_options;

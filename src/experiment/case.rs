@@ -1,5 +1,6 @@
 //! Cases and their runs. A case is a validated scenario; a run is a case with a seed.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -95,6 +96,14 @@ pub(crate) struct Run {
     pub(crate) shortfall: Option<Shortfall>,
     /// The duration of each hop of each message; empty for simulated runs.
     pub(crate) hop_times_us: Vec<Vec<f64>>,
+    /// The version of `gossip` that made it, as far as that is known: `0.1.2 or earlier`.
+    pub(crate) version: Option<Cow<'static, str>>,
+}
+
+impl Run {
+    /// The version of new runs.
+    pub(crate) const THIS_VERSION: Option<Cow<'static, str>> =
+        Some(Cow::Borrowed(env!("CARGO_PKG_VERSION")));
 }
 
 /// Why a run ended without every message at every node.

@@ -108,6 +108,7 @@ impl ExperimentFile {
             true => Inputs::stored_in(directory)?,
             false => Inputs::beside(directory),
         };
+        inputs.is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
         let Text { content: text, is_lossy, .. } =
             Text::read(path, bytes_max).map_err(|error| match error.kind() {
                 ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
@@ -403,6 +404,7 @@ fn check_unused(cases: &[Case]) -> Result<(), FileError> {
         ("placement", workloads().any(|it| it.placement.is_some())),
         ("round-trip", workloads().any(|it| it.table_options.round_trip.is_some())),
         ("latency-unit", workloads().any(|it| it.table_options.unit.is_some())),
+        ("latency-column", workloads().any(|it| it.table_options.column.is_some())),
     ] {
         if is_set && workloads().all(|it| it.regions.is_none()) {
             return Err(FileError::Unused { key, needed: "regions" });

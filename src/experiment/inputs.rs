@@ -63,6 +63,8 @@ pub(super) struct Inputs {
     pub(super) notices: Vec<Notice>,
     /// Whether the files only describe stored runs, so that a reader may reject them.
     are_optional: bool,
+    /// Whether the experiment is the copy in a results folder, which some release accepted.
+    pub(super) is_stored: bool,
 }
 
 /// What the runs in a results folder were computed from.
@@ -77,6 +79,9 @@ pub(super) struct Manifest {
     /// False in release 0.1.1, which ignored bare latencies of links and notes below a matrix.
     #[serde(default)]
     pub(super) reads_all_latencies: bool,
+    /// False up to release 0.1.2, whose `runs.csv` had no versions.
+    #[serde(default)]
+    pub(super) records_versions: bool,
     files: Vec<Record>,
 }
 
@@ -104,7 +109,7 @@ impl Inputs {
 
     /// Like [`Self::stored_in`], for an experiment that will not be run.
     pub(super) fn for_merging(folder: &Path) -> Result<Self, Error> {
-        Ok(Self { are_optional: true, ..Self::stored_in(folder)? })
+        Ok(Self { are_optional: true, is_stored: true, ..Self::stored_in(folder)? })
     }
 
     /// When merging, turns a reader's rejection of an input into a notice and `None`. The release
@@ -212,6 +217,7 @@ impl Inputs {
             settings_blake3: settings_blake3.into(),
             has_unverified_runs,
             reads_all_latencies: true,
+            records_versions: true,
             files: self.files.iter().map(|file| file.record.clone()).collect(),
         };
         let json = serde_json::to_string_pretty(&manifest).expect("it holds strings and numbers");

@@ -129,7 +129,7 @@ fn run_one(
     let after = clock::now().monotonic.since(network.began);
     let shortfall =
         shortfall.or((refused > 0).then_some(Shortfall::Unsent { after, messages: refused }));
-    Ok(Run { planned, metrics, shortfall, hop_times_us })
+    Ok(Run { planned, metrics, shortfall, hop_times_us, version: Run::THIS_VERSION })
 }
 
 /// A running network, which is stopped on drop.

@@ -60,7 +60,13 @@ pub(super) fn run(
     }
     let shortfall = shortfall(&outcome);
     let metrics = RunMetrics::of(outcome.into(), &accounting, &experiment.spreading);
-    Ok(Some(Run { planned, metrics, shortfall, hop_times_us: Vec::new() }))
+    Ok(Some(Run {
+        planned,
+        metrics,
+        shortfall,
+        hop_times_us: Vec::new(),
+        version: Run::THIS_VERSION,
+    }))
 }
 
 /// Leaks a cancelled run. The process is about to exit, and freeing each node can take seconds.

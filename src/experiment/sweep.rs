@@ -202,11 +202,12 @@ impl Sweep {
                 }
             };
             topologies.insert(topology_key, Arc::clone(&topology));
+            scenario.workload.table_options.is_stored = inputs.is_stored;
             if let Some(name) = scenario.workload.regions_file() {
-                let key = (name.to_owned(), scenario.workload.table_options);
+                let key = (name.to_owned(), scenario.workload.table_options.clone());
                 if !matrices.contains_key(&key) {
                     let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
-                    let parsed = RegionSource::parse(path, bytes, key.1);
+                    let parsed = RegionSource::parse(path, bytes, &key.1);
                     let unread = || RegionSource::File(name.into());
                     matrices.insert(key.clone(), inputs.tolerate(parsed)?.unwrap_or_else(unread));
                 }

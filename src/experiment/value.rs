@@ -9,8 +9,6 @@ use gossip_sim::simulator::experiment::Chosen;
 use gossip_sim::topology::Bounds;
 use serde::{Deserialize, Deserializer, de};
 
-use super::workload::latency_matrix::MatrixError;
-
 /// The longest injected delay: no request waits longer for its response.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest simulated time.
@@ -63,8 +61,6 @@ pub(crate) enum ValueError {
     ClassesOverlap(u32),
     #[error("expected the path of a CSV file")]
     Path,
-    #[error(transparent)]
-    Matrix(#[from] MatrixError),
     #[error("expected a percentage of the nodes per s, min or h, such as 1%/s")]
     Churn,
     #[error("expected NAME=VALUE")]

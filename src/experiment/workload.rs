@@ -30,13 +30,14 @@ pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
-pub(crate) const OWN_KEYS: [&str; 13] = [
+pub(crate) const OWN_KEYS: [&str; 14] = [
     "size",
     "uplink",
     "downlink",
     "regions",
     "round-trip",
     "latency-unit",
+    "latency-column",
     "placement",
     "churn",
     "downtime",
@@ -111,6 +112,7 @@ impl WorkloadSpec {
             "regions" => self.regions = Some(syntax::regions(text)?),
             "round-trip" => self.table_options.round_trip = Some(yes_or_no(text)?),
             "latency-unit" => self.table_options.unit = Some(syntax::latency_unit(text)?),
+            "latency-column" => self.table_options.column = Some(text.trim().into()),
             "placement" => self.placement = Some(syntax::placement(text)?),
             "churn" => self.churn_per_second = syntax::churn(text)?,
             "downtime" => self.downtime = Some(value::simulated_time(text)?),
@@ -142,7 +144,7 @@ impl WorkloadSpec {
             Some(RegionSource::Text(text)) => (INLINE_TABLE, text.clone().into_bytes()),
             _ => return Ok(()),
         };
-        self.regions = Some(RegionSource::parse(Path::new(path), &bytes, self.table_options)?);
+        self.regions = Some(RegionSource::parse(Path::new(path), &bytes, &self.table_options)?);
         Ok(())
     }
 
@@ -309,7 +311,7 @@ impl WorkloadSpec {
 
 impl RegionSource {
     /// Parses the contents of the file at `path`.
-    pub(super) fn parse(path: &Path, bytes: &[u8], options: TableOptions) -> Result<Self, Error> {
+    pub(super) fn parse(path: &Path, bytes: &[u8], options: &TableOptions) -> Result<Self, Error> {
         match LatencyMatrix::decode(bytes, options) {
             Ok(matrix) => {
                 Ok(Self::Matrix { name: path.display().to_string(), matrix: matrix.into() })

@@ -1,4 +1,4 @@
-//! Inputs and results folders that release 0.1.1 accepted.
+//! Inputs and results folders that earlier releases accepted.
 
 use std::fs;
 use std::path::Path;
@@ -49,6 +49,57 @@ fn folder_with_rejected_inputs_merges() {
     }
     // New runs do need the inputs.
     lab.run("run-experiment results/experiment.toml --out new").fails_usage("run-experiment");
+}
+
+#[test]
+fn mixed_versions_warn_and_each_run_keeps_its_own() {
+    let new = env!("CARGO_PKG_VERSION");
+    for (release, old) in [("577b404", "0.1.0"), ("dc9e2ea", "0.1.1"), ("9194e42", "0.1.2")] {
+        let lab = lab_with(&format!("../releases/{release}"));
+        let read = |name: String| fs::read_to_string(lab.directory().join(name)).unwrap();
+        let run = "run-experiment part-1/experiment.toml";
+        lab.ok(&format!("{run} --shard 2/2 --out new"));
+        for (line, out) in
+            [("merge-results part-1 new", "all"), ("merge-results all", "again"), (run, "part-1")]
+        {
+            let results = warned(&lab, &format!("{line} --out {out}"), &[old, new]);
+            assert_eq!(results["versions"][1]["version"], new);
+            for report in ["report.md", "report.html"] {
+                let text = read(format!("{out}/{report}"));
+                assert!(text.contains(old) && text.contains(new), "{text}");
+            }
+            let runs = read(format!("{out}/runs.csv"));
+            for (row, version) in runs.lines().skip(1).zip([old, new].iter().cycle()) {
+                assert!(row.rsplit(',').next().unwrap().starts_with(version), "{row}");
+            }
+        }
+        let unmixed = lab.run(&format!("{run} --out new"));
+        assert!(!unmixed.stderr.contains(new) && !unmixed.ok(run).contains(new));
+    }
+}
+
+/// Release 0.1.2 took any single column of numbers for one-way latencies.
+#[test]
+fn folder_whose_table_is_now_read_differently_merges_and_resumes() {
+    for (name, subject, micros) in [("mbps", "mbps", 40_000), ("avgrtt", "0.1.2", 20_000)] {
+        let lab = lab_with("regions-dc9e2ea");
+        let table = format!("from,to,{name}\na,b,40\n");
+        for part in ["part-1", "part-2"].map(|part| lab.directory().join(part)) {
+            let path = part.join("inputs.json");
+            let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+            manifest["reads_all_latencies"] = true.into();
+            manifest["files"][0]["blake3"] = blake3::hash(table.as_bytes()).to_string().into();
+            fs::write(path, manifest.to_string()).unwrap();
+            fs::write(part.join("inputs/1/r.csv"), &table).unwrap();
+        }
+        warned(&lab, "merge-results part-1 part-2 --out merged", &["0.1.2"]);
+        for _ in 0..2 {
+            let results =
+                warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &[subject]);
+            assert_eq!(results["run_count"], 4);
+            assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], micros);
+        }
+    }
 }
 
 #[test]

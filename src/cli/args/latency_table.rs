@@ -10,6 +10,15 @@ pub(super) fn notes(workload: &WorkloadSpec) -> Vec<String> {
     let Some(RegionSource::Matrix { name, matrix }) = &workload.regions else { return Vec::new() };
     let (regions, reading) = (count(matrix.names.len() as u64, "region"), &matrix.reading);
     let mut notes = vec![format!("{name}: {regions}, {reading}")];
+    if let Some(column) = &reading.column {
+        let source = format!("{name}: latencies from column {}", column.label);
+        notes.extend(column.ignored.iter().map(|ignored| format!("{source}; ignored: {ignored}")));
+        notes.extend(
+            column
+                .is_misnamed
+                .then(|| format!("warning: {source}, whose name suggests something else")),
+        );
+    }
     notes.extend(reading.assumes_one_way().then(|| match reading.round_trip_line {
         Some(line) => format!(
             "warning: {name}: line {line} mentions round trips, but the times may be halved \

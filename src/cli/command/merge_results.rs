@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::cli::render::count;
 use crate::cli::study::folder_error::resume_command;
-use crate::cli::study::{no_effect, notices, results};
+use crate::cli::study::{no_effect, notices, results, versions};
 use crate::cli::{Error, Global};
 use crate::experiment::Case;
 use crate::experiment::batch::Batch;
@@ -31,6 +31,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let batch = Batch::merge(&args.folders, &args.out)?;
     notices::print(&batch.notices);
+    versions::warn(&batch.runs);
     no_effect::warn_before(&batch.file.axes, &batch.file.cases, batch.file.seeds)?;
     let published = results::publish(global, &batch);
     if batch.missing() == 0 {

@@ -7,7 +7,7 @@ use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::render::{count, escape, time};
-use crate::cli::study::{no_effect, notices, results};
+use crate::cli::study::{no_effect, notices, results, versions};
 use crate::cli::{Error, Global, interrupt, output};
 use crate::experiment::batch::Batch;
 use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard, value};
@@ -100,6 +100,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let out = args.out.clone().unwrap_or_else(|| format!("{name}-results").into());
     let mut batch = Batch::open(file, &out)?;
     notices::print(&batch.notices);
+    versions::warn(&batch.runs);
     batch.save()?;
     let executed = batch.execute(&runs, runner);
     // The completed runs are published before a failure or an interruption is reported.

@@ -149,6 +149,7 @@ mod tests {
         ("regions", &[",a,b\na,1,5\nb,5,2", ",a,b\na,1,6\nb,6,2"]),
         ("round-trip", &["yes", "no"]),
         ("latency-unit", &["us"]),
+        ("latency-column", &["3"]),
         ("placement", &["a:25%,b", "a:75%,b", "b"]),
         ("churn", &["50%/s", "90%/s"]),
         ("downtime", &["10ms", "20ms"]),

@@ -3,25 +3,31 @@
 use std::path::Path;
 
 use super::comparison_table::BackendPair;
-use super::{markdown, metric_format, sweep_plots};
+use super::{markdown, metric_format, sweep_plots, versions};
 use crate::cli::render::columns::table;
 use crate::cli::render::{count, escape, listing};
 use crate::experiment::expectation::Verdict;
-use crate::experiment::{Comparison, ExperimentFile};
+use crate::experiment::{Comparison, ExperimentFile, Run};
 use crate::picture::results_page::{Block, Cell, Page, Table};
 
 /// With more cases than this, the table is left to the report files.
 const SHOWN_MAX: usize = 40;
 
-/// The number of runs and what varies between cases, followed by the lines of the description.
-pub(super) fn introduction(comparison: &Comparison, description: &[String]) -> Vec<String> {
+/// The number of runs and what varies between cases, the lines of the description, and any
+/// warning about the versions of the runs.
+pub(super) fn introduction(
+    comparison: &Comparison,
+    runs: &[Run],
+    description: &[String],
+) -> Vec<String> {
+    let warning = versions::warning(runs).map(|text| format!("warning: {text}"));
     let runs = count(comparison.run_count() as u64, "run");
     let cases = count(comparison.cases.len() as u64, "case");
     let extent = match comparison.axes {
         [] => runs,
         axes => format!("{runs} of {cases}, varying {}", listing(axes)),
     };
-    [&[extent], description].concat()
+    [&[extent], description, warning.as_slice()].concat()
 }
 
 /// The report for a terminal. `out` is the results folder.

@@ -1,13 +1,13 @@
 //! Publishes an experiment's results: the report files, the output and the exit code.
 
 use super::report::{self, expected_text};
-use super::{description, no_effect};
+use super::{description, no_effect, versions};
 use crate::api::{self, Document};
 use crate::cli::render::escape;
 use crate::cli::{Error, Global, output};
 use crate::experiment::batch::Batch;
 use crate::experiment::expectation::Verdict;
-use crate::experiment::{Comparison, ExperimentFile};
+use crate::experiment::{Comparison, ExperimentFile, Run};
 
 /// Writes the reports into the results folder and prints the results. If all runs are complete,
 /// also checks the expectations, and fails if one does not hold.
@@ -17,8 +17,8 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     let comparison = Comparison::new(&file.axes, &file.cases, runs)?;
     let expectations = file.expectations.iter().filter(|_| batch.missing() == 0);
     let verdicts: Vec<Verdict> = expectations.flat_map(|it| it.check(&comparison)).collect();
-    let document = document(file, &comparison, &verdicts)?;
-    let introduction = &report::introduction(&comparison, &document.description);
+    let document = document(file, runs, &comparison, &verdicts)?;
+    let introduction = &report::introduction(&comparison, runs, &document.description);
     no_effect::warn_after(&file.axes, &file.cases, runs)?;
     folder.write("results.json", format!("{:#}\n", document.written()).as_bytes())?;
     // The page escapes markup, but not invisible characters such as direction overrides.
@@ -45,6 +45,7 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
 
 fn document(
     file: &ExperimentFile,
+    runs: &[Run],
     comparison: &Comparison,
     verdicts: &[Verdict],
 ) -> Result<api::Results, Error> {
@@ -66,5 +67,6 @@ fn document(
         cases: comparison.json(file.seeds)?,
         expectations: verdicts.iter().map(expectation).collect(),
         description: description::lines(&file.axes, &file.cases, file.seeds)?,
+        versions: versions::counts(runs),
     })
 }

@@ -138,7 +138,7 @@ mod tests {
                      --regions a.csv --placement a,b --churn 1%/s --downtime 2s \
                      --settle 3s --batch 5ms \
                      --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
-                     --round-trip --latency-unit s \
+                     --round-trip --latency-unit s --latency-column 4 \
                      --loss 0.1 --kill 10% --heal --at 2s";
         let toml = r#"
             topology = "random 4"
@@ -165,6 +165,7 @@ mod tests {
             regions = "a.csv"
             round-trip = true
             latency-unit = "s"
+            latency-column = 4
             placement = "a,b"
             churn = "1%/s"
             downtime = "2s"

@@ -18,6 +18,20 @@ impl Error {
     /// The file at `path` is not a usable latency table.
     pub(super) fn invalid_latency_table(path: &Path, error: &MatrixError) -> Self {
         let next = match error {
+            MatrixError::LatencyColumn { example: Some(column), .. } => &format!(
+                "choose a column by name or number, such as --latency-column {column} (in an \
+                 experiment: latency-column = \"{column}\")"
+            ),
+            MatrixError::LatencyColumn { .. } => {
+                "add a column of latencies or, if the table has one, name it latency or rtt"
+            }
+            MatrixError::ColumnOfMatrix { .. } => "remove --latency-column",
+            MatrixError::RegionColumns { .. } => {
+                "give every pair a row with both regions, as in `from,to,latency` and `eu,us,45ms`"
+            }
+            MatrixError::UnknownRegion { .. } => "spell it as the header does, or remove that row",
+            MatrixError::LongName { .. } => "shorten that name",
+            MatrixError::TooLarge => "keep one line for each pair, and remove unused columns",
             MatrixError::Unit { .. } => {
                 "add --latency-unit s or --latency-unit ms, and --round-trip if they are \
                  round-trip times (in an experiment: latency-unit = \"s\", round-trip = true)"

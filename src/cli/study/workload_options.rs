@@ -35,6 +35,11 @@ fn help(key: &str) -> (&'static str, &'static str) {
             "Unit of the bare numbers in the table of --regions: s, ms or us [default: as its \
              caption says, or else ms]",
         ),
+        "latency-column" => (
+            "COLUMN",
+            "Column of latencies, by name or by number from 1, if the table of --regions has a \
+             row per pair [default: detected]",
+        ),
         "placement" => {
             ("REGIONS", "Nodes of each region, such as eu:50%,us:1-8,asia [default: equal shares]")
         }
@@ -63,7 +68,11 @@ impl clap::Args for WorkloadOptions {
                 if OVERRIDE_KEYS.contains(&key) { ArgAction::Append } else { ArgAction::Set };
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
             let arg = match key {
-                "placement" | "latency-unit" => arg.requires("regions"),
+                "placement" | "latency-column" => arg.requires("regions"),
+                // Released abbreviations that `--latency-column` would make ambiguous.
+                "latency-unit" => arg
+                    .requires("regions")
+                    .aliases(["lat", "late", "laten", "latenc", "latency", "latency-"]),
                 "round-trip" => arg
                     .requires("regions")
                     .num_args(0..=1)

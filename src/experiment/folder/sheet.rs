@@ -87,7 +87,7 @@ enum Role {
     Read,
     /// It is read, and a row may end before it.
     Optional,
-    /// It is written but not read back.
+    /// It is written, but no number is read from it.
     Ignored,
     /// Somebody else added it.
     Foreign,
@@ -156,6 +156,14 @@ impl Sheet {
             None => self.missing.push(name.into()),
         }
         Ok(Column { name: name.into(), index })
+    }
+
+    /// Requests a column of text, which says nothing about the decimal separator. Of several with
+    /// this name, the last counts.
+    pub(super) fn text_column(&mut self, name: &str) -> Option<Column> {
+        let index = self.header.names.iter().rposition(|it| it == name)?;
+        self.roles[index] = Role::Ignored;
+        Some(Column { name: name.into(), index: Some(index) })
     }
 
     /// Declares columns that belong to the table but are not read.

@@ -24,7 +24,7 @@ impl Stored {
             file.inputs.verify(folder, manifest)?;
         }
         let mut stored = Self::default();
-        runs::read(folder, file, &mut stored)?;
+        runs::read(folder, file, implied_version(manifest.as_ref()), &mut stored)?;
         messages::read(folder, file, &mut stored)?;
         stored.drop_incomplete(folder);
         if !manifest.as_ref().is_some_and(|manifest| manifest.reads_all_latencies)
@@ -85,6 +85,18 @@ impl Stored {
                 }
             }
         }
+    }
+}
+
+/// The version of runs that have none recorded. The manifest shows which release wrote the folder
+/// last, but that may have resumed or merged older runs.
+fn implied_version(manifest: Option<&Manifest>) -> Option<&'static str> {
+    match manifest {
+        Some(Manifest { records_versions: true, .. }) => None,
+        Some(Manifest { reads_all_latencies: false, .. }) => Some("0.1.1 or earlier"),
+        Some(_) => Some("0.1.2 or earlier"),
+        // Release 0.1.0 wrote no manifest, but one may also have been lost.
+        None => Some("0.1.0 presumably"),
     }
 }
 

@@ -16,8 +16,11 @@ use gossip_sim::topology::file::link_traits::parse_latency;
 
 use crate::experiment::text::Text;
 
+mod column;
 mod error;
+mod heading;
 mod layout;
+mod pairs;
 mod reading;
 mod rows;
 #[cfg(test)]
@@ -28,8 +31,10 @@ use error::quoted;
 use layout::{Entry, Form, Layout};
 pub(crate) use reading::{Reading, TableOptions};
 
-/// The largest table, in bytes.
-pub(crate) const BYTES_MAX: u64 = 1 << 20;
+/// The largest table, in bytes. It holds a row for each pair of regions with the longest names.
+pub(crate) const BYTES_MAX: u64 = 16 << 20;
+/// The longest region name. Results repeat it for every node.
+const NAME_BYTES_MAX: usize = 100;
 /// The most regions.
 pub(super) const REGIONS_MAX: usize = 256;
 /// The one-way latency within a region if the table has none: the simulator's default delay.
@@ -47,21 +52,31 @@ pub(crate) struct LatencyMatrix {
 
 impl LatencyMatrix {
     /// Parses a file in UTF-8 or UTF-16.
-    pub(crate) fn decode(bytes: &[u8], options: TableOptions) -> Result<Self, MatrixError> {
+    pub(crate) fn decode(bytes: &[u8], options: &TableOptions) -> Result<Self, MatrixError> {
         Self::parse(&Text::decode(bytes.to_vec()).content, options)
     }
 
     /// Parses a table of any form, with any common separator. Names are compared without regard to
     /// ASCII case.
-    pub(crate) fn parse(text: &str, options: TableOptions) -> Result<Self, MatrixError> {
+    pub(crate) fn parse(text: &str, options: &TableOptions) -> Result<Self, MatrixError> {
+        if !rows::fits(text) {
+            return Err(MatrixError::TooLarge);
+        }
         let mut first_error = None;
         for separator in rows::SEPARATORS {
             let rows = rows::split(text, separator);
-            for layout in layout::candidates(&rows) {
+            for layout in layout::candidates(&rows, separator, options) {
+                if layout.as_ref().is_ok_and(|it| hides(it, first_error.as_ref(), separator)) {
+                    continue;
+                }
                 match layout.and_then(|layout| Self::from_layout(layout, options)) {
                     Ok(matrix) => return Ok(matrix),
                     Err(error) => first_error = first_error.or(Some(error)),
                 }
+            }
+            // Another separator could hide one of the columns, and so choose for the user.
+            if matches!(first_error, Some(MatrixError::LatencyColumn { .. })) {
+                break;
             }
         }
         Err(first_error.unwrap_or(MatrixError::NoTable))
@@ -73,7 +88,15 @@ impl LatencyMatrix {
         (all().min().unwrap_or_default(), all().max().unwrap_or_default())
     }
 
-    fn from_layout(layout: Layout<'_>, options: TableOptions) -> Result<Self, MatrixError> {
+    fn from_layout(layout: Layout<'_>, options: &TableOptions) -> Result<Self, MatrixError> {
+        let long = layout.names.iter().zip(&layout.lines).find(|it| it.0.len() > NAME_BYTES_MAX);
+        if let Some((name, &line)) = long.filter(|_| !options.is_stored) {
+            return Err(MatrixError::LongName { line, name: quoted(name) });
+        }
+        if options.column.is_some() && layout.column.is_none() {
+            let line = layout.lines.iter().copied().min().unwrap_or(1);
+            return Err(MatrixError::ColumnOfMatrix { line });
+        }
         let mut reading = Reading::of(&layout, options);
         let given = one_way_latencies(&layout, &reading)?;
         // Matrices with names have always been read in milliseconds, so they only get a warning.
@@ -102,6 +125,19 @@ impl LatencyMatrix {
     }
 }
 
+/// Whether a layout fits only by chance, and would hide the mistake that an earlier one found.
+fn hides(layout: &Layout<'_>, error: Option<&MatrixError>, separator: u8) -> bool {
+    match (layout.form, error) {
+        // A note such as `Measured in 2024` is not a table of one pair.
+        (Form::Pairs, Some(_)) => layout.entries.len() == 1,
+        // Numbered pairs may have as many rows as columns. Between spaces, a header may be a title.
+        (Form::Square, Some(MatrixError::LatencyColumn { example: Some(_), .. })) => {
+            separator != b' '
+        }
+        _ => false,
+    }
+}
+
 /// The latencies that the table gives, by sender and then receiver.
 fn one_way_latencies(
     layout: &Layout<'_>,
@@ -109,7 +145,7 @@ fn one_way_latencies(
 ) -> Result<Vec<Vec<Option<Duration>>>, MatrixError> {
     let names = &layout.names;
     let mut given = vec![vec![None; names.len()]; names.len()];
-    for &Entry { from, to, line, text } in layout.entries.iter().filter(|it| it.is_given()) {
+    for &Entry { from, to, line, ref text } in layout.entries.iter().filter(|it| it.is_given()) {
         let Some(latency) = parse_latency(text, &reading.unit) else {
             return Err(MatrixError::Latency { line, text: quoted(text) });
         };

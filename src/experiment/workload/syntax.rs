@@ -6,7 +6,7 @@ use gossip_protocol::MESSAGE_BYTES_MAX;
 use gossip_sim::simulator::experiment::Chosen;
 use gossip_sim::topology::file::link_traits::parse_bandwidth;
 
-use super::{Bandwidths, Classes, LatencyMatrix, RegionSource, TableOptions};
+use super::{Bandwidths, Classes, RegionSource};
 use crate::experiment::topology::FILE_PREFIX;
 use crate::experiment::value::{self, ValueError};
 
@@ -47,12 +47,10 @@ fn bandwidth(text: &str) -> Result<Option<NonZeroU64>, ValueError> {
     }
 }
 
-/// Parses the path of a latency matrix or, if the text has several lines, the matrix itself.
+/// Parses the path of a latency table. A text of several lines is the table itself, which is read
+/// once its options are known.
 pub(crate) fn regions(text: &str) -> Result<RegionSource, ValueError> {
     if text.contains('\n') {
-        // This only checks the syntax. The real unit comes from another key, so use the one that
-        // accepts the largest numbers.
-        LatencyMatrix::parse(text, TableOptions { unit: Some("ns"), round_trip: None })?;
         return Ok(RegionSource::Text(text.into()));
     }
     match text.strip_prefix(FILE_PREFIX).unwrap_or(text) {

@@ -4,10 +4,15 @@
 use serde_json::Value;
 
 use super::{assert_mentions, read, results, write};
-use crate::harness::Lab;
+use crate::harness::{Lab, finish};
 
 /// A matrix that states neither its unit nor whether its times are one-way or round-trip.
 const BARE_MATRIX: &str = ",north,south\nnorth,6,70\nsouth,70,8\n";
+/// A row per pair, with unusual column names and a column that is not a latency.
+const LINK_STATS: &str = "sending_region,receiving_region,bitrate_bps,avgrtt\n\
+                          eu,us,1000000,90\neu,ap,1000000,200\nus,eu,1000000,90\n\
+                          us,ap,1000000,150\nap,eu,1000000,200\nap,us,1000000,150\n";
+const PERCENTILES: &str = "source,destination,p50_rtt_ms,p90_rtt_ms\neu,us,90,100\nus,eu,90,100\n";
 /// Sends one message between two nodes, with the latencies in the file `table`.
 const ONE_HOP: &str = "simulate line -n 2 --from 1 --seed 1 --regions table";
 
@@ -36,6 +41,9 @@ fn table_formats_are_read_and_reported() {
         (&footer, "--round-trip=no", 70.0, &["one-way"]),
         (markdown, "", 35.0, &["matrix"]),
         (pairs, "", 35.0, &["pair"]),
+        (LINK_STATS, "--placement eu,ap", 100.0, &["3 regions", "halved", "bitrate_bps"]),
+        (PERCENTILES, "--latency-column p50_rtt_ms", 45.0, &["p90_rtt_ms"]),
+        (PERCENTILES, "--latency-column 4", 50.0, &["halved"]),
         (no_diagonal, "", 70.0, &["1ms within a region"]),
         (no_diagonal, "--placement south --round-trip", 1.0, &["1ms within a region"]),
         ("6 70\n70 8\n", "--placement 1:1,2:2-2", 70.0, &["without row names"]),
@@ -59,6 +67,100 @@ fn errors_suggest_the_missing_options() {
     // Node 1 is in region 1 and node 2 in region 3. Their RTT is 0.5 s, so one hop takes 250 ms.
     let args = format!("{ONE_HOP} --latency-unit s --round-trip --placement 1:1,3:2");
     assert_eq!(simulate(&lab, &args).0, 250.0);
+}
+
+#[test]
+fn advised_latency_column_works() {
+    let lab = Lab::new();
+    for (table, options, parts) in [
+        (PERCENTILES, "", &["line 1", "p50_rtt_ms", "p90_rtt_ms"][..]),
+        (PERCENTILES, "--latency-column p99", &["p99", "p90_rtt_ms"]),
+        ("x,y,mbps,rtt\neu,us,900,90\n", "--latency-column mbps", &["mbps"]),
+        ("x,y,rtt $(low),rtt high\neu,us,90,100\n", "", &["rtt high"]),
+        ("eu us 45 50\nus eu 45 50\n", "", &["line 1"]),
+    ] {
+        write(&lab, "table", table);
+        let error = lab.run(&format!("{ONE_HOP} {options}")).fails_usage(table);
+        assert_mentions(&error, parts);
+        let mut advice = error.split_whitespace().skip_while(|word| *word != "--latency-column");
+        let args = format!("{ONE_HOP} --latency-column {}", advice.nth(1).unwrap());
+        assert_eq!(simulate(&lab, &args).0, 45.0, "{table}");
+    }
+}
+
+#[test]
+fn experiment_sweeps_the_latency_column() {
+    let lab = Lab::new();
+    write(&lab, "table", PERCENTILES);
+    let keys = "num-nodes = 4\nseeds = 1\nlatency-column = ['p50_rtt_ms', 'p90_rtt_ms']";
+    for (out, regions) in [("file", "table"), ("inline", PERCENTILES)] {
+        write(&lab, "a.toml", &format!("{keys}\nregions = {regions:?}"));
+        let json = lab.json(&format!("run-experiment a.toml --out {out}"));
+        let micros =
+            |case: usize| &json["cases"][case]["workload"]["regions"]["latencies_us"][0][1];
+        assert_eq!([micros(0), micros(1)], [45_000, 50_000]);
+    }
+    for (regions, part) in [("false", "regions"), (r#"",a\nb,1""#, "inline table")] {
+        write(&lab, "a.toml", &format!("{keys}\nregions = {regions}"));
+        assert_mentions(&lab.run("run-experiment a.toml").fails_usage(regions), &[part]);
+    }
+}
+
+#[test]
+fn refusals_name_the_cause() {
+    let lab = Lab::new();
+    for (table, options, parts) in [
+        ("from,to,bandwidth_mbps\neu,us,900\nus,eu,900\n", "", ["line 1", "bandwidth_mbps"]),
+        (",asia,eu\nasai,20,90\neu,90,10\n", "", ["line 2", "asai"]),
+        (BARE_MATRIX, "--latency-column north", ["matrix", "--latency-column"]),
+    ] {
+        write(&lab, "table", table);
+        assert_mentions(&lab.run(&format!("{ONE_HOP} {options}")).fails_usage(table), &parts);
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn huge_region_name_is_refused() {
+    let lab = Lab::new();
+    write(&lab, "table", &format!("from,to,latency\n{},us,5\n", "x".repeat(400_000)));
+    let script = "ulimit -v 2000000; exec \"$0\" simulate -n 10000 --regions table --json";
+    let run =
+        finish(lab.tool("sh").args(["-c", script, env!("CARGO_BIN_EXE_gossip")]).spawn().unwrap());
+    assert!(run.code == Some(2) && run.stderr.len() < 1_000, "{run:?}");
+    assert_mentions(&run.stderr, &["line 2", "100 bytes"]);
+}
+
+#[test]
+fn pairs_of_200_cities_are_read() {
+    let lab = Lab::new();
+    let row = |it: u32| format!("city-number-{},city-number-{},70\n", it / 200, it % 200);
+    let table: String = (0..200 * 200).map(row).collect();
+    assert!(table.len() > 1_300_000);
+    write(&lab, "table", &table);
+    let (time, stderr) = simulate(&lab, ONE_HOP);
+    assert_eq!(time, 70.0);
+    assert_mentions(&stderr, &["200 regions"]);
+}
+
+#[test]
+fn advice_skips_an_unknown_arrow() {
+    let lab = Lab::new();
+    write(&lab, "links", "n1 <~> n2\nn2 <~> n3\nn3 <~> n4\nn4 <~> n1\n");
+    assert_mentions(&lab.run("simulate file:links").fails_usage("arrows"), &["--columns 1,3"]);
+    let (_, stderr) = simulate(&lab, "simulate file:links --columns 1,3 --seed 1");
+    assert_mentions(&stderr, &["4 nodes", "4 links"]);
+}
+
+#[test]
+fn topology_names_its_ignored_columns() {
+    let lab = Lab::new();
+    write(&lab, "links", LINK_STATS);
+    let (_, stderr) = simulate(&lab, "simulate file:links --seed 1");
+    let warning = stderr.lines().find(|line| line.contains("warning")).unwrap();
+    assert_mentions(warning, &["bitrate_bps", "avgrtt"]);
+    write(&lab, "links", "from,to,Dauer,owner\na,b,5,x\n");
+    assert_mentions(&simulate(&lab, "simulate file:links --seed 1").1, &["Dauer", "owner"]);
 }
 
 #[test]

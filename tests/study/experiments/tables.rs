@@ -104,6 +104,22 @@ fn missing_column_is_unknown() {
     assert_eq!(column(&lab, RUNS_CSV, "seed")[1], "1234567890123456790");
 }
 
+#[test]
+fn deleted_or_damaged_version_is_unknown() {
+    for cell in [None, Some(""), Some("=1+1"), Some("1<b>")] {
+        let lab = lab_with_results();
+        edit(&lab, RUNS_CSV, b',', |rows| match cell {
+            Some(cell) => {
+                rows[1..].iter_mut().for_each(|row| *row.last_mut().unwrap() = cell.into())
+            }
+            None => delete_column(rows, "version"),
+        });
+        let expected = serde_json::json!([{ "version": null, "run_count": 6 }]);
+        assert_eq!(lab.json(RESUME)["versions"], expected);
+        assert_eq!(column(&lab, RUNS_CSV, "version"), [""; 6]);
+    }
+}
+
 /// Each value is one that a spreadsheet or its user could leave: a rounded number, a date, a
 /// summary row, or a number out of range. The error must name the table, line, column and value.
 #[test]

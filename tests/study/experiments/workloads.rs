@@ -194,7 +194,7 @@ fn invalid_workloads_are_rejected() {
     lab.ok(&format!(
         "{PAIR} --size 5MB --limit text-bytes-max=5000000 --limit retained-bytes-max=80000000"
     ));
-    assert_mentions(&lab.fails("simulate --regions /dev/zero"), &["1 MiB"]);
+    assert_mentions(&lab.fails("simulate --regions /dev/zero"), &["16 MiB", "smaller"]);
     assert_mentions(&lab.fails("simulate -n 1000000 --size 4MB"), &["memory", "--size"]);
     for (text, part) in [
         ("limit.bananas = 3", "line 1"),

@@ -3,21 +3,18 @@
 //! A *caption* is any text that may say what the numbers mean: a title above the table, a note
 //! below it, the corner cell of a matrix, or the name of the column of latencies.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
-use super::REGIONS_MAX;
+use super::column::LatencyColumn;
 use super::error::{MatrixError, quoted};
 use super::rows::{Row, is_blank, is_numeric};
+use super::{REGIONS_MAX, TableOptions, pairs};
 
 /// The most rows above the header.
-const TITLE_ROWS_MAX: usize = 20;
-/// Words in the names of the columns of senders, receivers and latencies.
-const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];
-const TO_WORDS: [&str; 6] = ["to", "target", "destination", "dest", "dst", "receiver"];
-pub(super) const LATENCY_WORDS: [&str; 6] =
-    ["latency", "delay", "rtt", "ping", "trip", "roundtrip"];
+pub(super) const TITLE_ROWS_MAX: usize = 20;
 
 /// How a table arranges its latencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +36,8 @@ pub(super) struct Layout<'r> {
     pub(super) entries: Vec<Entry<'r>>,
     /// Each with its line: the header first, then the titles upwards, then the notes.
     pub(super) captions: Vec<(usize, String)>,
+    /// Present in a table with a row per pair.
+    pub(super) column: Option<LatencyColumn>,
 }
 
 /// The cell for the latency between two regions.
@@ -46,25 +45,37 @@ pub(super) struct Entry<'r> {
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) line: usize,
-    pub(super) text: &'r str,
+    pub(super) text: Cow<'r, str>,
 }
 
 impl Entry<'_> {
     pub(super) fn is_given(&self) -> bool {
-        !is_blank(self.text)
+        !is_blank(&self.text)
     }
 }
 
-type Found<'r> = Result<Layout<'r>, MatrixError>;
+pub(super) type Found<'r> = Result<Layout<'r>, MatrixError>;
 
 /// The layout, or the mistake, in each form that the rows resemble. The most distinctive is first.
-pub(super) fn candidates(rows: &[Row]) -> impl Iterator<Item = Found<'_>> {
-    [find_pairs, find_matrix, find_square].into_iter().filter_map(move |find| find(rows))
+pub(super) fn candidates<'r>(
+    rows: &'r [Row],
+    separator: u8,
+    options: &TableOptions,
+) -> impl Iterator<Item = Found<'r>> {
+    let matrices = [find_matrix, find_square].into_iter().filter_map(move |find| find(rows));
+    pairs::find(rows, separator == b' ', options).into_iter().chain(matrices)
 }
 
 impl<'r> Layout<'r> {
-    fn new(form: Form, names: Vec<String>) -> Self {
-        Self { form, lines: vec![0; names.len()], names, entries: Vec::new(), captions: Vec::new() }
+    pub(super) fn new(form: Form, names: Vec<String>) -> Self {
+        Self {
+            form,
+            lines: vec![0; names.len()],
+            names,
+            entries: Vec::new(),
+            captions: Vec::new(),
+            column: None,
+        }
     }
 
     fn region(&self, name: &str) -> Option<usize> {
@@ -72,7 +83,7 @@ impl<'r> Layout<'r> {
     }
 
     /// Adds the cells of each row, and the whole row in case a sentence was split into cells.
-    fn add_captions<'c>(&mut self, rows: impl IntoIterator<Item = &'c Row>) {
+    pub(super) fn add_captions<'c>(&mut self, rows: impl IntoIterator<Item = &'c Row>) {
         for row in rows {
             let texts = row.cells.iter().cloned().chain([row.cells.join(" ")]);
             self.captions.extend(texts.map(|text| (row.line, text)));
@@ -80,26 +91,37 @@ impl<'r> Layout<'r> {
     }
 
     /// Adds a cell of the header as a caption. It may be just a unit.
-    fn add_heading(&mut self, header: &Row, column: usize) {
+    pub(super) fn add_heading(&mut self, header: &Row, column: usize) {
         self.captions.push((header.line, format!("in {}", header.cell(column))));
     }
 
     /// Adds the row of a matrix.
     fn add_row(&mut self, from: usize, row: &'r Row, columns: &[usize]) {
         let line = row.line;
-        let entry = |(to, column): (_, &usize)| Entry { from, to, line, text: row.cell(*column) };
+        let entry =
+            |(to, column): (_, &usize)| Entry { from, to, line, text: row.cell(*column).into() };
         self.lines[from] = line;
         self.entries.extend(columns.iter().enumerate().map(entry));
     }
 }
 
-fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
-    // The header is the row that names the region of the next one.
-    let is_header = |pair: &[Row]| {
-        let (column, name) = pair[1].label();
-        pair[0].cells.iter().skip(column + 1).any(|cell| cell.eq_ignore_ascii_case(name))
+pub(super) fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
+    // The header is the row that names the region of the next one or, if that is misspelt, of one
+    // soon after.
+    let names_row = |at: usize, row: &Row| {
+        let (column, _) = rows[at + 1].label();
+        let name = row.cell(column);
+        !name.is_empty()
+            && rows[at].cells.iter().skip(column + 1).any(|it| it.eq_ignore_ascii_case(name))
     };
-    let at = rows.windows(2).take(TITLE_ROWS_MAX + 1).position(is_header)?;
+    let names_later_row = |at: &usize| {
+        let mut later = rows[at + 2..].iter().take(TITLE_ROWS_MAX);
+        rows[at + 1].cells.iter().any(|cell| is_numeric(cell))
+            && later.any(|row| number(row.label().1).is_none() && names_row(*at, row))
+    };
+    let headers = || 0..rows.len().saturating_sub(1).min(TITLE_ROWS_MAX + 1);
+    let at = headers().find(|at| names_row(*at, &rows[at + 1]));
+    let at = at.or_else(|| headers().find(names_later_row))?;
     let (header, (column, name)) = (&rows[at], rows[at + 1].label());
     // Among rows of latencies, a number may match by chance, or because they are symmetric.
     let is_number = |cell| number(cell).is_some();
@@ -178,7 +200,7 @@ fn counts_up(cells: &[String]) -> bool {
     (0..2).any(|first: usize| (first..).zip(cells).all(|(number, it)| it.parse() == Ok(number)))
 }
 
-fn find_square(rows: &[Row]) -> Option<Found<'_>> {
+pub(super) fn find_square(rows: &[Row]) -> Option<Found<'_>> {
     let is_latencies = |row: &Row| {
         let is_value = |cell: &str| is_numeric(cell) || is_blank(cell);
         let values = row.cells.iter().filter(|cell| is_value(cell)).count();
@@ -190,7 +212,7 @@ fn find_square(rows: &[Row]) -> Option<Found<'_>> {
     let start = rows.iter().take(TITLE_ROWS_MAX + 2).position(is_first)?;
     let end = rows.iter().rposition(is_latencies).filter(|end| *end > start)? + 1;
     let heads_pairs =
-        |row: &Row| row.cells.len() == rows[start].cells.len() && pair_columns(row).is_some();
+        |row: &Row| row.cells.len() == rows[start].cells.len() && pairs::named_ends(row).is_some();
     (!rows[..start].last().is_some_and(heads_pairs))
         .then(|| square(&rows[..start], &rows[start..end], &rows[end..]))
 }
@@ -232,101 +254,4 @@ fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
     layout.add_captions(titles.iter().rev().chain(notes));
     body.iter().enumerate().for_each(|(from, row)| layout.add_row(from, row, &columns));
     Ok(layout)
-}
-
-fn find_pairs(rows: &[Row]) -> Option<Found<'_>> {
-    let starts = || (0..rows.len().min(TITLE_ROWS_MAX + 2)).map(|at| rows.split_at(at));
-    // Either a header names the columns, or a row has two names and a number.
-    let by_header = starts().find_map(|(above, body)| {
-        let (header, row) = (above.last()?, &body[0]);
-        let (from, to) = pair_columns(header)?;
-        let others = || (0..header.cells.len()).filter(|it| ![from, to].contains(it));
-        let named: Vec<usize> = others().filter(|it| names_latency(header.cell(*it))).collect();
-        let numeric: Vec<usize> = others().filter(|it| is_numeric(row.cell(*it))).collect();
-        let is_first_pair = row.cells.len() <= header.cells.len() + 1
-            && (!numeric.is_empty() || named.iter().any(|it| is_blank(row.cell(*it))))
-            && [from, to].iter().all(|it| !row.cell(*it).is_empty());
-        is_first_pair.then(|| match (&named[..], &numeric[..]) {
-            (&[latency], _) | ([], &[latency]) => pairs(above, true, body, [from, to, latency]),
-            _ => Err(MatrixError::LatencyColumn { line: header.line }),
-        })
-    });
-    by_header.or_else(|| {
-        let is_pair = |row: &Row| {
-            let is_name = |cell: &str| !is_numeric(cell) && !is_blank(cell);
-            matches!(&row.cells[row.label().0..], [from, to, latency]
-                if is_name(from) && is_name(to) && number(latency).is_some())
-        };
-        // One row is not enough: a title such as `Cloud regions 2024` looks like a pair.
-        let is_start = |body: &[Row]| body.iter().take(2).all(is_pair);
-        let (above, body) = starts().find(|(_, body)| is_start(body))?;
-        let (first, name) = body[0].label();
-        let header = above.last().filter(|row| row.cells.len() == first + 3);
-        // Either of these suggests a malformed matrix rather than a list of pairs.
-        let has_name = |row: &Row| row.cells.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let has_numbers = |row: &Row| is_numeric(row.cell(first + 1));
-        (!above.iter().any(has_name) && !body.iter().any(has_numbers))
-            .then(|| pairs(above, header.is_some(), body, [first, first + 1, first + 2]))
-    })
-}
-
-/// Whether a column name is that of latencies, and not of their spread or of losses.
-fn names_latency(name: &str) -> bool {
-    let others = ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss"];
-    has_word(name, &LATENCY_WORDS) && !has_word(name, &others)
-}
-
-/// The columns that a header names as senders and receivers.
-fn pair_columns(header: &Row) -> Option<(usize, usize)> {
-    let column = |words: &[&str]| header.cells.iter().position(|it| has_word(it, words));
-    column(&FROM_WORDS).zip(column(&TO_WORDS)).filter(|(from, to)| from != to)
-}
-
-/// Reads rows with the sender, the receiver and the latency in these columns.
-fn pairs<'r>(
-    above: &[Row],
-    has_header: bool,
-    body: &'r [Row],
-    [from, to, latency]: [usize; 3],
-) -> Found<'r> {
-    let mut layout = Layout::new(Form::Pairs, Vec::new());
-    let (titles, header) = above.split_at(above.len() - usize::from(has_header));
-    header.iter().for_each(|header| layout.add_heading(header, latency));
-    layout.add_captions(titles.iter().rev());
-    let width = header.first().map_or(latency + 1, |row| row.cells.len());
-    let last = body.iter().rposition(|row| is_numeric(row.cell(latency))).unwrap_or(0);
-    for (index, row) in body.iter().enumerate() {
-        let (line, text) = (row.line, row.cell(latency));
-        let is_known = |column: usize| layout.region(row.cell(column)).is_some();
-        // A full row among the latencies is a mistake, not a note.
-        let may_be_note = index > last || text.is_empty();
-        if may_be_note && !is_numeric(text) && !is_known(from) && !is_known(to) {
-            layout.add_captions([row]);
-            continue;
-        }
-        if row.cells.len() > width {
-            return Err(MatrixError::LongRow { line });
-        }
-        let mut region = |column: usize| match layout.region(row.cell(column)) {
-            Some(region) => Ok(region),
-            None if row.cell(column).is_empty() => {
-                Err(MatrixError::Unnamed { line, column: column + 1 })
-            }
-            None if layout.names.len() == REGIONS_MAX => Err(MatrixError::TooManyRegions { line }),
-            None => {
-                layout.names.push(row.cell(column).into());
-                layout.lines.push(line);
-                Ok(layout.names.len() - 1)
-            }
-        };
-        let entry = Entry { from: region(from)?, to: region(to)?, line, text };
-        layout.entries.push(entry);
-    }
-    if layout.names.is_empty() { Err(MatrixError::NoTable) } else { Ok(layout) }
-}
-
-/// Whether `text` contains one of `words`, which are in lower case.
-pub(super) fn has_word(text: &str, words: &[&str]) -> bool {
-    let mut all = text.split(|c: char| !c.is_alphabetic());
-    all.any(|word| words.iter().any(|it| word.eq_ignore_ascii_case(it)))
 }

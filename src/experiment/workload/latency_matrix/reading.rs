@@ -7,24 +7,33 @@ use std::time::Duration;
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
-use super::layout::{Entry, Form, LATENCY_WORDS, Layout, has_word};
+use super::column::LatencyColumn;
+use super::heading::{LATENCY_WORDS, has_word, is_time_unit};
+use super::layout::{Entry, Form, Layout};
 
 const ROUND_TRIP_WORDS: [&str; 6] = ["rtt", "rtts", "ping", "roundtrip", "trip", "trips"];
 /// Beside a round-trip word, these suggest that the times are already one-way.
 const HALVED_WORDS: [&str; 4] = ["half", "halved", "divided", "not"];
 
 /// What the user says about a table.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TableOptions {
     pub(crate) round_trip: Option<bool>,
     /// The unit of bare numbers.
     pub(crate) unit: Option<&'static str>,
+    /// The name of the column of latencies, or its number from 1.
+    pub(crate) column: Option<String>,
+    /// Whether the table is from a results folder. Release 0.1.2 accepted any name for a region or
+    /// the latency column, and its folders must still resume.
+    pub(crate) is_stored: bool,
 }
 
 /// How a table was read. It displays as `matrix, in ms (assumed), round trips halved (line 1)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reading {
     form: Form,
+    /// Present in a table with a row per pair.
+    pub(crate) column: Option<LatencyColumn>,
     /// The unit of bare numbers.
     pub(super) unit: String,
     /// `None` if there are no bare numbers.
@@ -55,7 +64,7 @@ enum Basis {
 }
 
 impl Reading {
-    pub(super) fn of(layout: &Layout<'_>, options: TableOptions) -> Self {
+    pub(super) fn of(layout: &Layout<'_>, options: &TableOptions) -> Self {
         let captions = || layout.captions.iter();
         // A note below the table may give the unit of something else, such as a timeout.
         let is_above = |line: usize| layout.lines.iter().all(|first| line < *first);
@@ -75,10 +84,10 @@ impl Reading {
             _ => (false, Basis::Assumed),
         };
 
-        let is_bare = |it: &&Entry<'_>| it.is_given() && parse_latency(it.text, "").is_none();
+        let is_bare = |it: &&Entry<'_>| it.is_given() && parse_latency(&it.text, "").is_none();
         let bare = || layout.entries.iter().filter(is_bare);
         let between = bare().filter(|it| it.from != it.to);
-        let values = between.filter_map(|it| parse_latency(it.text, "ms"));
+        let values = between.filter_map(|it| parse_latency(&it.text, "ms"));
         let (small, large): (Vec<_>, Vec<_>) =
             values.filter(|it| !it.is_zero()).partition(|it| it.as_millis() == 0);
         let may_be_seconds = unit_basis == Basis::Assumed && small.len() > large.len();
@@ -88,6 +97,7 @@ impl Reading {
         let is_scaled = parse_latency("1", unit) != parse_latency("1", "ms");
         Self {
             form: layout.form,
+            column: layout.column.clone(),
             unit: unit.into(),
             unit_basis: bare().next().map(|_| unit_basis),
             is_round_trip,
@@ -161,8 +171,7 @@ fn says_halved(caption: &str) -> bool {
 
 /// The unit in a caption such as `latency (µs)`, `latency_us` or `Times in seconds, one-way`.
 fn unit_in(caption: &str) -> Option<&str> {
-    let is_unit =
-        |word: &str| !matches!(word, "US" | "n" | "m" | "M") && parse_latency("0", word).is_some();
+    let is_unit = |word: &str| !matches!(word, "US" | "n" | "m" | "M") && is_time_unit(word);
     let last = caption.trim_end_matches([')', ']', '.']).rsplit_once(['(', '[', '_', ' ']);
     let last = last.filter(|(before, unit)| {
         let rest = &caption[before.len()..];

@@ -2,6 +2,9 @@
 
 /// In the order in which they are tried. A space stands for any run of white space.
 pub(super) const SEPARATORS: [u8; 5] = *b"\t;,| ";
+/// These bound the memory of a table with tiny cells. All pairs of 256 regions take 65,536 lines.
+pub(super) const LINES_MAX: usize = 200_000;
+pub(super) const CELLS_MAX: usize = 3_000_000;
 
 /// A row that is not blank, without its trailing empty cells.
 pub(super) struct Row {
@@ -27,6 +30,14 @@ impl Row {
         cells.truncate(cells.iter().rposition(|cell| !cell.is_empty())? + 1);
         Some(Self { line, cells })
     }
+}
+
+/// Whether the text is within the limits, whatever its separator. Allocates nothing.
+pub(super) fn fits(text: &str) -> bool {
+    let delimiters = || text.bytes().filter(|it| matches!(it, b'\t' | b';' | b',' | b'|'));
+    text.lines().nth(LINES_MAX).is_none()
+        && delimiters().nth(CELLS_MAX).is_none()
+        && text.split_whitespace().nth(CELLS_MAX).is_none()
 }
 
 pub(super) fn split(text: &str, separator: u8) -> Vec<Row> {
@@ -68,6 +79,14 @@ fn delimited(text: &str, separator: u8) -> Vec<Row> {
 /// Whether a cell starts like a number, valid or not.
 pub(super) fn is_numeric(cell: &str) -> bool {
     cell.trim_start_matches(['-', '+', '.']).starts_with(|c: char| c.is_ascii_digit())
+}
+
+/// Whether a cell is a number with or without a unit, unlike `10.0.0.1` or `1-eu-west`.
+pub(super) fn is_quantity(cell: &str) -> bool {
+    let number = || {
+        cell.trim_end_matches(|c: char| c.is_alphabetic() || c.is_whitespace() || "%/".contains(c))
+    };
+    is_numeric(cell) && number().replace([',', ' ', '\u{a0}'], "").parse::<f64>().is_ok()
 }
 
 /// Whether a cell stands for no value.

@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngSeed};
 use super::*;
 
 fn parse(text: &str) -> Result<LatencyMatrix, MatrixError> {
-    LatencyMatrix::decode(text.as_bytes(), TableOptions::default())
+    LatencyMatrix::decode(text.as_bytes(), &TableOptions::default())
 }
 
 #[track_caller]
@@ -47,6 +47,16 @@ fn reads_common_dialects() {
         ",eu,us\neu,1.5,45\nus,45,20\nTimeouts in seconds were dropped\n",
         ",eu,us\neu,1.5,45\nus,45,20\nSource: ping / 2\n",
         "eu eu 1.5\nus eu 45\nus us 20\n",
+        "here,there,bitrate_bps,avgrtt\neu,eu,9,3\neu,us,9,90\nus,us,9,40\n",
+        "rttUs,x,y,startTime\n3000,eu,eu,1\n90000,eu,us,2\n40000,us,us,3\n",
+        "x,y,rtt_us_p50,note\neu,eu,3000\neu,us,90000,2 probes\nus,us,40000\n",
+        "x,y,delayMilliSeconds\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        ",Von,Nach,Dauer\n0,eu,eu,1.5\n1,eu,us,45\n2,us,us,20\n",
+        "from,to,avg,rtt_stddev\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
+        "from,to,latency,maxrtt\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
+        "Measured in May 2024\neu eu 1500 us\neu us 45 ms\nus us 0.02 s\n",
+        "Times, May, 2024\nx eu us\neu 1.5 45\nus 45 20\n",
+        "RTT, by us, in May, roughly\neu,eu,3\neu,us,90\nus,us,40\n",
         "eu,us\n1.5,45\n45,20\n",
     ] {
         let matrix = read(text);
@@ -62,6 +72,11 @@ fn fills_an_empty_diagonal() {
         ",a,b,c\na,,50,80\nb,50,-,90\nc,80,90,\n",
         ",0,1,2\n0,,50,80\n1,50,,90\n2,80,90,\n",
         ",50,80\n50,,90\n80,90,\n",
+        "x,y,ms\n1,2,50\n1,3,80\n2,3,90\n",
+        "1 1 -\n1 2 50\n1 3 80\n2 3 90\n",
+        "a,b,rtt\na,a,\na,b,100\na,c,160\nb,c,180\n",
+        "10.0.0.1 10.0.0.2 50ms\n10.0.0.1 10.0.0.3 80ms\n10.0.0.2 10.0.0.3 90ms\n",
+        "cloud1,site1,cloud2,site2,ms\nx,a,x,b,50\nx,a,y,c,80\nx,b,y,c,90\n",
         "nan 50 80\n50 nan 90\n80 90 nan\n",
         "from,to,latency\n1,2,50\n1,3,80\n2,3,90\n",
     ] {
@@ -75,8 +90,9 @@ fn fills_an_empty_diagonal() {
 
 #[test]
 fn options_override_captions() {
-    let options = TableOptions { round_trip: Some(false), unit: Some("us") };
-    let matrix = LatencyMatrix::parse("RTT (s),a\na,8", options).unwrap();
+    let options =
+        TableOptions { round_trip: Some(false), unit: Some("us"), ..TableOptions::default() };
+    let matrix = LatencyMatrix::parse("RTT (s),a\na,8", &options).unwrap();
     assert_eq!(micros(&matrix), [[8]]);
 }
 
@@ -110,8 +126,21 @@ fn errors_name_their_line() {
         ("from,to,latency\na,b,1\na,b,2", "line 3: an earlier line"),
         ("from,to,latency\na,b,1\nb,c,2", "line 2: the latency from 'a' to 'c'"),
         ("from,to,latency\na,b,1,5", "line 2 has more cells"),
-        ("from,to,min,max\na,b,1,5", "line 1: expected exactly one column"),
-        ("from,to,avg,rtt_stddev\na,b,90,3", "line 1: expected exactly one column"),
+        ("from,to,min,max\na,b,1,5", "line 1: several columns"),
+        ("x\ty\tp50 rtt\tp90 rtt\na\tb\t1\t5", "'p50 rtt', 'p90 rtt'"),
+        ("x,y,rtt50,rtt90\n1,1,2,3\n1,2,8,9\n2,1,8,9\n2,2,2,3", "line 1: several columns"),
+        (",eu,us\neu,1,2\nus,soon,1", "line 3: 'soon'"),
+        ("from,to,rtt_stddev\na,b,3", "line 1: the column 'rtt_stddev'"),
+        ("x,y,distanceKm\na,b,300000\nb,a,300000", "line 1: the column 'distanceKm'"),
+        ("from,to\na,b\nb,a", "line 1: no column"),
+        ("from,latency\na,1\nb,2", "line 1: expected two columns"),
+        ("site,bitrate,avgrtt\na,9,1\na,9,2\nb,9,1", "line 1: expected two columns"),
+        ("site,cloud,rtt\na,x,1\nb,y,2", "line 1: expected two columns"),
+        ("x,y,rtt\na,b,soon\nb,a,1\na,a,1", "line 2: 'soon'"),
+        ("x,y,rtt\na,b,1\nb,,1\nb,a,1", "line 3: column 2"),
+        (",asia,eu\nasai,20,90\neu,90,10\nMeasured in 2024", "line 2: 'asai'"),
+        (&"a\n".repeat(rows::LINES_MAX + 1), "lines"),
+        (&",".repeat(rows::CELLS_MAX + 1), "cells"),
         ("0 5 6\n5 0\n6 7 0", "line 2 has 2 cells"),
         ("0 5 6\n5 0 x\n6 7 0", "line 2: 'x'"),
         ("1,2,40\n1,3,50\n2,3,60", "line 1: the first numbers"),
@@ -121,6 +150,25 @@ fn errors_name_their_line() {
     ] {
         let error = parse(text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn header_gives_the_direction() {
+    for header in ["receiving_region,sending_region", "toSite,fromSite", "dst,src"] {
+        let matrix = read(&format!("{header},ms\nb,a,2\na,b,3"));
+        assert_eq!((&*matrix.names[0], micros(&matrix)[0][1]), ("a", 2_000), "{header}");
+    }
+}
+
+#[test]
+fn most_regions_fit_in_every_form() {
+    let names: Vec<String> = (0..REGIONS_MAX).map(|it| format!("{it:r>NAME_BYTES_MAX$}")).collect();
+    let times = vec![vec![123_456; REGIONS_MAX]; REGIONS_MAX];
+    for form in [Form::Matrix, Form::Square, Form::Pairs] {
+        let text = write(&cells(form, &names, &times, "us"), Some(b'\t'));
+        assert!(text.len() as u64 <= BYTES_MAX);
+        assert_eq!(parse(&text).unwrap().names.len(), REGIONS_MAX);
     }
 }
 
@@ -190,11 +238,38 @@ proptest! {
     }
 
     #[test]
+    fn pair_columns_are_found_in_any_order(
+        order in Just(vec![0, 1, 2, 3, 4, 5]).prop_shuffle(),
+        count in 3..7_usize,
+        pattern in prop::sample::select(&["#", "10.0.0.#", "fe80::#", "#-gcp--eu", "site#"][..]),
+        heading in prop::sample::select(&["latency", "avgDelay", "Dauer"][..]),
+        separator in prop::option::of(prop::sample::select(&b"\t;,| "[..])),
+        (is_triangle, base) in (any::<bool>(), 20..500_usize),
+    ) {
+        let name = |region: usize| pattern.replace('#', &region.to_string());
+        let mut rows = vec![["here", "there", heading, "mbps", "state", "id"].map(String::from)];
+        let pairs = || (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
+        for (a, b) in pairs().filter(|(a, b)| !is_triangle || a < b) {
+            let [millis, id] = [base + a + b, rows.len()].map(|it| it.to_string());
+            rows.push([name(a), name(b), millis, "900".into(), "ok".into(), id]);
+        }
+        let reordered = |row: &[String; 6]| order.iter().map(|it: &usize| row[*it].clone()).collect();
+        let text = write(&rows.iter().map(reordered).collect::<Vec<_>>(), separator);
+        let matrix = read(&text);
+        prop_assert_eq!(matrix.names.len(), count, "{}", text);
+        let index = |region| matrix.names.iter().position(|it| *it == name(region)).unwrap();
+        for (a, b) in pairs().filter(|(a, b)| a != b) {
+            let millis = matrix.latencies[index(a)][index(b)].as_millis();
+            prop_assert_eq!(millis, (base + a + b) as u128, "{}", text);
+        }
+    }
+
+    #[test]
     fn any_text_gives_a_square_matrix_or_an_error(
         parts in prop::collection::vec(
             prop::sample::select(&[
                 ",a,b\n", "from,to,rtt\n", "a,b,1\n", "0,2\n", "|-|\n", "a", "b", ",", ",1", "1",
-                "\n", "\"", ";", "|", " ", "é (s)", "-",
+                "\n", "\"", ";", "|", " ", "é (s)", "-", "x,y,éRttµs\n", "1,2,3\n",
             ][..]),
             0..16,
         ),

@@ -1,0 +1,86 @@
+//! What the name of a column says about its contents.
+
+use gossip_sim::topology::file::link_traits::parse_latency;
+
+pub(super) const LATENCY_WORDS: [&str; 6] =
+    ["latency", "delay", "rtt", "ping", "trip", "roundtrip"];
+/// These may be joined to a latency word, as in `avgrtt`.
+const STATISTICS: [&str; 8] = ["avg", "average", "mean", "median", "med", "min", "max", "p"];
+/// These rule out a latency even beside a latency word, as in `rtt_stddev`.
+const SPREAD_AND_LOSS: [&str; 10] =
+    ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss", "count"];
+/// Other quantities and their units.
+const OTHER_WORDS: &str = "bandwidth bw bitrate rate throughput capacity speed bps kbps mbps gbps \
+    kbit mbit gbit bytes kb mb gb size mtu packets packetloss lost samples hops ttl distance km \
+    miles latitude longitude price usd percent id index port date year timestamp";
+/// The most characters of a name that are examined.
+const CHARS_MAX: usize = 200;
+
+/// How strongly a name suggests latencies, in ascending order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Evidence {
+    /// It names something else: `bandwidth_mbps`.
+    Against,
+    None,
+    /// A latency word is part of a longer one: `avgrtt`.
+    Joined,
+    /// It has a latency word: `avg_rtt`.
+    Word,
+}
+
+impl Evidence {
+    pub(super) fn of(name: &str) -> Self {
+        let words = words(name);
+        let is_other = || OTHER_WORDS.split(' ').any(|word| has_word(&words, &[word]));
+        match () {
+            () if has_word(&words, &SPREAD_AND_LOSS) => Self::Against,
+            () if has_word(name, &LATENCY_WORDS) => Self::Word,
+            () if has_word(&words, &LATENCY_WORDS) => Self::Joined,
+            () if is_other() && !has_word(&words, &["ms", "us", "µs"]) => Self::Against,
+            () => Self::None,
+        }
+    }
+}
+
+/// Whether `text` contains one of `words`, which are in lower case.
+pub(super) fn has_word(text: &str, words: &[&str]) -> bool {
+    let mut all = text.split(|c: char| !c.is_alphabetic());
+    all.any(|word| words.iter().any(|it| word.eq_ignore_ascii_case(it)))
+}
+
+pub(super) fn is_time_unit(word: &str) -> bool {
+    parse_latency("0", word).is_some()
+}
+
+/// The words of a name, separated by spaces: `avg rtt Us` for `avgrttUs`.
+pub(super) fn words(name: &str) -> String {
+    let name: String = name.chars().take(CHARS_MAX).collect();
+    let mut words = Vec::new();
+    for mut rest in name.split(|c: char| !c.is_alphabetic()) {
+        while !rest.is_empty() {
+            let is_hump = |at: &usize| rest[..*at].ends_with(char::is_lowercase);
+            let hump = rest.match_indices(char::is_uppercase).map(|it| it.0).find(is_hump);
+            // `mSec` is one word.
+            let end = hump.filter(|_| !is_time_unit(rest)).unwrap_or(rest.len());
+            words.extend(split_joined(&rest[..end]).into_iter().filter(|it| !it.is_empty()));
+            rest = &rest[end..];
+        }
+    }
+    words.join(" ")
+}
+
+/// Splits `avgrttms` around its latency word, but not `starttime` or `mapping`.
+fn split_joined(word: &str) -> [&str; 3] {
+    let is_affix = |part: &str| {
+        part.is_empty()
+            || has_word(part, &STATISTICS)
+            || has_word(part, &SPREAD_AND_LOSS)
+            || is_time_unit(part)
+    };
+    let split = |core: &&str| {
+        let (before, rest) = word.split_at(word.to_ascii_lowercase().find(core)?);
+        let (core, after) = rest.split_at(core.len());
+        (is_affix(before) && is_affix(after)).then_some([before, core, after])
+    };
+    ["rtt", "ping", "latency", "delay"].iter().find_map(split).unwrap_or([word, "", ""])
+}
