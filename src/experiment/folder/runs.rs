@@ -45,7 +45,7 @@ pub(super) fn row(case: &Case, run: &Run) -> Vec<String> {
     first.into_iter().chain(labels).chain(values).chain([version]).collect()
 }
 
-/// Reads the runs, without their messages. They have `implied_version` if the table has no versions.
+/// Reads the runs, without their messages. They have `implied_version` if the table has none.
 pub(super) fn read(
     folder: &Path,
     file: &ExperimentFile,

@@ -6,8 +6,9 @@
 //! America, 45ms,   20ms
 //! ```
 //!
-//! [`rows`] splits the text into cells, and [`layout`] finds the regions and their latencies in one
-//! of these three forms. A [`Reading`] decides what the numbers mean, and states it for the user.
+//! [`rows`] splits the text into cells. [`layout`] finds the regions and their latencies in a
+//! matrix, and [`pairs`] in a table with a row per pair. A [`Reading`] decides what the numbers
+//! mean, and states it for the user.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ mod column;
 mod error;
 mod heading;
 mod layout;
+mod pair_rows;
 mod pairs;
 mod reading;
 mod rows;
@@ -65,7 +67,10 @@ impl LatencyMatrix {
         let mut first_error = None;
         for separator in rows::SEPARATORS {
             let rows = rows::split(text, separator);
-            for layout in layout::candidates(&rows, separator, options) {
+            // The most distinctive form is first.
+            let pairs = pairs::find(&rows, separator == b' ', options);
+            let matrices = [layout::find_matrix, layout::find_square].into_iter();
+            for layout in pairs.into_iter().chain(matrices.filter_map(|find| find(&rows))) {
                 if layout.as_ref().is_ok_and(|it| hides(it, first_error.as_ref(), separator)) {
                     continue;
                 }

@@ -7,7 +7,7 @@ use gossip_sim::topology::file::link_traits::parse_latency;
 use super::TableOptions;
 use super::error::{MatrixError, listed, quoted};
 use super::heading::{Evidence, has_word, is_time_unit};
-use super::pairs::Pairs;
+use super::pair_rows::Pairs;
 use super::rows::{Row, is_quantity};
 
 /// The first columns, among which the latencies are found.

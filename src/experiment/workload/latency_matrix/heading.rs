@@ -2,6 +2,11 @@
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
+use super::rows::Row;
+
+/// Words in the names of the columns of senders and receivers.
+pub(super) const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];
+pub(super) const TO_WORDS: [&str; 6] = ["to", "target", "destination", "dest", "dst", "receiver"];
 pub(super) const LATENCY_WORDS: [&str; 6] =
     ["latency", "delay", "rtt", "ping", "trip", "roundtrip"];
 /// These may be joined to a latency word, as in `avgrtt`.
@@ -40,6 +45,12 @@ impl Evidence {
             () => Self::None,
         }
     }
+}
+
+/// The columns that a header names as senders and receivers.
+pub(super) fn named_ends(header: &Row) -> Option<[usize; 2]> {
+    let column = |words: &[&str]| header.cells.iter().position(|it| has_word(it, words));
+    Some([column(&FROM_WORDS)?, column(&TO_WORDS)?]).filter(|[from, to]| from != to)
 }
 
 /// Whether `text` contains one of `words`, which are in lower case.

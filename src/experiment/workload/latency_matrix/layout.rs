@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
+use super::REGIONS_MAX;
 use super::column::LatencyColumn;
 use super::error::{MatrixError, quoted};
+use super::heading::named_ends;
 use super::rows::{Row, is_blank, is_numeric};
-use super::{REGIONS_MAX, TableOptions, pairs};
 
 /// The most rows above the header.
 pub(super) const TITLE_ROWS_MAX: usize = 20;
@@ -54,17 +55,8 @@ impl Entry<'_> {
     }
 }
 
+/// The layout, or the mistake, in a form that the rows resemble.
 pub(super) type Found<'r> = Result<Layout<'r>, MatrixError>;
-
-/// The layout, or the mistake, in each form that the rows resemble. The most distinctive is first.
-pub(super) fn candidates<'r>(
-    rows: &'r [Row],
-    separator: u8,
-    options: &TableOptions,
-) -> impl Iterator<Item = Found<'r>> {
-    let matrices = [find_matrix, find_square].into_iter().filter_map(move |find| find(rows));
-    pairs::find(rows, separator == b' ', options).into_iter().chain(matrices)
-}
 
 impl<'r> Layout<'r> {
     pub(super) fn new(form: Form, names: Vec<String>) -> Self {
@@ -212,7 +204,7 @@ pub(super) fn find_square(rows: &[Row]) -> Option<Found<'_>> {
     let start = rows.iter().take(TITLE_ROWS_MAX + 2).position(is_first)?;
     let end = rows.iter().rposition(is_latencies).filter(|end| *end > start)? + 1;
     let heads_pairs =
-        |row: &Row| row.cells.len() == rows[start].cells.len() && pairs::named_ends(row).is_some();
+        |row: &Row| row.cells.len() == rows[start].cells.len() && named_ends(row).is_some();
     (!rows[..start].last().is_some_and(heads_pairs))
         .then(|| square(&rows[..start], &rows[start..end], &rows[end..]))
 }

@@ -8,26 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::column::LatencyColumn;
 use super::error::{MatrixError, listed};
-use super::heading::{Evidence, has_word, is_time_unit, words};
+use super::heading::{Evidence, FROM_WORDS, TO_WORDS, has_word, is_time_unit, named_ends, words};
 use super::layout::{Entry, Form, Found, Layout, TITLE_ROWS_MAX, find_matrix, find_square};
+use super::pair_rows::{Pairs, SAMPLE_ROWS, has_quantity};
 use super::rows::{Row, is_blank, is_numeric, is_quantity};
 use super::{REGIONS_MAX, TableOptions};
 
-/// Words in the names of the columns of senders and receivers.
-const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];
-const TO_WORDS: [&str; 6] = ["to", "target", "destination", "dest", "dst", "receiver"];
-/// The rows that decide what a column holds. They include a second sender.
-const SAMPLE_ROWS: usize = 2 * REGIONS_MAX;
 /// The first columns, among which ends are found by their values.
 const COMPARED_COLUMNS_MAX: usize = 32;
-
-/// The rows of a table, by their role.
-pub(super) struct Pairs<'r> {
-    titles: &'r [Row],
-    pub(super) header: Option<&'r Row>,
-    /// The pairs, and any notes below them. Not empty.
-    body: &'r [Row],
-}
 
 /// How well two columns fit as ends. Earlier fields weigh more.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -63,12 +51,6 @@ pub(super) fn find<'r>(
     };
     // A header without a latency below it may be a title, so it is the last resort.
     by_header(true).or_else(|| by_values(rows, is_spaced, options)).or_else(|| by_header(false))
-}
-
-/// The columns that a header names as senders and receivers.
-pub(super) fn named_ends(header: &Row) -> Option<[usize; 2]> {
-    let column = |words: &[&str]| header.cells.iter().position(|it| has_word(it, words));
-    Some([column(&FROM_WORDS)?, column(&TO_WORDS)?]).filter(|[from, to]| from != to)
 }
 
 fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Option<Found<'r>> {
@@ -124,10 +106,6 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
     }
 }
 
-fn has_quantity(row: &Row) -> bool {
-    row.cells.iter().any(|cell| is_quantity(cell))
-}
-
 fn names_quantity(header: &Row) -> bool {
     let mut names = header.cells.iter().take(COMPARED_COLUMNS_MAX);
     names.any(|name| Evidence::of(name) != Evidence::None || has_word(name, &["ms"]))
@@ -164,30 +142,6 @@ fn first_pair(rows: &[Row], cells_min: usize) -> Option<(usize, usize)> {
 }
 
 impl<'r> Pairs<'r> {
-    fn new(rows: &'r [Row], start: usize, has_header: bool) -> Self {
-        let (titles, header) = rows[..start].split_at(start - usize::from(has_header));
-        Self { titles, header: header.first(), body: &rows[start..] }
-    }
-
-    /// The line of the header, or else of the first pair.
-    pub(super) fn line(&self) -> usize {
-        self.header.unwrap_or(&self.body[0]).line
-    }
-
-    pub(super) fn width(&self) -> usize {
-        let full = self.header.or_else(|| self.sample().find(|row| has_quantity(row)));
-        full.map_or(0, |row| row.cells.len())
-    }
-
-    /// Empty if the column has no name.
-    pub(super) fn name(&self, column: usize) -> &'r str {
-        self.header.map_or("", |header| header.cell(column))
-    }
-
-    pub(super) fn sample(&self) -> impl Iterator<Item = &'r Row> + use<'r> {
-        self.body.iter().take(SAMPLE_ROWS)
-    }
-
     fn best_ends(&self, sample: &[&Row]) -> Option<Fit> {
         let cells = |column| sample.iter().map(|it| it.cell(column).to_ascii_lowercase()).collect();
         let columns: Vec<Vec<String>> =
@@ -203,9 +157,9 @@ impl<'r> Pairs<'r> {
                 let is_id = words(name).contains(' ') && has_word(&words(name), &["id", "index"]);
                 // A number with decimals or a unit of time is not a name.
                 (Evidence::of(name) == Evidence::None || is_id)
-                    && !columns[*column]
-                        .iter()
-                        .any(|it| is_quantity(it) && it.contains(['.', ',', 's']))
+                    && !columns[*column].iter().any(|it| {
+                        is_quantity(it) && it.trim_end_matches(".0").contains(['.', ',', 's'])
+                    })
             }
             // `NA` may be North America, but a dash is the diagonal of a matrix.
             false => {

@@ -253,8 +253,8 @@ proptest! {
             let [millis, id] = [base + a + b, rows.len()].map(|it| it.to_string());
             rows.push([name(a), name(b), millis, "900".into(), "ok".into(), id]);
         }
-        let reordered = |row: &[String; 6]| order.iter().map(|it: &usize| row[*it].clone()).collect();
-        let text = write(&rows.iter().map(reordered).collect::<Vec<_>>(), separator);
+        let permute = |row: &[String; 6]| order.iter().map(|it: &usize| row[*it].clone()).collect();
+        let text = write(&rows.iter().map(permute).collect::<Vec<_>>(), separator);
         let matrix = read(&text);
         prop_assert_eq!(matrix.names.len(), count, "{}", text);
         let index = |region| matrix.names.iter().position(|it| *it == name(region)).unwrap();
