@@ -37,7 +37,7 @@ pub(crate) struct Conditions {
     pub(crate) loss: f64,
     /// The stop condition: `covered` or `quiet`.
     pub(crate) until: &'static str,
-    /// Whether links started established, so that control traffic excludes the initial handshakes.
+    /// Always true: links start established, so control traffic excludes the initial handshakes.
     pub(crate) greetings_left_out: bool,
     /// The time after which the run ends, complete or not.
     pub(crate) time_limit_us: u64,
@@ -233,6 +233,8 @@ pub(crate) struct Simulated {
     pub(crate) false_suspicions: u64,
     /// How often it declared such a neighbour dead.
     pub(crate) false_deaths: u64,
+    /// The crashes that no neighbour detected before a restart or the end of the run.
+    pub(crate) undetected_crashes: u64,
     /// The fraction of deliveries whose last hop is no link of the topology; null without
     /// deliveries, or with partners from all nodes.
     pub(crate) off_topology_share: Option<f64>,

@@ -60,3 +60,17 @@ fn results_folder_has_the_metrics() {
     }
     assert!(["report.md", "report.html"].into_iter().all(|it| read(it).contains("false deaths")));
 }
+
+#[test]
+fn crashes_without_a_time_are_counted() {
+    for (options, count) in [("", 0), ("--start 7 --at 1s", 1), ("--time-limit 1s", 2)] {
+        let command = format!("simulate random 4 -n 30 --from 1 --seed 1 --kill 7,9 {options}");
+        assert_eq!(Lab::new().json(&command)["undetected_crashes"], count, "{options}");
+    }
+}
+
+#[test]
+fn building_a_mesh_does_not_delay_detection() {
+    let [first, ..] = measure("--kill 5-14 --strategy mesh");
+    assert!(first.unwrap() < 3_700_000, "{first:?}");
+}

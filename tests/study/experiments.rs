@@ -403,6 +403,11 @@ fn the_bundled_experiments_meet_expectations() {
                 (text.replace("world = \"both\"", ""), 1)
             }
             "vac-gossipsub" => (text.replace("num-nodes = 1500", "num-nodes = 24"), 1),
+            // Its baselines are for the full size, at which `scripts/papers` checks them.
+            "massive-failure" => {
+                let (scenario, _) = text.split_once("[[expect]]").unwrap();
+                (scenario.replace("num-nodes = 10000", "num-nodes = 100"), 1)
+            }
             _ => (text, 4),
         };
         write(&lab, "bundled.toml", &text);

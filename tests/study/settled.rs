@@ -105,3 +105,13 @@ fn only_processes_with_random_partners_are_said_to_need_handshakes() {
     assert!(mentions("--partners everybody --world both"));
     assert!(!mentions("--partners everybody") && !mentions("--world both"));
 }
+
+#[test]
+fn filling_member_tables_is_not_measured() {
+    let [by_default, late] = ["", "--settle 30s"].map(|option| {
+        let command = "simulate random 4 -n 40 --seed 1 --member-table on -m 2 --interval 2s";
+        let json = Lab::new().json(&format!("{command} {option}"));
+        json["traffic"]["idle"]["datagrams"].as_u64().unwrap()
+    });
+    assert!(by_default < 2 * late, "{by_default} and {late}");
+}

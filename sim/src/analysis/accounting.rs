@@ -53,6 +53,8 @@ pub struct Detection {
     pub false_suspicions: u64,
     /// How often it declared such a neighbour dead.
     pub false_deaths: u64,
+    /// The crashes that no neighbour detected before a restart or the end of the run.
+    pub undetected_crashes: u64,
 }
 
 impl Accounting {

@@ -20,7 +20,7 @@ use super::summary::{
 type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 27] = [
+const ADDED: [(Figure, Formula); 28] = [
     (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
         accounting.repaired_share
     }),
@@ -108,6 +108,9 @@ const ADDED: [(Figure, Formula); 27] = [
     }),
     (figure("false_deaths", "false deaths", Unit::Number(1)), |_, accounting| {
         Some(accounting.detection?.false_deaths as f64)
+    }),
+    (figure("undetected_crashes", "undetected crashes", Unit::Number(1)), |_, accounting| {
+        Some(accounting.detection?.undetected_crashes as f64)
     }),
     (figure("off_topology_share", "delivered off the topology", Unit::Share), |_, accounting| {
         accounting.off_topology_share

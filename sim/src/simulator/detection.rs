@@ -103,6 +103,8 @@ impl Detections {
             last: mean(|it| it.last_at).filter(|_| self.is_complete(members)),
             false_suspicions: self.false_suspicions,
             false_deaths: self.false_deaths,
+            undetected_crashes: self.crashes.values().filter(|it| it.first_at.is_none()).count()
+                as u64,
         }
     }
 }

@@ -96,6 +96,9 @@ impl Seeds {
     }
 }
 
+/// Member tables start empty, and get this much idle time to fill.
+const TABLES_FILL_TIME: Duration = Duration::from_secs(10);
+
 /// The stop condition of an experiment, checked after the last incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
@@ -201,11 +204,9 @@ impl Experiment {
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.network.scripted_drops = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
-        if is_scripted {
-            // Random partners still need no handshake.
-            let partners = simulation.config.directory.len();
-            simulation.incarnations = (partners > 0).then(|| vec![1; partners].into());
-        } else {
+        let partners = simulation.config.directory.len();
+        simulation.incarnations = (partners > 0).then(|| vec![1; partners].into());
+        if !is_scripted {
             simulation.plan_settled_start();
         }
         let idle_time = self.idle_time(workload, &simulation, is_scripted);
@@ -234,7 +235,12 @@ impl Experiment {
         // for the replies, unless a script counts its times from the start.
         if strategy.is_periodic() && !is_scripted {
             let two_rtts = 4 * (simulation.slowest_link() + workload.effective_options().batch);
-            time = time.max(two_rtts).max(strategy.round().unwrap_or_default());
+            // Without rounds, that burst would be every neighbour's last sign of life.
+            let heartbeats = two_rtts + 2 * workload.timing.summary_interval_max;
+            time = time.max(two_rtts).max(strategy.round().unwrap_or(heartbeats));
+        }
+        if workload.effective_options().member_table == Some(true) && !is_scripted {
+            time = time.max(TABLES_FILL_TIME);
         }
         // Aligned rounds are counted from the first message.
         let round = strategy.round().filter(|_| rounds == RoundPhase::Aligned).map_or(1, nanos);

@@ -24,8 +24,6 @@ impl Simulation {
         let nodes = 1..=self.initial_nodes;
         let profile = |node| Profile::new(neighbours(node).map(with_degree), &config.timing, rng);
         self.profiles = nodes.clone().map(profile).collect();
-        self.incarnations =
-            (!config.directory.is_empty()).then(|| Arc::new(vec![1; config.directory.len()]));
 
         // The root's beats travel hop by hop, so a node that is further away has an older one.
         let Some(root) = nodes.min_by_key(|node| root_rank(NodeId(*node))) else { return };

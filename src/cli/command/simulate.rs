@@ -13,9 +13,9 @@ use crate::cli::args::topology_choice::print_notes;
 use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
 use crate::cli::study::error::{check_survivors, extinct, interrupted, undelivered};
-use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
+use crate::cli::study::{description, no_effect};
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::compat;
 use crate::experiment::folder::deliveries_csv;
@@ -229,7 +229,9 @@ fn run_once(
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
         let conditions = setup.description.clone();
         let groupings = nodes::groupings(by_node());
-        let annotations = Annotations { conditions, groupings, ..Annotations::default() };
+        let remarks =
+            Vec::from_iter(description::off_topology(running.accounting().off_topology_share));
+        let annotations = Annotations { conditions, groupings, remarks, ..Annotations::default() };
         args.pictures.write(&topology.scene(), &annotations, &traces)?;
     }
     if let Some(file) = csv {

@@ -33,7 +33,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
 /// The table that is shown only if a message missed a node, or a queue dropped a datagram.
 pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
 
-/// The table that is shown only if a crash was detected, or a live node was accused.
+/// The table that is shown only if a node crashed, or a live node was accused.
 pub(crate) const DETECTION: Section = Section { title: "Failure detection", columns: ACCUSATIONS };
 
 const ACCUSATIONS: &[Column] = &[
@@ -45,6 +45,11 @@ const ACCUSATIONS: &[Column] = &[
     column("last_detection_us", "last detection", "The time until all its neighbours have."),
     column("false_suspicions", "false suspicions", "How often a run's live nodes were suspected."),
     column("false_deaths", "false deaths", "How often they were declared dead."),
+    column(
+        "undetected_crashes",
+        "undetected crashes",
+        "The crashes that no neighbour detected before a restart or the end of the run.",
+    ),
 ];
 
 const CAUSES: &[Column] = &[

@@ -10,6 +10,7 @@ use crate::api::{self, Mean};
 use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::render::columns;
+use crate::experiment::Backend;
 use crate::experiment::comparison::Prediction;
 use crate::experiment::{Case, Comparison};
 
@@ -150,12 +151,17 @@ impl Comparison<'_> {
         let share = |case| Some(self.summary(case, "off_topology_share")?.estimate.mean);
         let remark = |case| Vec::from_iter(description::off_topology(share(case)));
         let remarks: Vec<_> = (0..self.cases.len()).map(remark).collect();
-        description::attributed(self.axes, self.cases, &remarks)
+        let mut notes = description::attributed(self.axes, self.cases, &remarks);
+        if !notes.is_empty() && self.cases.iter().any(|it| it.backend == Backend::Processes) {
+            notes.push("whether they did so on processes is not measured".into());
+        }
+        notes
     }
 
     /// The cells of a prediction: case, metric, mean, interval, theory, ratio and source.
     pub(crate) fn prediction_row(&self, prediction: &Prediction) -> [String; 7] {
         let Prediction { case, summary, law } = prediction;
+        let ratio = summary.estimate.mean / law.value;
         let [mean, interval] = metric_format::cell(summary);
         [
             self.cases[*case].values.join(", "),
@@ -163,7 +169,7 @@ impl Comparison<'_> {
             mean,
             interval,
             metric_format::value(summary.figure.unit, law.value),
-            format!("{:.3}", summary.estimate.mean / law.value),
+            if ratio.is_finite() { format!("{ratio:.3}") } else { "-".into() },
             law.source.to_owned(),
         ]
     }

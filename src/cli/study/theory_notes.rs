@@ -13,8 +13,6 @@ use crate::experiment::comparison::Prediction;
 const PROBABILITY_MIN: f64 = 5e-5;
 const DIE_OUTS: &str = "The theory for coverage is a mean that includes early die-outs: messages \
     lost near their origin. If these are rare, a few runs often have none, and measure more.";
-const OUTSIDE: &str = "A theory for coverage lies outside its interval. It is the limit for very many \
-    nodes, from which 100 nodes differ by up to about 1 %. Also, 1 interval in 20 misses by chance.";
 /// The symbols in the formulas of [`theory::laws`].
 const SYMBOLS: [(&str, &str); 11] = [
     ("n", "the number of nodes"),
@@ -40,6 +38,36 @@ fn symbols<'a>(formulas: impl Iterator<Item = &'a str>) -> Option<String> {
 }
 
 impl Comparison<'_> {
+    fn subject(&self, prediction: &Prediction) -> String {
+        let values = &self.cases[prediction.case].values;
+        if values.is_empty() { "Here".into() } else { format!("With {}", values.join(", ")) }
+    }
+
+    /// If the theory for coverage lies outside the measured interval, names a cause of that size.
+    fn explain_gap(&self, prediction: &Prediction) -> Option<String> {
+        let Prediction { case, summary, law } = prediction;
+        let (interval, shape) = (summary.interval?, self.shapes[*case]?);
+        let gap_to = |value: f64| (interval.low - value).max(value - interval.high);
+        let die_out = theory::die_out(&self.cases[*case].experiment(0).ok()?, &shape);
+        let without_die_outs = die_out.map_or(law.value, |it| it.coverage.max(law.value));
+        let gap = gap_to(summary.estimate.mean.clamp(law.value, without_die_outs));
+        let cause = if gap_to(law.value) < PROBABILITY_MIN {
+            return None;
+        } else if gap <= 0.0 {
+            "fewer messages died out than on average"
+        } else if gap * f64::from(shape.nodes) <= 2.0 {
+            "apart from die-outs, the gap is at most two nodes, and the theory is for very many"
+        } else if law.value < 0.5 {
+            "near or below the epidemic threshold, it holds only for far more nodes"
+        } else {
+            "die-outs and size do not explain that, so try more seeds"
+        };
+        Some(format!(
+            "{}: the theory lies outside the interval; {cause}.",
+            self.subject(prediction)
+        ))
+    }
+
     /// The remarks that follow the table of predictions.
     pub(crate) fn theory_notes(&self) -> Vec<String> {
         let percent = |fraction| metric_format::value(Unit::Share, fraction);
@@ -49,11 +77,7 @@ impl Comparison<'_> {
             // Below the epidemic threshold, dying out is the rule.
             let is_notable =
                 die_out.probability >= PROBABILITY_MIN && die_out.coverage > PROBABILITY_MIN;
-            let name = if case.values.is_empty() {
-                "Here".into()
-            } else {
-                format!("With {}", case.values.join(", "))
-            };
+            let name = self.subject(prediction);
             is_notable.then(|| {
                 let (probability, coverage) =
                     (percent(die_out.probability), percent(die_out.coverage));
@@ -67,10 +91,7 @@ impl Comparison<'_> {
         if !notes.is_empty() {
             notes.insert(0, DIE_OUTS.into());
         }
-        let is_outside = |Prediction { summary, law, .. }: &&Prediction| {
-            summary.interval.is_some_and(|it| !(it.low..=it.high).contains(&law.value))
-        };
-        notes.extend(of_coverage.clone().find(is_outside).map(|_| OUTSIDE.into()));
+        notes.extend(of_coverage.filter_map(|it| self.explain_gap(it)));
         let symbols = symbols(self.predictions.iter().map(|it| it.law.source));
         symbols.into_iter().chain(notes).collect()
     }

@@ -136,7 +136,7 @@ export const STORIES = [
     frames: ALL_BUT_IDLE,
     counters: ["cost"],
     chart: "coverage",
-    question: "Every link loses {loss} of its datagrams, the packets that carry copies. Both networks flood. One also repairs: it follows up each copy that is not acknowledged. Which reaches every node?",
+    question: "Every link loses {loss} of its datagrams (packets), at random. Both networks flood. One also repairs: it follows up each copy that is not acknowledged. Which reaches every node?",
     choices: [
       { text: "Both: a flood has copies to spare", if: ["lacking", "<", 1] },
       { text: "Only the one that repairs", if: ["b.lacking", "<", 1] },
@@ -144,9 +144,9 @@ export const STORIES = [
     ],
     steps: [
       { at: { on: "datagram", mark: "first", lost: true }, text: "The copy from node {node} to node {peer} is lost, and neither can see that. Node {peer} must hope for a copy from another neighbour." },
-      { at: { on: "datagram", kind: "have", pane: 1 }, text: "With repair, node {node} has waited in vain for an acknowledgement. Was its copy lost, or only the reply? It checks with node {peer}." },
-      { at: { on: "datagram", kind: "copy", mark: "repair", pane: 1 }, text: "Node {peer} has replied that it lacks the message, so node {node} sends it again. Checks and replies get lost too, and must be repeated." },
-      { at: { on: "spread", pane: 1 }, highlight: "lacking", answers: true, text: "The flood alone died out at {have} of {nodes} nodes. The other network reached {b.have}, of which {b.repaired} owe the message to a repair on its way." },
+      { at: { on: "datagram", kind: "have", pane: 1 }, text: "With repair, node {node} has waited in vain for node {peer} to acknowledge a copy. Was the copy lost, or only the reply? It asks. By chance, the two networks lose different datagrams." },
+      { at: { on: "datagram", kind: "copy", mark: "repair", pane: 1 }, text: "Node {peer} has replied that it lacks the message, so node {node} sends it again. Checks and replies get lost too, and must be repeated. So do heartbeats: purple marks a silent neighbour." },
+      { at: { on: "spread", pane: 1 }, highlight: "lacking", answers: true, text: "The flood alone died out at {have} of {nodes} nodes. The other network reached {b.have}, of which {b.repaired} got it over a path with a repair." },
       { at: { on: "quiet", pane: 1 }, text: "Repair costs traffic: {b.datagrams} datagrams against {datagrams}. Checks and repeats took {b.repairs}, acknowledgements {b.signals}, and the flood itself the rest. It also costs time: the last node waited {b.took}." },
     ],
   },

@@ -80,7 +80,7 @@ impl Sent {
         rows
     }
 
-    /// The rows on failure detection, if a crash was detected or a live node was accused.
+    /// The rows on failure detection, if a node crashed or a live node was accused.
     fn detection_rows(&self) -> impl Iterator<Item = (&'static str, String)> {
         let detection = self.accounting.detection.filter(|it| *it != Detection::default());
         detection.into_iter().flat_map(|it| {
@@ -89,6 +89,7 @@ impl Sent {
                 ("last detection", it.last.map_or("-".into(), time::span)),
                 ("false suspicions", it.false_suspicions.to_string()),
                 ("false deaths", it.false_deaths.to_string()),
+                ("undetected crashes", it.undetected_crashes.to_string()),
             ]
         })
     }
@@ -200,6 +201,7 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
         last_detection_us: detection.last.map(micros),
         false_suspicions: detection.false_suspicions,
         false_deaths: detection.false_deaths,
+        undetected_crashes: detection.undetected_crashes,
         off_topology_share: sent.accounting.off_topology_share,
         spreads: outcome.messages.iter().map(message_json).collect(),
     }
