@@ -195,9 +195,13 @@ impl Run {
         let mut arguments = vec!["start-network".into(), self.topology_text()];
         arguments.extend(["-n".into(), self.nodes.to_string(), "--seed".into(), self.seed.clone()]);
         for (name, value) in self.options() {
-            arguments.push(format!("--{name}"));
-            // A switch that is on has no value on the command line.
-            arguments.extend((value != "true").then_some(value));
+            match value.as_str() {
+                // A switch that is on has no value on the command line.
+                "true" => arguments.push(format!("--{name}")),
+                // A value from a link must not become an option.
+                _ if value.starts_with('-') => arguments.push(format!("--{name}={value}")),
+                _ => arguments.extend([format!("--{name}"), value]),
+            }
         }
         script::command_line(&arguments)
     }

@@ -19,6 +19,8 @@ pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
         "export GOSSIP_NETWORK=playground".into(),
         run.command(),
         "trap 'gossip stop-network' EXIT".into(),
+        // The run goes on if a paused or crashed node does not answer a command.
+        "set +e".into(),
     ];
     // A fault would add to the latencies in a topology file.
     let mut links = run.file.iter().flat_map(|file| &file.particulars.links);
@@ -50,7 +52,9 @@ pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
     if script::message_count(&run.actions) > 0 {
         lines.push("gossip trace-message last".into());
     }
-    Ok(format!("(\n{}\n)\n", lines.join("\n")))
+    // A terminal acts on pasted control characters, even between quotes.
+    let body = lines.join("\n").replace(|c: char| c.is_control() && c != '\n', " ");
+    Ok(format!("(\n{body}\n)\n"))
 }
 
 fn sleep(milliseconds: u32) -> String {

@@ -232,3 +232,13 @@ fn mutated_requests_never_panic() {
     }
     assert!((50..450).contains(&answered), "{answered}");
 }
+
+#[test]
+fn link_puts_no_option_or_control_character_into_the_script() {
+    let particulars = json!({ "file": "a\u{3}.txt", "labels": [], "links": [] });
+    let options = json!({ "undirected": "--plot=notes.txt" });
+    let file = json!({ "links": [[1, 2]], "particulars": particulars, "options": options });
+    let run = serde_json::from_value(json!({ "nodes": 2, "file": file })).unwrap();
+    let script = super::shell_script::text(&run, 0).unwrap();
+    assert!(!script.contains(" --plot") && !script.contains('\u{3}'), "{script}");
+}

@@ -12,12 +12,12 @@ pub(super) const LATENCY_WORDS: [&str; 6] =
 /// These may be joined to a latency word, as in `avgrtt`.
 const STATISTICS: [&str; 8] = ["avg", "average", "mean", "median", "med", "min", "max", "p"];
 /// These rule out a latency even beside a latency word, as in `rtt_stddev`.
-const SPREAD_AND_LOSS: [&str; 10] =
-    ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss", "count"];
+const SPREAD_AND_LOSS: [&str; 9] =
+    ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss"];
 /// Other quantities and their units.
 const OTHER_WORDS: &str = "bandwidth bw bitrate rate throughput capacity speed bps kbps mbps gbps \
     kbit mbit gbit bytes kb mb gb size mtu packets packetloss lost samples hops ttl distance km \
-    miles latitude longitude price usd percent id index port date year timestamp";
+    miles latitude longitude price usd percent id index port date year timestamp count";
 /// The most characters of a name that are examined.
 const CHARS_MAX: usize = 200;
 
@@ -36,12 +36,18 @@ pub(super) enum Evidence {
 impl Evidence {
     pub(super) fn of(name: &str) -> Self {
         let words = words(name);
-        let is_other = || OTHER_WORDS.split(' ').any(|word| has_word(&words, &[word]));
+        let is_other = |text: &str| {
+            OTHER_WORDS.split(' ').any(|word| has_word(text, &[word]))
+                && !has_word(&words, &["ms", "us", "µs"])
+        };
+        // The last word says what `ping_timestamp` is, but not `RTT (64 bytes)` or `RTT of packets`.
+        let is_phrase = name.contains(['(', '[']) || name.split(' ').count() > 2;
+        let noun = words.rsplit(' ').next().filter(|_| !is_phrase).unwrap_or_default();
         match () {
-            () if has_word(&words, &SPREAD_AND_LOSS) => Self::Against,
+            () if has_word(&words, &SPREAD_AND_LOSS) || is_other(noun) => Self::Against,
             () if has_word(name, &LATENCY_WORDS) => Self::Word,
             () if has_word(&words, &LATENCY_WORDS) => Self::Joined,
-            () if is_other() && !has_word(&words, &["ms", "us", "µs"]) => Self::Against,
+            () if is_other(&words) => Self::Against,
             () => Self::None,
         }
     }
@@ -61,6 +67,17 @@ pub(super) fn has_word(text: &str, words: &[&str]) -> bool {
 
 pub(super) fn is_time_unit(word: &str) -> bool {
     parse_latency("0", word).is_some()
+}
+
+/// The unit that ends a name, apart from statistics: in `rtt_us_p50`, but not in `rtt_us_east`,
+/// `ping from us` or `10 sec avg`.
+pub(super) fn unit(name: &str) -> Option<String> {
+    let words = words(name);
+    let mut rest = words.rsplit(' ').skip_while(|word| has_word(word, &STATISTICS));
+    let last = rest.next().filter(|word| word.len() > 1 && is_time_unit(word))?;
+    let is_place = rest.next().is_some_and(|word| has_word(word, &["from", "to"]));
+    let is_period = name.split([' ', '(']).any(|word| word.parse::<f64>().is_ok());
+    (!is_place && !is_period).then(|| last.into())
 }
 
 /// The words of a name, separated by spaces: `avg rtt Us` for `avgrttUs`.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::column::LatencyColumn;
 use super::error::{MatrixError, listed};
-use super::heading::{Evidence, FROM_WORDS, TO_WORDS, has_word, is_time_unit, named_ends, words};
+use super::heading::{Evidence, FROM_WORDS, TO_WORDS, has_word, named_ends, unit, words};
 use super::layout::{Entry, Form, Found, Layout, TITLE_ROWS_MAX, find_matrix, find_square};
 use super::pair_rows::{Pairs, SAMPLE_ROWS, has_quantity};
 use super::rows::{Row, is_blank, is_numeric, is_quantity};
@@ -208,7 +208,7 @@ impl<'r> Pairs<'r> {
         if let Some(header) = self.header {
             layout.add_heading(header, latency);
             let words = words(header.cell(latency));
-            let unit = words.split(' ').find(|word| word.len() > 1 && is_time_unit(word));
+            let unit = unit(header.cell(latency));
             layout.captions.push((header.line, format!("{words} ({})", unit.unwrap_or_default())));
         }
         layout.add_captions(self.titles.iter().rev());
@@ -243,6 +243,12 @@ impl<'r> Pairs<'r> {
             };
             let (from, to) = (region(ends[0])?, region(ends[1])?);
             layout.entries.push(Entry { from, to, line, text: column.cell(row) });
+        }
+        // A first pair with a cell too many looks like a header.
+        if let Some(header) = self.header.filter(|it| is_quantity(it.cell(latency)))
+            && ends.iter().any(|it| regions.contains_key(&header.cell(*it).to_ascii_lowercase()))
+        {
+            return Err(MatrixError::LongRow { line: header.line });
         }
         layout.column = Some(column);
         if layout.names.is_empty() { Err(MatrixError::NoTable) } else { Ok(layout) }

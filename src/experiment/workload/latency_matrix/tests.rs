@@ -50,6 +50,12 @@ fn reads_common_dialects() {
         "here,there,bitrate_bps,avgrtt\neu,eu,9,3\neu,us,9,90\nus,us,9,40\n",
         "rttUs,x,y,startTime\n3000,eu,eu,1\n90000,eu,us,2\n40000,us,us,3\n",
         "x,y,rtt_us_p50,note\neu,eu,3000\neu,us,90000,2 probes\nus,us,40000\n",
+        "from,to,latency_us_east\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "from,to,latency from us\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "from,to,latency (10 sec avg)\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "from,to,latency (second run)\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "from,to,latency ms (count=10)\neu,eu,1.5\neu,us,45\nus,us,20\n",
+        "from,to,ping_timestamp,avg_ms\neu,eu,7,1.5\neu,us,8,45\nus,us,9,20\n",
         "x,y,delayMilliSeconds\neu,eu,1.5\neu,us,45\nus,us,20\n",
         ",Von,Nach,Dauer\n0,eu,eu,1.5\n1,eu,us,45\n2,us,us,20\n",
         "from,to,avg,rtt_stddev\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
@@ -64,6 +70,12 @@ fn reads_common_dialects() {
         assert_eq!(micros(&matrix), [[1_500, 45_000], [45_000, 20_000]], "{text}");
     }
     assert_eq!(micros(&read(",eu,us\neu,0,1\nus,2,3")), [[0, 1_000], [2_000, 3_000]]);
+}
+
+#[test]
+fn long_first_pair_is_no_header() {
+    let result = parse("x,a,400,note\na,b,30\nb,a,20\n");
+    assert!(matches!(result, Err(MatrixError::LongRow { line: 1 })), "{result:?}");
 }
 
 #[test]
