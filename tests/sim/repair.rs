@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use gossip_protocol::{Counters, Effect};
-use gossip_sim::simulator::experiment::{Experiment, Seeds, Until};
-use gossip_sim::simulator::{Checks, Simulation};
+use gossip_sim::simulator::experiment::Experiment;
+use gossip_sim::simulator::{Checks, Options, Simulation};
 
 use super::harness::{
     RANDOM_3, RING, SimulationExt, all_have, await_delivery, graph, is_a_ring, links, loss, millis,
@@ -311,9 +311,11 @@ fn large_network_repairs_within_few_rtts() {
 fn first_message_is_repaired_quickly() {
     let effect = Effect { loss: 0.4, ..Effect::default() };
     let time_to_all = |seed| {
-        let (seeds, until) = (Seeds::drawn_from(seed), Until::Covered);
-        let experiment = Experiment { seeds, effect, until, ..Experiment::default() };
-        experiment.run(&graph(RANDOM_3, 1_000, seed)).unwrap().everywhere_after.unwrap()
+        // An experiment would start settled, with all RTTs known.
+        let mut simulation = Simulation::new(Options::new(&graph(RANDOM_3, 1_000, seed), seed));
+        simulation.set_faults(on_all_links(effect));
+        let id = simulation.send(1, "banana", 1).unwrap();
+        simulation.run_until(secs(60), millis(1), |it| it.reached(id) == 1_000).unwrap().unwrap()
     };
     let mean = (1..=10).map(time_to_all).sum::<Duration>() / 10;
     assert!(mean <= millis(120), "{mean:?}");
