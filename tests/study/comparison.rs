@@ -90,10 +90,11 @@ fn costs_are_split_by_purpose() {
             assert_close(costs.iter().sum(), total, 1e-9, unit);
         }
         // Each node sends a heartbeat on its 6 links every 1.25 s, which makes 4.8 datagrams per
-        // second. Push-pull adds a call and an answer in each round, which makes 20 more.
+        // second. A shuffle and its handshake take 4 datagrams every 12 s.
+        // Push-pull adds a call and an answer in each round, which makes 20 more.
         let calls = if case["values"]["strategy"] == "push-pull" { 20.0 } else { 0.0 };
         let idle = mean(case, "idle_datagrams_per_node_second");
-        assert_close(idle, 4.8 + calls, 0.1, &case["values"].to_string());
+        assert_close(idle, 4.8 + 4.0 / 12.0 + calls, 0.1, &case["values"].to_string());
     }
 }
 

@@ -19,10 +19,11 @@ fn copy_is_lost_after_two_rtts() {
     fixture.receive_copy(2, 1, "banana");
     let probe_timeout_us = |fixture: &mut Fixture| fixture.node().peers()[1].ack_timeout_us;
 
-    // Just before two RTTs, the copy to node 3 may still arrive. The probe timeout is 16 RTTs.
+    // Just before two RTTs, the copy to node 3 may still arrive. With two links, the probe
+    // timeout is 64 RTTs.
     fixture.wait(19);
     assert!(!answers(&mut fixture, 3));
-    assert_eq!(probe_timeout_us(&mut fixture), 160_000);
+    assert_eq!(probe_timeout_us(&mut fixture), 640_000);
 
     // Now the request shows that the copy was lost. After a loss, the probe timeout is the RTT of
     // 10 ms plus four times its variation of 5 ms.

@@ -244,11 +244,13 @@ impl<'r> Pairs<'r> {
             let (from, to) = (region(ends[0])?, region(ends[1])?);
             layout.entries.push(Entry { from, to, line, text: column.cell(row) });
         }
-        // A first pair with a cell too many looks like a header.
-        if let Some(header) = self.header.filter(|it| is_quantity(it.cell(latency)))
-            && ends.iter().any(|it| regions.contains_key(&header.cell(*it).to_ascii_lowercase()))
+        // A first pair with a cell too many looks like a header or a title.
+        if let Some(above) = self.header.or(self.titles.last())
+            && is_quantity(above.cell(latency))
+            && ends.iter().any(|it| regions.contains_key(&above.cell(*it).to_ascii_lowercase()))
+            && above.cells.len() > self.body[0].cells.len()
         {
-            return Err(MatrixError::LongRow { line: header.line });
+            return Err(MatrixError::LongRow { line: above.line });
         }
         layout.column = Some(column);
         if layout.names.is_empty() { Err(MatrixError::NoTable) } else { Ok(layout) }
