@@ -1,5 +1,6 @@
 //! The membership state of a network that has long been idle, computed instead of simulated.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::{Rng, RngExt};
@@ -39,6 +40,17 @@ impl Profile {
             heartbeats: TricklePhase::draw(timing.summary_interval_max, rng),
             root: None,
         }
+    }
+
+    /// The memory that sharing the neighbour list touches, so that a driver can prefetch it.
+    #[must_use]
+    pub fn shared_memory(&self) -> Range<*const u8> {
+        let list: *const u8 = match &self.neighbours {
+            PeerList::V4(peers) => peers.as_ptr().cast(),
+            PeerList::Mixed(peers) => peers.as_ptr().cast(),
+        };
+        // The reference counts precede the list.
+        list.wrapping_sub(2 * size_of::<usize>())..list
     }
 }
 

@@ -20,7 +20,9 @@ impl Simulation {
     pub(super) fn plan_settled_start(&mut self) {
         let Self { members, addresses, config, rng, .. } = self;
         let neighbours = |node: u32| members[node as usize - 1].neighbours.iter().copied();
-        let with_degree = |node| (neighbours(node).len(), addresses.peer(node));
+        // Unlike the members, this fits into the processor's cache.
+        let degrees: Vec<u32> = members.iter().map(|it| it.neighbours.len() as u32).collect();
+        let with_degree = |node: u32| (degrees[node as usize - 1] as usize, addresses.peer(node));
         let nodes = 1..=self.initial_nodes;
         let profile = |node| Profile::new(neighbours(node).map(with_degree), &config.timing, rng);
         self.profiles = nodes.clone().map(profile).collect();
@@ -46,6 +48,7 @@ impl Simulation {
             Arc::make_mut(table)[index] = node.incarnation();
         }
         if !self.profiles.is_empty() {
+            self.prefetch_profiles(index);
             let profile_of = |node: NodeId| &self.profiles[node.0 as usize - 1];
             node.settle(profile_of, |from, to| self.latency_range(from, to));
         }

@@ -209,7 +209,12 @@ fn run_once(
         let (topology, workload) = (Arc::clone(&case.topology), workload.clone());
         let experiment = experiment.clone();
         set_up(observer, move || {
-            (Figures::of(&topology.graph), experiment.begin_with(&topology.graph, &workload))
+            let measure = || Figures::of(&topology.graph);
+            std::thread::scope(|scope| {
+                let measuring = std::thread::Builder::new().spawn_scoped(scope, measure);
+                let running = experiment.begin_with(&topology.graph, &workload);
+                (measuring.ok().and_then(|it| it.join().ok()).unwrap_or_else(measure), running)
+            })
         })?
     };
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;

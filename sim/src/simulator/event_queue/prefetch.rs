@@ -41,6 +41,20 @@ impl Simulation {
         };
         node(2).map(memory_of).into_iter().for_each(fetch);
         node(1).iter().flat_map(|node| node.tables()).for_each(fetch);
+        if let Some((index, _)) = peek(1) {
+            fetch(memory_of(&*self.members[index as usize].neighbours));
+        }
+    }
+
+    /// Loads the profiles that the members after `index` need to start settled.
+    pub(in crate::simulator) fn prefetch_profiles(&self, index: usize) {
+        let profiles = |by: usize| {
+            let neighbours =
+                self.members.get(index + by).into_iter().flat_map(|it| it.neighbours.iter());
+            neighbours.map(|node| &self.profiles[*node as usize - 1])
+        };
+        profiles(2).map(memory_of).for_each(fetch);
+        profiles(1).map(|it| it.shared_memory()).for_each(fetch);
     }
 }
 

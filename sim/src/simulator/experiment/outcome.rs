@@ -165,7 +165,7 @@ impl Outcome {
             unsent,
             everywhere_after: is_fully_delivered.then(|| since(last_delivery_at())),
             last_copy_after: simulation.last_arrival_at.filter(|at| *at >= baseline.at).map(since),
-            is_quiet: simulation.is_quiet(),
+            is_quiet: ending == Ending::Quiet || simulation.is_quiet(),
             incidents: incidents.to_vec(),
             ending,
             warm_up: Duration::from_nanos(baseline.at),
