@@ -21,6 +21,8 @@ mod prefetch;
 /// A bucket spans 2¹⁶ ns, about 65 µs. Even short delays span several buckets, as do most
 /// deadlines.
 const BUCKET_BITS: u32 = 16;
+/// An epoch spans 2⁸ buckets, about 17 ms.
+const EPOCH_BITS: u32 = 8;
 
 /// The number of events from which a bucket may take over the buffer of a finished bucket
 /// (`EventQueue::spare`).
@@ -84,6 +86,9 @@ impl Bucket {
 pub(super) struct EventQueue {
     /// The future buckets by number, each unsorted.
     later: BTreeMap<u64, Bucket>,
+    /// Events beyond the next epoch, by epoch. The idle timers of a large network would otherwise
+    /// make tens of thousands of tiny buckets.
+    distant: BTreeMap<u64, Vec<Entry>>,
     /// The current bucket, sorted with the next event last.
     current: Bucket,
     /// The number of the current bucket: its start time shifted right by [`BUCKET_BITS`].
@@ -104,7 +109,20 @@ impl EventQueue {
         if at >> BUCKET_BITS <= self.bucket {
             return self.added.push(Reverse(entry));
         }
+        let epoch = at >> (BUCKET_BITS + EPOCH_BITS);
+        if epoch > (self.bucket >> EPOCH_BITS) + 1 {
+            return self.distant.entry(epoch).or_default().push(entry);
+        }
         self.later.entry(at >> BUCKET_BITS).or_default().push(entry, &mut self.spare);
+    }
+
+    /// Moves the first distant epoch into buckets, if it may hold the next event.
+    fn open_epoch(&mut self) {
+        let next_bucket = self.later.keys().next().copied().unwrap_or(u64::MAX);
+        let epoch = self.distant.first_entry().filter(|it| it.key() << EPOCH_BITS <= next_bucket);
+        for entry in epoch.into_iter().flat_map(|it| it.remove()) {
+            self.later.entry(entry.at >> BUCKET_BITS).or_default().push(entry, &mut self.spare);
+        }
     }
 
     /// Adds the arrival of a datagram. `from` and `to` are member indices.
@@ -138,6 +156,7 @@ impl EventQueue {
     /// event.
     pub(super) fn next(&mut self, until: u64) -> Option<(u64, Option<u32>, Event)> {
         if self.current.entries.is_empty() && self.added.is_empty() {
+            self.open_epoch();
             let first =
                 self.later.first_entry().filter(|first| *first.key() <= until >> BUCKET_BITS)?;
             let (number, bucket) = first.remove_entry();
@@ -223,6 +242,17 @@ mod tests {
             [(7 * bucket + 2, 1), (7 * bucket + 2, 4)]
         );
         assert!(queue.next(u64::MAX).is_none());
+    }
+
+    #[test]
+    fn distant_events_interleave_with_near_ones() {
+        let (mut queue, epoch) = (EventQueue::default(), 1 << (BUCKET_BITS + EPOCH_BITS));
+        let first = [(9 * epoch, 1), (3 * epoch, 1), (2 * epoch, 1), (4 * epoch - 1, 1)];
+        assert_eq!(schedule_and_drain(&mut queue, &first, 2 * epoch), [(2 * epoch, 1)]);
+        assert_eq!(
+            schedule_and_drain(&mut queue, &[(3 * epoch + 1, 1), (5 * epoch, 1)], u64::MAX),
+            [3 * epoch, 3 * epoch + 1, 4 * epoch - 1, 5 * epoch, 9 * epoch].map(|at| (at, 1))
+        );
     }
 
     #[test]
