@@ -6,8 +6,8 @@
 //!
 //! Every experiment starts from a *settled* network: nodes know their neighbours' links and RTTs,
 //! heartbeats have their idle rate, and a random partner needs no handshake. The exception is a
-//! [script], whose neighbours first greet each other: stored scripts name datagrams by numbers that
-//! count those greetings.
+//! [script], whose neighbours first set up links: stored scripts name datagrams by numbers that
+//! count that traffic.
 
 use std::sync::Arc;
 use std::time::Duration;

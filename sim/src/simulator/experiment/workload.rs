@@ -114,10 +114,10 @@ impl Workload {
             || self.payload_bytes.is_some_and(|bytes| bytes > short_bytes_max)
     }
 
-    /// The same as [`Experiment::skips_greetings`].
+    /// Whether links start established, which they do except under a script.
     #[must_use]
     pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
-        experiment.skips_greetings()
+        experiment.skips_greetings() && self.script.is_empty()
     }
 }
 
