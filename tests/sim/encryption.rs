@@ -88,6 +88,20 @@ fn frequent_rekeying_loses_nothing() {
     }
 }
 
+/// On a long path, the keys of both ends expire before either can hear of the other's exchange.
+#[test]
+fn only_one_end_of_a_link_rekeys() {
+    let options =
+        Options { latency: millis(1_100), ..Options::new(&graph(Kind::Full, NODES, 1), 1) };
+    let mut simulation =
+        form_cluster(Simulation::waiting(options), &security(Encryption::Required));
+    simulation.run_for(secs(45)).unwrap();
+    let before = key_exchanges(&simulation);
+    simulation.run_for(secs(120)).unwrap();
+    // Both ends count each exchange.
+    assert_eq!(key_exchanges(&simulation) - before, u64::from(NODES * (NODES - 1)));
+}
+
 /// Idle traffic stays within the bound for unencrypted clusters in every 10 s window, including
 /// windows with a rekeying.
 #[test]

@@ -464,7 +464,7 @@ impl Sessions {
                     arrival.sessions.add_from_directory(config, now, sender).ok_or(Dropped::Session)
                 })?;
                 let datagram = arrival.in_session(index, session, counter)?;
-                self.filter_clear_text(now, session, datagram)
+                self.filter_clear_text(config.node, now, session, datagram)
             }
             Header::Encrypted { sender, session, key, counter } => {
                 let index = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
@@ -472,7 +472,7 @@ impl Sessions {
             }
             Header::Opening { sender, nonces, counter } => {
                 let (session, datagram) = arrival.on_opening(sender, nonces, counter)?;
-                self.filter_clear_text(now, session, datagram)
+                self.filter_clear_text(config.node, now, session, datagram)
             }
             Header::Hello { sender, receiver, known, elsewhere, initiator } => {
                 arrival.on_hello(sender, receiver, known, elsewhere, initiator).map(|()| None)
@@ -561,7 +561,7 @@ impl Sessions {
         let suspect_after = config.timing.suspect_after;
         let (interval, must_wait) = match silence {
             Some(silence) if silence < suspect_after => {
-                return self.poll_encryption(index, now).then_some(index);
+                return self.poll_encryption(config.node, index, now).then_some(index);
             }
             // Keep using the session for as long as a third one might be refused; see
             // `Entry::add_session`.
@@ -587,7 +587,7 @@ impl Sessions {
                 self.queue_hello(config, now, target, known, None, counters);
             }
         }
-        (!must_wait && self.poll_encryption(index, now)).then_some(index)
+        (!must_wait && self.poll_encryption(config.node, index, now)).then_some(index)
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the

@@ -188,18 +188,21 @@ impl Exchange {
         self.pending.is_some()
     }
 
-    /// Returns an initiation if one is due.
+    /// Returns an initiation if one is due. One end `goes_first` and rekeys an eighth earlier, or on a
+    /// long path both would begin an exchange.
     pub(super) fn poll(
         &mut self,
         now: Monotonic,
+        goes_first: bool,
         rtt: RoundTrip,
         key: &Wiped,
         ring: &mut Keyring,
     ) -> Option<Step> {
         let (rekey_after, is_required) =
             (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
+        let age_max = if goes_first { rekey_after - rekey_after / 8 } else { rekey_after };
         let interval = match self.sending_generation() {
-            Some(generation) if now.since(generation.created_at) < rekey_after => return None,
+            Some(generation) if now.since(generation.created_at) < age_max => return None,
             Some(_) => rekey_timeout(rtt),
             None if is_required => RETRY_INTERVAL_WAITING,
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
@@ -354,7 +357,7 @@ mod tests {
 
         fn poll(&mut self, second: u64) -> Option<Step> {
             self.exchange.expire(at(second), self.ring.security.rekey_after);
-            self.exchange.poll(at(second), self.rtt, &KEY, &mut self.ring)
+            self.exchange.poll(at(second), false, self.rtt, &KEY, &mut self.ring)
         }
 
         fn on_step(&mut self, second: u64, step: Option<Step>) -> Option<Step> {

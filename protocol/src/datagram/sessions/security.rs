@@ -123,12 +123,13 @@ impl Sessions {
     }
 
     /// Starts or repeats a key exchange if it is due. Returns whether frames may be sent now.
-    pub(super) fn poll_encryption(&mut self, index: usize, now: Monotonic) -> bool {
+    pub(super) fn poll_encryption(&mut self, me: NodeId, index: usize, now: Monotonic) -> bool {
         let is_on = |ring: &&mut Keyring| ring.security.encryption != Encryption::Off;
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
         let entry = &mut self.peers[index];
+        let (goes_first, rtt) = (me < entry.node, entry.rtt.or(self.overall_rtt));
         if let Some(session) = &mut entry.newest
-            && let Some(step) = session.poll_exchange(now, entry.rtt.or(self.overall_rtt), ring)
+            && let Some(step) = session.poll_exchange(now, goes_first, rtt, ring)
         {
             self.steps.push(Unsent { to: entry.node, session: session.id(), step });
         }
@@ -140,6 +141,7 @@ impl Sessions {
     /// is required.
     pub(super) fn filter_clear_text<'a>(
         &mut self,
+        me: NodeId,
         now: Monotonic,
         id: SessionId,
         mut datagram: Datagram<'a>,
@@ -168,7 +170,7 @@ impl Sessions {
             let since = *entry.handshake_state().clear_since.get_or_insert(now);
             // Start a key exchange: a peer in transitional mode stops sending clear text once it
             // has the keys.
-            self.poll_encryption(index, now);
+            self.poll_encryption(me, index, now);
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };

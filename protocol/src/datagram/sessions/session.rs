@@ -156,10 +156,11 @@ impl Session {
     pub(super) fn poll_exchange(
         &mut self,
         now: Monotonic,
+        goes_first: bool,
         rtt: RoundTrip,
         ring: &mut Keyring,
     ) -> Option<Step> {
-        self.exchange.get_or_insert_default().poll(now, rtt, &self.key, ring)
+        self.exchange.get_or_insert_default().poll(now, goes_first, rtt, &self.key, ring)
     }
 
     /// Handles the peer's step of a key exchange, and returns the reply.
