@@ -134,6 +134,12 @@ fn restarted_seed_is_found_while_another_is_silent() {
     }
 }
 
+/// The survivors knew the restarted seed and all its contacts as having left, and asked none of them.
+#[test]
+fn seed_that_left_is_linked_after_its_restart() {
+    run(1_798_561_797_443).unwrap();
+}
+
 #[test]
 fn launched_network_is_caught_up_at_once() {
     let mut simulation = started(RING, 32, 1);

@@ -242,6 +242,10 @@ impl Membership {
             // handshake, which updates it.
             fx.send_to(seed, &Frame::Probe { on_behalf_of: None });
             fx.counters.probes_sent += 1;
+            // Only the earlier incarnation left, so this one may be asked for a link.
+            if self.peers.get(seed.node).is_some_and(|peer| peer.status == PeerStatus::Removed) {
+                self.forget(seed.node);
+            }
         }
         if self.wants_links() {
             self.add_to_sample(fx, &contacts, seed.node);
