@@ -107,12 +107,12 @@ fn waiting_for_a_session_does_not_extend_the_gap_timeout() {
     }
 }
 
-/// The origin crashes halfway, so node 2 has accepted a request that it cannot complete. Without
-/// backoff, node 3 repeats it four times a second.
+/// The origin crashes halfway, so node 2 has accepted a request that it cannot complete. Node 3
+/// gains nothing by repeating it.
 #[test]
 fn stalled_download_backs_off() {
     let mut options = Options::new(&graph(Kind::Line, 3, 1), 1);
-    options.spreading.healing = false;
+    (options.spreading.healing, options.traced) = (false, true);
     let mut hosts = Hosts::default();
     hosts.host.uplink = Some(Shaper::new(4_000_000, 25_000));
     let mut simulation = Simulation::on_hosts(options, hosts);
@@ -127,6 +127,9 @@ fn stalled_download_backs_off() {
     let packets = simulation.host_traffic(3).uplink.packets - before;
     assert_eq!(simulation.node(3).unwrap().transport_status().incomplete_messages, 1);
     assert!(packets < 40, "{packets} packets in 10 s");
+    let is_request = |line: &&String| line.contains("3 ➜ 2") && line.contains("Fetch {");
+    let requests = simulation.into_trace().iter().filter(is_request).count();
+    assert!((1..=3).contains(&requests), "{requests} requests in 20 s");
 }
 
 /// Node 1 is the last holder of a message, and is stopping when node 3 returns from a partition.

@@ -41,7 +41,8 @@ const PERIOD_MIN: Duration = Duration::from_millis(125);
 /// The most sources that are asked for one message while chunks still arrive. Each change restarts
 /// congestion control, which takes several RTTs.
 const SOURCES_TRIED_MAX: usize = 4;
-/// A confirmed request is repeated after this time without a chunk.
+/// A confirmed request is repeated after this time without a chunk, or twice this time if the source
+/// is itself waiting for chunks.
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// A download is abandoned after this time without a chunk from its source.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
@@ -458,10 +459,13 @@ impl Downloads {
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
         let (node, timeout) = (request.node, links.answer_timeout(fx, request.node));
 
+        // If the origin is gone, every node waits for an incomplete source, and asking gains nothing.
+        let is_complete = download.sources.iter().any(|it| it.node == node && it.is_complete);
+        let refresh_after = if is_complete { REFRESH_AFTER } else { REFRESH_AFTER * 2 };
         let quiet_for = fx.now.since(download.progress_at.max(request.sent_at));
         let mut should_repeat = match request.attempts {
             // The source has confirmed the request.
-            0 => quiet_for > REFRESH_AFTER.max(timeout * 2),
+            0 => quiet_for > refresh_after.max(timeout * 2),
             _ => retry_at(request, timeout) <= fx.now,
         };
         if request.attempts > 0 && !should_repeat {
@@ -484,11 +488,10 @@ impl Downloads {
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);
             request.supplied_before = supplier.supplied;
-            // If a confirmed request brought nothing in this period, repeat it. Back off, because
-            // the source may itself be waiting for an origin that is gone: the wait is at least
+            // If a confirmed request brought nothing in this period, repeat it. The wait is at least
             // half the time since the last chunk.
             let is_repeat_due = quiet_for >= fx.now.since(download.progress_at) / 2;
-            should_repeat |= rate == 0 && request.attempts == 0 && is_repeat_due;
+            should_repeat |= is_complete && rate == 0 && request.attempts == 0 && is_repeat_due;
 
             let may_change =
                 !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);
