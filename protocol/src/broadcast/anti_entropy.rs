@@ -245,11 +245,18 @@ impl AntiEntropy {
         from: NodeId,
         theirs: &Summary,
     ) -> (Checksum, Monotonic) {
-        // First, exclude the ids that the peer listed as recent instead of counting them.
-        let listed = theirs.recent.iter().flat_map(|range| cx.store.known().known_in(*range));
+        // First, exclude the ids that the peer listed as recent instead of counting them. Those of
+        // a forgotten sender count as known, or forgetting would change an agreed difference.
+        let ledger = &cx.store.ledger;
+        let listed = theirs.recent.iter().filter(|it| it.last().is_some()).flat_map(|range| {
+            let is_forgotten =
+                ledger.may_have_forgotten(range.origin) && ledger.entry(range.origin).is_none();
+            let forgotten = is_forgotten.then(|| range.ids()).into_iter().flatten();
+            ledger.known().known_in(*range).chain(forgotten)
+        });
         let mut mine = listed
             .take(RECENT_IDS_MAX)
-            .fold(cx.store.ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
+            .fold(ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
@@ -311,7 +318,8 @@ impl AntiEntropy {
         }
         let evicted = gone.clone();
         let summary = self.summary(cx, to, list_bytes_max);
-        let resend_after = cx.fx.now + cx.fx.config.timing.listing_timeout;
+        let rtt = cx.fx.sessions.rtt(to).smoothed().unwrap_or_default().min(TRANSIT_TIME_MAX);
+        let resend_after = cx.fx.now + cx.fx.config.timing.listing_timeout.max(rtt * 3 / 2);
         self.comparisons.entry(to).or_default().listing = Some(Listing { resend_after, ..listing });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));

@@ -70,6 +70,29 @@ fn no_listing_while_listing_or_fetching() {
     assert_eq!(fixture.counters().summaries_differing, 4);
 }
 
+/// Each repetition would be answered, and each answer would offer the same messages again.
+#[test]
+fn listing_on_a_long_path_waits_for_its_answer() {
+    let mut fixture = Fixture::new(&[2]);
+    let fx = &mut fixture.node().fx;
+    fx.sessions.on_rtt_sample(fx.now, NodeId(2), Duration::from_secs(1));
+    for (after, expected) in [(0, true), (1_000, false), (500, true)] {
+        fixture.wait(after);
+        assert_eq!(sends_listing(&mut fixture, summary_of(1)), expected, "{after} ms later");
+    }
+}
+
+/// Otherwise the node fetches and forgets the same messages for as long as they are recent.
+#[test]
+fn forgetting_a_recent_id_starts_no_listing() {
+    let mut fixture = Fixture::new(&[2]);
+    // The checksum covers a message whose sender has no entry any more.
+    fixture.node().broadcast.store.ledger.checksum = summary_of(1).checksum;
+    forget_a_sender(&mut fixture);
+    let summary = Summary { checksum: Default::default(), recent: ids(1..=1) };
+    assert!(!sends_listing(&mut fixture, summary));
+}
+
 #[test]
 fn agreement_lasts_until_sets_match() {
     let mut fixture = Fixture::new(&[2]);
