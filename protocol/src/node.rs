@@ -418,7 +418,9 @@ impl Node {
         if !needs_summary.is_empty() {
             self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
             if let Some(table) = &mut self.member_table {
-                needs_summary.iter().for_each(|node| table.on_heartbeat_sent(&mut self.fx, *node));
+                for node in needs_summary {
+                    table.on_heartbeat_sent(&mut self.fx, node, is_periodic);
+                }
             }
         }
     }

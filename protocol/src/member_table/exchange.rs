@@ -1,6 +1,6 @@
 //! Compares the table with those of peers, and passes records in both directions.
 //!
-//! Changes are pushed to all neighbours. Each heartbeat also carries a *fingerprint*, the count and
+//! Changes are pushed to all neighbours. Heartbeats also carry a *fingerprint*, the count and
 //! hash of all records, which reveals changes that a node has missed, for example before a link
 //! existed. If two fingerprints differ, the node with fewer records *pulls*: it sends a *digest*,
 //! with one hash for each bucket of records, and gets the records of the buckets that differ.
@@ -55,6 +55,8 @@ pub(super) struct Peer {
     needs_fingerprint: bool,
     /// When the peer's table last equalled this node's, since the last `mark_not_current`.
     matched_at: Option<Monotonic>,
+    /// The hash that the last heartbeat carried, unless the peer has sent a different one since.
+    sent_hash: Option<u64>,
     /// The digest of a pull by the peer, which the next flush answers.
     pending_digest: Option<Digest>,
     /// Whether to compare the tables again once `outgoing` is idle. Set when `outgoing` holds the
@@ -83,12 +85,17 @@ impl Peer {
 }
 
 impl MemberTable {
-    /// Adds a fingerprint to a heartbeat or a shuffle that is being sent.
-    pub(crate) fn on_heartbeat_sent(&mut self, fx: &mut Effects, to: NodeId) {
+    /// Adds a fingerprint to a heartbeat or a shuffle that is being sent. While the tables agree,
+    /// every second periodic heartbeat goes without.
+    pub(crate) fn on_heartbeat_sent(&mut self, fx: &mut Effects, to: NodeId, is_periodic: bool) {
         let is_neighbour = self.peers.get(&to).is_some_and(|peer| peer.link.is_some());
         if is_neighbour || !self.is_current || self.records.has_border() {
-            self.peers.entry(to).or_default();
-            self.compare_with(fx, to);
+            let may_skip = is_periodic && is_neighbour && self.is_reliable();
+            let (peer, hash) = (self.peers.entry(to).or_default(), Some(self.records.hash()));
+            if peer.sent_hash.take() != hash || peer.matched_at.is_none() || !may_skip {
+                peer.sent_hash = hash;
+                self.compare_with(fx, to);
+            }
         }
     }
 
@@ -176,6 +183,7 @@ impl MemberTable {
         (peer.heard_at, peer.sees_me_at) = (Some(fx.now), addr);
 
         let difference = theirs.hash ^ self.records.hash();
+        peer.sent_hash.take_if(|_| difference != 0);
         if difference == 0 {
             peer.last_pull = None;
             peer.matched_at = Some(fx.now);

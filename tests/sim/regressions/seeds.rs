@@ -145,3 +145,10 @@ fn message_at_the_limit_on_id_ranges_is_delivered_or_a_gap() {
 fn returned_requests_respect_the_limit_on_offers() {
     run(1_798_352_377_084, &ALL[..19]);
 }
+
+/// With one frame per datagram, table fingerprints, rekeying and repeated listings exceeded the bound
+/// on idle traffic.
+#[test]
+fn unpacked_frames_on_long_paths_stay_quiet() {
+    run(1_798_564_198_627, &ALL[..21]);
+}
