@@ -556,8 +556,8 @@ table! {
     ///
     /// Default: 5ms.
     repair_reply_interval = Duration::from_millis(5);
-    /// Wait for the reply to a listing of known ids before resending the listing, or 1.5 RTTs if
-    /// longer.
+    /// Wait for the reply to a listing of known ids before resending the listing. A long RTT
+    /// extends it.
     ///
     /// A listing takes about 10 kB, so resending is expensive, but a lost one delays repair by this
     /// long. Typically 100 ms to 5 s.

@@ -133,6 +133,19 @@ impl Context<'_> {
         ranges.filter(|range| is_neighbour || !ledger.may_have_forgotten(range.origin)).collect()
     }
 
+    /// Returns the checksum of a peer's recent ids whose senders this node may have forgotten. They
+    /// are either in transit or in its own checksum, so a difference is read in both ways.
+    fn forgotten_recent(&self, theirs: &Summary) -> Checksum {
+        let ledger = &self.store.ledger;
+        let ranges = theirs.recent.iter().filter(|range| {
+            range.last().is_some()
+                && ledger.may_have_forgotten(range.origin)
+                && ledger.entry(range.origin).is_none()
+        });
+        let ids = ranges.flat_map(|range| range.ids()).take(RECENT_IDS_MAX);
+        ids.map(Checksum::of).fold(Checksum::default(), Checksum::plus)
+    }
+
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let ranges = self.relevant(from, ranges);
         self.repair.add_offers(self.fx, self.store, from, &ranges)
@@ -245,18 +258,11 @@ impl AntiEntropy {
         from: NodeId,
         theirs: &Summary,
     ) -> (Checksum, Monotonic) {
-        // First, exclude the ids that the peer listed as recent instead of counting them. Those of
-        // a forgotten sender count as known, or forgetting would change an agreed difference.
-        let ledger = &cx.store.ledger;
-        let listed = theirs.recent.iter().filter(|it| it.last().is_some()).flat_map(|range| {
-            let is_forgotten =
-                ledger.may_have_forgotten(range.origin) && ledger.entry(range.origin).is_none();
-            let forgotten = is_forgotten.then(|| range.ids()).into_iter().flatten();
-            ledger.known().known_in(*range).chain(forgotten)
-        });
+        // First, exclude the ids that the peer listed as recent instead of counting them.
+        let listed = theirs.recent.iter().flat_map(|range| cx.store.known().known_in(*range));
         let mut mine = listed
             .take(RECENT_IDS_MAX)
-            .fold(ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
+            .fold(cx.store.ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
@@ -300,7 +306,7 @@ impl AntiEntropy {
             if listing.resend_after <= cx.fx.now {
                 self.list_ranges(cx, from, listing);
             }
-        } else if difference != agreed {
+        } else if difference != agreed && difference.plus(cx.forgotten_recent(summary)) != agreed {
             let now = cx.fx.now;
             let listing = Listing { first: START, resend_after: now, difference: None, began: now };
             self.list_ranges(cx, from, listing);
@@ -376,8 +382,9 @@ impl AntiEntropy {
         if lacks_any || offer.wanting {
             self.on_difference(cx, from, has_missed_any);
         }
-        let first_difference =
-            (offer.page.first == START).then(|| self.difference(cx, from, &offer.summary).0);
+        let first_difference = (offer.page.first == START).then(|| {
+            self.difference(cx, from, &offer.summary).0.plus(cx.forgotten_recent(&offer.summary))
+        });
         // An unsolicited answer, or a late one to another page, only adds offers.
         if let Some(comparison) = self.comparisons.get_mut(&from)
             && let Some(mut listing) = comparison.listing.take_if(|it| it.first == offer.page.first)

@@ -29,7 +29,7 @@ pub struct Security {
     /// The cluster's label: 1 to [`Security::LABEL_BYTES_MAX`] bytes without control characters.
     /// Nodes link only if they have the same label, or both have none. It is never transmitted.
     pub label: Option<String>,
-    /// How long encryption keys are used before a new handshake replaces them; at least one second.
+    /// The age by which a new handshake replaces encryption keys; at least one second.
     /// A shorter time exposes less traffic if a node's memory is read, and costs more CPU. The
     /// default is two minutes, as in WireGuard. Keys that are not replaced expire one minute later.
     pub rekey_after: Duration,

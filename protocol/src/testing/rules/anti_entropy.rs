@@ -85,12 +85,14 @@ fn listing_on_a_long_path_waits_for_its_answer() {
 /// Otherwise the node fetches and forgets the same messages for as long as they are recent.
 #[test]
 fn forgetting_a_recent_id_starts_no_listing() {
-    let mut fixture = Fixture::new(&[2]);
-    // The checksum covers a message whose sender has no entry any more.
-    fixture.node().broadcast.store.ledger.checksum = summary_of(1).checksum;
-    forget_a_sender(&mut fixture);
-    let summary = Summary { checksum: Default::default(), recent: ids(1..=1) };
-    assert!(!sends_listing(&mut fixture, summary));
+    // The node's checksum shows whether it has forgotten the message, or is about to get it.
+    for checksum in [summary_of(1).checksum, Checksum::default()] {
+        let mut fixture = Fixture::new(&[2]);
+        fixture.node().broadcast.store.ledger.checksum = checksum;
+        forget_a_sender(&mut fixture);
+        let summary = Summary { checksum: Checksum::default(), recent: ids(1..=1) };
+        assert!(!sends_listing(&mut fixture, summary));
+    }
 }
 
 #[test]
