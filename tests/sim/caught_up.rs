@@ -134,10 +134,27 @@ fn restarted_seed_is_found_while_another_is_silent() {
     }
 }
 
-/// The survivors knew the restarted seed and all its contacts as having left, and asked none of them.
+/// The survivors know the seed and its only neighbour as having left, and still have sessions with
+/// their earlier incarnations. Their next poll must lead to a link.
 #[test]
 fn seed_that_left_is_linked_after_its_restart() {
-    run(1_798_561_797_443).unwrap();
+    for (rng_seed, away_ms) in (0..30).zip([1, 3_000].into_iter().cycle()) {
+        let mut simulation = cluster(4, &[1], 1, rng_seed);
+        (1..=4).for_each(|node| simulation.start(node));
+        simulation.run_until(secs(10), millis(10), all_caught_up).unwrap().unwrap();
+        simulation.send_retained(2, &"a".parse().unwrap(), b"x").unwrap();
+        simulation.run_for(secs(1)).unwrap();
+        [1, 4].into_iter().for_each(|node| simulation.leave(node));
+        simulation.run_for(millis(away_ms)).unwrap();
+        for node in [1, 4] {
+            simulation.crash(node);
+            simulation.start(node);
+        }
+        let took = simulation.run_until(secs(7), millis(2), |it| is_caught_up(it, 1)).unwrap();
+        assert!(took.is_some(), "seed {rng_seed}");
+        assert_eq!(values(&simulation, 1), values(&simulation, 2), "seed {rng_seed}");
+    }
+    [1_798_561_797_443, 1_798_582_699_081].into_iter().try_for_each(run).unwrap();
 }
 
 #[test]

@@ -138,6 +138,8 @@ struct HandshakeState {
     /// The original address of the peer's current incarnation, if its address has changed.
     original_addr: Option<SocketAddr>,
     hello_sent_at: Option<Monotonic>,
+    /// When the peer was last found to have restarted. A session that has been silent since is dead.
+    restart_seen_at: Option<Monotonic>,
     /// When the only recent hello was sent. After a second one, a welcome could answer either, and
     /// gives no RTT sample (Karn's algorithm).
     timed_hello: Option<Monotonic>,
@@ -557,7 +559,9 @@ impl Sessions {
             return None;
         };
         let entry = &mut self.peers[index];
-        let silence = entry.last_heard_session().map(|session| now.since(session.heard));
+        let restart_seen_at = entry.handshake_state.as_ref().and_then(|it| it.restart_seen_at);
+        let session = entry.last_heard_session().filter(|it| Some(it.heard) >= restart_seen_at);
+        let silence = session.map(|session| now.since(session.heard));
         let suspect_after = config.timing.suspect_after;
         let (interval, must_wait) = match silence {
             Some(silence) if silence < suspect_after => {
@@ -588,6 +592,16 @@ impl Sessions {
             }
         }
         (!must_wait && self.poll_encryption(config.node, index, now)).then_some(index)
+    }
+
+    /// Notes a peer's incarnation that was proved outside a session. If the session is with another
+    /// one, frames wait for a new handshake instead of being lost.
+    pub(crate) fn on_identified(&mut self, now: Monotonic, peer: Origin) {
+        if let Ok(index) = self.index_of(peer.node)
+            && self.peers[index].incarnation() != peer.incarnation
+        {
+            self.peers[index].handshake_state().restart_seen_at = Some(now);
+        }
     }
 
     /// Queues a hello. `known` is the peer's latest known incarnation, or 0. `elsewhere` is the

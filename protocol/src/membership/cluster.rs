@@ -233,6 +233,7 @@ impl Membership {
             fx.contest_own_number(addr);
             return true;
         }
+        fx.sessions.on_identified(fx.now, identity.sender);
         let contacts = identity.contacts.iter().map(|contact| contact.reported_by(Some(addr)));
         let contacts: Vec<PeerAddr> = contacts.chain([seed]).collect();
         let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
