@@ -145,7 +145,8 @@ impl Broadcast {
         if probes.take_timeout(fx.now) || is_repair_or_flow_due || membership_ticked {
             let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
             links.has_lag = flow.has_lag(&fx.config.limits, store, links);
-            probes.send_overdue(fx, store, links, is_congested);
+            probes
+                .send_overdue(fx, store, links, is_congested, |node| transport.backlog_since(node));
             flow.check_lag(fx, store, links);
         }
         if is_repair_or_flow_due {

@@ -181,6 +181,11 @@ impl Transport {
         self.search(node).is_ok_and(|index| !self.channels[index].queue.is_empty())
     }
 
+    /// Returns since when the oldest of those copies has waited.
+    pub(super) fn backlog_since(&self, node: NodeId) -> Option<Monotonic> {
+        Some(self.channels[self.search(node).ok()?].queue.front()?.since)
+    }
+
     /// Whether other peers are fetching a message, and `node` is not.
     pub(super) fn is_uploading_to_others(&self, id: MessageId, node: NodeId) -> bool {
         let mut fetching = self.channels.iter().filter(|it| it.uploads.contains(id)).peekable();

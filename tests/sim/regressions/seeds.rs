@@ -152,3 +152,9 @@ fn returned_requests_respect_the_limit_on_offers() {
 fn unpacked_frames_on_long_paths_stay_quiet() {
     run(1_798_564_198_627, &ALL[..21]);
 }
+
+/// A copy that left the congestion window's queue restarted the silence timeout of a broken link.
+#[test]
+fn dequeued_copy_is_no_proof_of_a_working_link() {
+    run(1_798_586_565_208, &ALL[..21]);
+}

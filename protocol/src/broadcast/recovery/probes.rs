@@ -154,6 +154,7 @@ impl Probes {
         store: &mut Store,
         links: &mut Links,
         is_congested: impl Fn(NodeId) -> bool,
+        backlog_since: impl Fn(NodeId) -> Option<Monotonic>,
     ) {
         links.forget_evicted(|slot| store.messages.get(slot).is_none());
         // On a lossy network, a joining neighbour may only have lost its first heartbeat.
@@ -167,7 +168,9 @@ impl Probes {
         let probed: Vec<Link> = in_use.map(|record| record.link).filter(is_probed).collect();
         for link in probed {
             self.settle_known(fx, store, links, link.id);
-            let first_sent = oldest_unprobed(store, links, link.id);
+            // Senders also wait for queued copies, so sending one of them ends no silence.
+            let queued_at = backlog_since(link.node).unwrap_or(fx.now);
+            let first_sent = oldest_unprobed(store, links, link.id).map(|at| at.min(queued_at));
             let last_probe = links.health_mut(link.id).map(|health| health.last_probe);
             let pause_end =
                 last_probe.map(|at| at + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
