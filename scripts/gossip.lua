@@ -1095,6 +1095,9 @@ local extensions = {
   [30] = extension_kind("padding", {}, function() return "pads the datagram" end),
   [31] = extension_kind("run", { { "copy", list(struct({ { "later_ns", u64 }, { "text", text } })) } },
     function(e) return ("and the next %d"):format(e.copy.count) end),
+  [32] = extension_kind("long_back_pressure", { { "wave", u64 } }, function()
+    return "asks all to hold messages for a second"
+  end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

@@ -18,7 +18,7 @@ use crate::broadcast::{self, Broadcast, RUN_MAX, Run};
 use crate::capabilities;
 use crate::config::{Config, NodeOptions, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
 use crate::datagram::discovery;
-use crate::datagram::extension::is_wave;
+use crate::datagram::extension::Pause;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
@@ -272,7 +272,8 @@ impl Node {
         // A wave is a back-pressure request that spreads from node to node. A peer both forwards
         // new waves and repeats the active one with its acknowledgements. A repeated wave may have
         // come from this node, so only a datagram of nothing but waves counts as forwarding.
-        let are_forwarded_waves = self.fx.config.spreading.repair && frames.iter().all(is_wave);
+        let are_forwarded_waves = self.fx.config.spreading.repair
+            && frames.iter().all(|frame| Pause::of(frame).is_some());
         let is_shuffle = frames.iter().any(|frame| matches!(frame, Frame::Shuffle { .. }))
             && !frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));
         let (mut rest, mut rumors) = (frames, Run::new());
@@ -285,9 +286,8 @@ impl Node {
             } else if is_newest || !frame.proves_liveness() {
                 // A reordered datagram may be a delayed replay, so it does not prove liveness.
                 self.on_frame(sender, frame, frames, is_shuffle);
-                if are_forwarded_waves {
-                    let is_for_large = !matches!(frame, Frame::BackPressure(_));
-                    self.broadcast.on_wave_forwarded(&self.fx, from, is_for_large);
+                if are_forwarded_waves && let Some(pause) = Pause::of(frame) {
+                    self.broadcast.on_wave_forwarded(&self.fx, from, pause);
                 }
             }
             self.sync_layers();
@@ -329,7 +329,7 @@ impl Node {
             Frame::Summary(summary) => broadcast.on_summary(fx, sender, summary, is_shuffle),
             Frame::Ranges(ranges) => broadcast.on_ranges(fx, sender, ranges),
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
-            Frame::BackPressure(theirs) => broadcast.on_back_pressure(fx, from, *theirs),
+            Frame::BackPressure(theirs) => broadcast.on_wave(fx, from, Pause::Brief, theirs.wave),
             Frame::Signal { signal, about } => broadcast.on_signal(fx, sender, *signal, about),
             Frame::Beat(heartbeat) => membership.on_heartbeat(fx, from, heartbeat),
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),

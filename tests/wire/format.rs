@@ -314,6 +314,7 @@ const RECEIPT_REFUSED: &str = "17 0f 06 00 01 08 01 01 00";
 const RECEIPT_STOPPING: &str = "17 0f 06 01 01 08 01 01 00";
 const RECEIPT_KEPT: &str = "17 0f 06 02 01 08 01 01 00";
 const LARGE_BACK_PRESSURE: &str = "17 10 01 07";
+const LONG_BACK_PRESSURE: &str = "17 20 01 07";
 /// Says that the evicted message 8.1 is 3 s old.
 const DATES: &str = "17 11 08 01 08 01 01 fbb80b 05";
 const MEMBER_FINGERPRINT: &str = "17 12 06 01 00 01 07 00 00";
@@ -344,7 +345,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 70] = [
+const ALL: [&str; 71] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -401,6 +402,7 @@ const ALL: [&str; 70] = [
     RECEIPT_STOPPING,
     RECEIPT_KEPT,
     LARGE_BACK_PRESSURE,
+    LONG_BACK_PRESSURE,
     DATES,
     MEMBER_FINGERPRINT,
     MEMBER_DIGEST,

@@ -27,8 +27,8 @@ use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, WHOLE_BYTES_MAX};
-use crate::datagram::extension::{Extension, Verdict};
-use crate::datagram::frame::{BackPressure, Offer, Ranges, Summary};
+use crate::datagram::extension::{Extension, Pause, Verdict};
+use crate::datagram::frame::{Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
 use crate::ids::set::IdRange;
@@ -350,9 +350,8 @@ impl Broadcast {
             return;
         }
         match extension {
-            Extension::LargeBackPressure(wave) => {
-                self.flow.on_large_back_pressure(fx, &self.links, from, *wave);
-            }
+            Extension::LargeBackPressure(wave) => self.on_wave(fx, from, Pause::Large, *wave),
+            Extension::LongBackPressure(wave) => self.on_wave(fx, from, Pause::Long, *wave),
             Extension::Dates(dates) => self.anti_entropy_with(fx).1.on_dates(from, dates),
             Extension::StoreSummary(summary) if self.links.to(from).is_some() => {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
@@ -373,16 +372,15 @@ impl Broadcast {
         }
     }
 
-    /// Handles back-pressure that applies to all new messages.
-    pub(crate) fn on_back_pressure(&mut self, fx: &mut Effects, from: NodeId, frame: BackPressure) {
-        self.flow.on_back_pressure(fx, &self.links, from, frame);
+    /// Handles a wave of back-pressure.
+    pub(crate) fn on_wave(&mut self, fx: &mut Effects, from: NodeId, pause: Pause, wave: u64) {
+        self.flow.on_wave(fx, &self.links, from, pause, wave);
     }
 
-    /// Notes that `from` has forwarded a wave. `is_for_large` is whether that wave applies only to
-    /// large messages.
-    pub(crate) fn on_wave_forwarded(&mut self, fx: &Effects, from: NodeId, is_for_large: bool) {
+    /// Notes that `from` has forwarded a wave.
+    pub(crate) fn on_wave_forwarded(&mut self, fx: &Effects, from: NodeId, pause: Pause) {
         let Self { store, links, flow, .. } = self;
-        flow.on_wave_forwarded(&fx.config.limits, store, links, from, is_for_large);
+        flow.on_wave_forwarded(&fx.config.limits, store, links, from, pause);
     }
 
     /// Frees the memory that is kept for the next messages.

@@ -9,14 +9,15 @@
 //! The *backlog* is the stored messages from the oldest one that a neighbour has not acknowledged.
 //! That neighbour *lags* if the backlog exceeds a quarter of a retention limit.
 
-use back_pressure::BackPressureState;
+use std::time::Duration;
+
+use back_pressure::{BackPressureState, RENEWAL, SLOW_RENEWAL};
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::{LinkRecord, Links};
 use super::store::{Mark, Slot, Store};
 use crate::config::{Limits, SlowPeers};
-use crate::datagram::extension::RECEIPTS;
-use crate::datagram::frame::BackPressure;
+use crate::datagram::extension::{HEADS, Pause, RECEIPTS};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
@@ -25,14 +26,32 @@ mod back_pressure;
 mod load;
 pub(super) mod send_window;
 
+/// A lag that lasts this long gets fewer waves, which would otherwise fill a narrow uplink and
+/// prolong it. Senders then resume up to a second late, which a short lag could not afford.
+const LONG_LAG: Duration = Duration::from_secs(5);
+
 /// The flow control state of one node.
 #[derive(Debug, Default)]
 pub(crate) struct FlowControl {
     pub(crate) slow_peers: SlowPeers,
     pub(crate) window: SendWindow,
-    back_pressure: BackPressureState,
-    /// The back-pressure on large messages. Allocated with its first wave.
-    large: Option<Box<BackPressureState>>,
+    /// `None` until the first pause, which most nodes never see.
+    pauses: Option<Box<Pauses>>,
+}
+
+#[derive(Debug)]
+struct Pauses {
+    /// Indexed by [`Pause`].
+    states: [BackPressureState; 3],
+    /// Since when a neighbour of this node has been lagging.
+    lag_since: Option<Monotonic>,
+}
+
+impl Default for Pauses {
+    fn default() -> Self {
+        let states = [Pause::Brief, Pause::Long, Pause::Large].map(BackPressureState::new);
+        Self { states, lag_since: None }
+    }
 }
 
 impl FlowControl {
@@ -49,7 +68,7 @@ impl FlowControl {
         self.window.on_poll(fx.now, window_max(limits));
         let backlog = backlog(store, links);
         // Closed during back-pressure, and when this node is about to signal it.
-        if self.back_pressure.is_active(fx.now) || self.must_pause_all(limits, store, backlog) {
+        if self.holds_all(fx.now) || self.must_pause_all(limits, store, backlog) {
             return 0;
         }
         self.window.available(fx, store, links, backlog, last_sent, is_short)
@@ -81,8 +100,16 @@ impl FlowControl {
         self.states().any(|state| state.holds_large_messages(now))
     }
 
+    fn holds_all(&self, now: Monotonic) -> bool {
+        self.states().any(|state| state.pause != Pause::Large && state.is_active(now))
+    }
+
     fn states(&self) -> impl Iterator<Item = &BackPressureState> {
-        [&self.back_pressure].into_iter().chain(self.large.as_deref())
+        self.pauses.iter().flat_map(|pauses| &pauses.states)
+    }
+
+    fn state(&mut self, pause: Pause) -> &mut BackPressureState {
+        &mut self.pauses.get_or_insert_default().states[pause as usize]
     }
 
     /// Sends the active waves again to a peer that is being sent an acknowledgement.
@@ -96,7 +123,7 @@ impl FlowControl {
 
     /// Replaces the timers, which may have expired, with those that are still needed.
     pub(super) fn reset_timers(&mut self, now: Monotonic) {
-        for state in [&mut self.back_pressure].into_iter().chain(self.large.as_deref_mut()) {
+        for state in self.pauses.iter_mut().flat_map(|pauses| &mut pauses.states) {
             state.clear_timer();
             state.set_timer(now);
         }
@@ -120,75 +147,63 @@ impl FlowControl {
 
     /// Signals back-pressure to all nodes if a neighbour lags, unless some node just did.
     pub(super) fn check_lag(&mut self, fx: &mut Effects, store: &mut Store, links: &Links) {
-        if !self.back_pressure.may_renew(fx.now) {
-            return;
+        let (limits, backlog) = (&fx.config.limits, backlog(store, links));
+        if self.is_lagging(limits, store, backlog) {
+            let since = *self.pauses.get_or_insert_default().lag_since.get_or_insert(fx.now);
+            let is_long = fx.now.since(since) >= LONG_LAG;
+            let pause = match self.must_pause_all(limits, store, backlog) {
+                true if is_long => Pause::Long,
+                true => Pause::Brief,
+                false => Pause::Large,
+            };
+            self.sustain(fx, links, pause, if is_long { SLOW_RENEWAL } else { RENEWAL });
+        } else if let Some(pauses) = &mut self.pauses {
+            pauses.lag_since = None;
         }
-        let backlog = backlog(store, links);
-        if self.must_pause_all(&fx.config.limits, store, backlog) {
-            self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
-            self.back_pressure.schedule_renewal(fx.now);
-        } else if self.is_lagging(&fx.config.limits, store, backlog) {
-            let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
-            if large.may_renew(fx.now) {
-                let wave = large.wave().saturating_add(1);
-                large.schedule_renewal(fx.now);
-                self.start_large_wave(fx, links, wave, None);
-            }
+        self.translate_long_pause(fx, links);
+    }
+
+    /// Starts a wave unless there has been one in about the last `interval`, and sets the timer for
+    /// the next.
+    fn sustain(&mut self, fx: &mut Effects, links: &Links, pause: Pause, interval: Duration) {
+        self.renew(fx, links, pause, interval);
+        self.state(pause).schedule_renewal(fx.now, interval);
+    }
+
+    fn renew(&mut self, fx: &mut Effects, links: &Links, pause: Pause, interval: Duration) {
+        if self.state(pause).may_renew(fx.now, interval) {
+            let wave = self.state(pause).wave().saturating_add(1);
+            self.start_wave(fx, links, pause, wave, None);
         }
     }
 
-    /// Like [`FlowControl::on_back_pressure`], for large messages.
-    pub(super) fn on_large_back_pressure(
-        &mut self,
-        fx: &mut Effects,
-        links: &Links,
-        from: NodeId,
-        wave: u64,
-    ) {
-        let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
-        if wave > large.wave() {
-            self.start_large_wave(fx, links, wave, Some(from));
-        } else if wave < large.wave() && !large.is_active(fx.now) {
-            // The peer's wave number is behind; see `on_back_pressure`.
-            large.send(fx, from);
-        }
-    }
-
-    /// Like [`FlowControl::start_wave`], for large messages.
-    fn start_large_wave(
-        &mut self,
-        fx: &mut Effects,
-        links: &Links,
-        wave: u64,
-        from: Option<NodeId>,
-    ) {
-        let large = self.large.get_or_insert_with(BackPressureState::for_large_messages);
-        large.activate(fx.now);
-        large.forward(fx, links, wave, from);
-        // A peer of an earlier release understands only the wave that holds all messages.
-        let has_legacy_peer =
-            links.alive().any(|it| fx.sessions.supports(it.node, RECEIPTS) == Some(false));
-        if has_legacy_peer && self.back_pressure.may_renew(fx.now) {
-            self.start_wave(fx, links, self.back_pressure.wave().saturating_add(1), None);
+    /// Fills a long pause with brief ones if a neighbour may be of an earlier release.
+    fn translate_long_pause(&mut self, fx: &mut Effects, links: &Links) {
+        if self.states().any(|state| state.pause == Pause::Long && state.is_active(fx.now))
+            && links.alive().any(|it| fx.sessions.supports(it.node, HEADS) != Some(true))
+        {
+            self.sustain(fx, links, Pause::Brief, RENEWAL);
         }
     }
 
     /// Handles a peer's request that all nodes pause.
-    pub(super) fn on_back_pressure(
+    pub(super) fn on_wave(
         &mut self,
         fx: &mut Effects,
         links: &Links,
         from: NodeId,
-        theirs: BackPressure,
+        pause: Pause,
+        wave: u64,
     ) {
+        let state = self.state(pause);
         // An equal number is the same wave arriving by another path, and is ignored.
-        if theirs.wave > self.back_pressure.wave() {
-            self.start_wave(fx, links, theirs.wave, Some(from));
-        } else if theirs.wave < self.back_pressure.wave() && !self.back_pressure.is_active(fx.now) {
+        if wave > state.wave() {
+            self.start_wave(fx, links, pause, wave, Some(from));
+        } else if wave < state.wave() && !state.is_active(fx.now) {
             // The peer's wave number is behind: it restarted, or two networks merged. Its waves
             // would be ignored, so send it the current number. Skip this during a pause, because on
             // a long path the reply would arrive outdated and trigger another reply.
-            self.back_pressure.send(fx, from);
+            state.send(fx, from);
         }
     }
 
@@ -200,7 +215,7 @@ impl FlowControl {
         store: &mut Store,
         links: &Links,
         from: NodeId,
-        is_for_large: bool,
+        pause: Pause,
     ) {
         let backlog = backlog(store, links);
         // Only the oldest message is examined, because a scan for each wave would be too slow.
@@ -208,10 +223,7 @@ impl FlowControl {
             && let Some(oldest) = store.at(Slot(backlog.first))
             && links.to(from).is_some_and(|record| oldest.awaits_ack_from(record.link.id))
         {
-            match &mut self.large {
-                Some(large) if is_for_large => large.skip_once(from),
-                _ => self.back_pressure.skip_once(from),
-            }
+            self.state(pause).skip_once(from);
         }
     }
 
@@ -231,23 +243,39 @@ impl FlowControl {
         // A neighbour could not keep up, and may now miss these messages permanently.
         fx.counters.limit_in_flight_evicted += evicted_in_flight;
         if evicted_in_flight > 0 && self.slow_peers == SlowPeers::Wait {
-            self.pause(fx.now);
+            self.pause(fx.now, Pause::Brief);
         }
     }
 
     /// Pauses this node and forwards `wave` to all live neighbours except `from`.
-    fn start_wave(&mut self, fx: &mut Effects, links: &Links, wave: u64, from: Option<NodeId>) {
-        self.pause(fx.now);
-        self.back_pressure.forward(fx, links, wave, from);
+    fn start_wave(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        pause: Pause,
+        wave: u64,
+        from: Option<NodeId>,
+    ) {
+        self.pause(fx.now, pause);
+        self.state(pause).forward(fx, links, wave, from);
+        let lacks_large = |node| fx.sessions.supports(node, RECEIPTS) == Some(false);
+        match pause {
+            Pause::Long => self.translate_long_pause(fx, links),
+            // One brief wave holds large messages for just as long.
+            Pause::Large if links.alive().any(|link| lacks_large(link.node)) => {
+                self.renew(fx, links, Pause::Brief, RENEWAL);
+            }
+            Pause::Large | Pause::Brief => {}
+        }
     }
 
-    /// Closes the window briefly and shrinks the next one.
-    fn pause(&mut self, now: Monotonic) {
+    /// Starts or extends a pause. If that closes the window, the next one is smaller.
+    fn pause(&mut self, now: Monotonic, pause: Pause) {
         // One pause halves the window once, however many waves extend it.
-        if !self.back_pressure.is_active(now) {
+        if pause != Pause::Large && !self.holds_all(now) {
             self.window.halve();
         }
-        self.back_pressure.activate(now);
+        self.state(pause).activate(now);
     }
 }
 

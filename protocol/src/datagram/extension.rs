@@ -37,7 +37,7 @@ pub(crate) const DATES: u8 = 32;
 /// The feature bit for the member table; see [`super::members`].
 pub(crate) const MEMBERS: u8 = 64;
 /// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
-/// and for acknowledgement delays, padding and run frames.
+/// and for acknowledgement delays, padding, run frames and long back-pressure.
 pub(crate) const HEADS: u8 = 128;
 /// All features of this release.
 pub(crate) const SUPPORTED: u8 =
@@ -79,6 +79,7 @@ const ACK_DELAY: u32 = 29;
 /// Its body is zeros, and receivers skip it.
 pub(crate) const PADDING: u32 = 30;
 // Kind 31 is defined in `frame::run`.
+const LONG_BACK_PRESSURE: u32 = 32;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,6 +116,8 @@ pub(crate) enum Extension {
     /// 29: the next echo or acknowledgement answers a datagram that waited this many microseconds
     /// on the sender's host.
     AckDelay(u32),
+    /// 32: like [`Frame::BackPressure`], but lasts longer.
+    LongBackPressure(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -263,9 +266,28 @@ pub(crate) struct Page {
     pub(crate) bytes: Vec<u8>,
 }
 
-/// Returns whether a frame is a wave of back-pressure, for all messages or for large ones.
-pub(crate) fn is_wave(frame: &Frame<'_>) -> bool {
-    matches!(frame, Frame::BackPressure(_) | Frame::Extension { kind: LARGE_BACK_PRESSURE, .. })
+/// What a wave of back-pressure asks for. Each kind numbers its waves separately.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Pause {
+    /// No new messages for 100 ms. All releases obey this.
+    #[default]
+    Brief,
+    /// No new messages for a second.
+    Long,
+    /// No new large messages for a second.
+    Large,
+}
+
+impl Pause {
+    /// Returns `None` if the frame is no wave.
+    pub(crate) fn of(frame: &Frame<'_>) -> Option<Self> {
+        match frame {
+            Frame::BackPressure(_) => Some(Self::Brief),
+            Frame::Extension { kind: LONG_BACK_PRESSURE, .. } => Some(Self::Long),
+            Frame::Extension { kind: LARGE_BACK_PRESSURE, .. } => Some(Self::Large),
+            _ => None,
+        }
+    }
 }
 
 impl Extension {
@@ -279,6 +301,7 @@ impl Extension {
             Self::Clock(reading) => (CLOCK_READING, codec::encode(reading)),
             Self::Receipt(verdict, ids) => (RECEIPT, codec::encode(&(verdict, ids))),
             Self::LargeBackPressure(wave) => (LARGE_BACK_PRESSURE, codec::encode(wave)),
+            Self::LongBackPressure(wave) => (LONG_BACK_PRESSURE, codec::encode(wave)),
             Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
             Self::StoreSummary(summary) => (STORE_SUMMARY, codec::encode(summary)),
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
@@ -303,6 +326,7 @@ impl Extension {
             CLOCK_READING => Self::Clock(prefix(body)?),
             RECEIPT => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
             LARGE_BACK_PRESSURE => Self::LargeBackPressure(prefix(body)?),
+            LONG_BACK_PRESSURE => Self::LongBackPressure(prefix(body)?),
             EVICTED_DATES => Self::Dates(prefix(body)?),
             STORE_SUMMARY => Self::StoreSummary(prefix(body)?),
             STORE_ACK => Self::StoreAck(prefix(body)?),
@@ -321,6 +345,7 @@ impl Extension {
             Self::Capabilities(_)
             | Self::Clock(_)
             | Self::LargeBackPressure(_)
+            | Self::LongBackPressure(_)
             | Self::StoreSummary(_)
             | Self::StoreAck(_)
             | Self::CatchingUp(_)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::datagram::extension::CUSTOM_SIGNAL;
+use crate::datagram::extension::{CUSTOM_SIGNAL, Pause};
 use crate::datagram::frame::{self, Frame, Rumor, Signal};
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::set::IdRange;
@@ -92,6 +92,7 @@ fn classify(sender: NodeId, frame: &Frame<'_>) -> (&'static str, Vec<MessageId>)
             return (signal_kind(*signal), about.iter().map(|about| about.id).collect());
         }
         Frame::Extension { kind: CUSTOM_SIGNAL, .. } => "signal",
+        Frame::Extension { .. } if Pause::of(frame).is_some() => "back-pressure",
         Frame::Extension { kind, body } => match TransferFrame::decode(sender, *kind, body) {
             Some(TransferFrame::Annotated(rumor)) => return classify_copy(&rumor),
             Some(TransferFrame::Copy { rumor, .. }) => return ("manifest", vec![rumor.id]),

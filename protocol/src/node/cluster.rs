@@ -233,6 +233,7 @@ impl Node {
             }
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
             Extension::LargeBackPressure(_)
+            | Extension::LongBackPressure(_)
             | Extension::Dates(_)
             | Extension::StoreSummary(_)
             | Extension::StoreAck(_)

@@ -137,6 +137,7 @@ impl Input<'_> {
                 stamp: self.skewed_u64(),
             }),
             9 => Extension::Dates((0..self.below(4)).map(|_| self.dated()).collect()),
+            8 if self.flag() => Extension::LongBackPressure(self.skewed_u64()),
             8 => Extension::LargeBackPressure(self.skewed_u64()),
             7 => {
                 let verdict = [Verdict::Refused, Verdict::Stopping, Verdict::Kept];

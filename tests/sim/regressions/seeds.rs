@@ -158,3 +158,9 @@ fn unpacked_frames_on_long_paths_stay_quiet() {
 fn dequeued_copy_is_no_proof_of_a_working_link() {
     run(1_798_586_565_208, &ALL[..21]);
 }
+
+/// Back-pressure took a third of the 128 kbit/s uplink over which a large message had to leave.
+#[test]
+fn back_pressure_leaves_room_on_a_narrow_uplink() {
+    run(1_798_582_698_826, &ALL[..21]);
+}

@@ -234,6 +234,7 @@ fn skips_same_extensions_as_node() {
         "gossip.catching_up",
         "gossip.caught_up",
         "gossip.ack_delay",
+        "gossip.long_back_pressure",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -1,4 +1,4 @@
-//! Receipts, and back-pressure on large messages.
+//! Receipts, and the extensions for back-pressure.
 //!
 //! A receipt is an extension frame that reports on a message: the sender refused it, holds it but
 //! is stopping, or will keep it.
@@ -28,10 +28,12 @@ fn only_running_node_confirms_keeping_a_message() {
     assert_eq!(fixture.feed(8, RECEIPT_STOPPING), []);
 }
 
-/// A request to pause large messages is forwarded to the other neighbour, but only the first time.
+/// A request to pause is forwarded to the other neighbour, but only the first time.
 #[test]
-fn large_back_pressure_is_forwarded() {
+fn back_pressure_is_forwarded() {
     let mut fixture = Fixture::new().joined();
-    assert_eq!(fixture.feed(8, LARGE_BACK_PRESSURE), [(addr(10), hex(LARGE_BACK_PRESSURE))]);
-    assert_eq!(fixture.feed(10, LARGE_BACK_PRESSURE), []);
+    for request in [LARGE_BACK_PRESSURE, LONG_BACK_PRESSURE] {
+        assert_eq!(fixture.feed(8, request), [(addr(10), hex(request))]);
+        assert_eq!(fixture.feed(10, request), []);
+    }
 }

@@ -5,36 +5,37 @@
 //! waves, and a node obeys and forwards only a wave that is newer than all it has seen. No request
 //! therefore circulates forever, and simultaneous requests merge.
 //!
-//! If the lag is due to large messages, only large messages are paused. The waves of that pause are
-//! numbered separately.
+//! The cause and the age of the lag decide the kind of [`Pause`].
 
 use std::time::Duration;
 
 use crate::broadcast::links::Links;
-use crate::datagram::extension::{Extension, RECEIPTS};
+use crate::datagram::extension::{Extension, HEADS, Pause, RECEIPTS};
 use crate::datagram::frame::{BackPressure, Frame};
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
-/// How long one wave keeps the send windows closed.
+/// How long a brief wave keeps the send windows closed.
 pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
-/// How long before its end a wave may be renewed. Renewing earlier would only add frames.
-const RENEWED_BEFORE: Duration = Duration::from_millis(75);
+/// How long the other waves last. A brief one also holds large messages for this long: a wave may
+/// be late or lost, and each gap between waves would otherwise admit one.
+const LONG_PAUSE: Duration = Duration::from_secs(1);
 
-/// How much longer a large message waits after a pause. A wave may be late or lost, and each gap
-/// between waves would otherwise admit a large message.
-const LARGE_MESSAGES_WAIT: Duration = Duration::from_millis(900);
+/// The interval between waves, at first and during a long lag.
+pub(super) const RENEWAL: Duration = Duration::from_millis(50);
+pub(super) const SLOW_RENEWAL: Duration = Duration::from_millis(250);
+/// How much earlier a node that is awake anyway renews a wave.
+const RENEWAL_SLACK: Duration = Duration::from_millis(25);
 
-/// The back-pressure that this node is under.
+/// One kind of back-pressure that this node is under.
 #[derive(Debug, Default)]
 pub(in crate::broadcast) struct BackPressureState {
-    /// Whether this back-pressure pauses only large messages.
-    is_for_large: bool,
-    /// The send window is closed until this time.
-    until: Monotonic,
-    /// When the last wave that this node started has to be renewed.
+    pub(super) pause: Pause,
+    /// When the pause was last started or extended.
+    activated_at: Option<Monotonic>,
+    /// When this node has to start the next wave, if it still needs the pause.
     renew_at: Monotonic,
     /// The newest wave seen.
     wave: u64,
@@ -45,22 +46,30 @@ pub(in crate::broadcast) struct BackPressureState {
 }
 
 impl BackPressureState {
-    pub(super) fn for_large_messages() -> Box<Self> {
-        Box::new(Self { is_for_large: true, ..Self::default() })
+    pub(super) fn new(pause: Pause) -> Self {
+        Self { pause, ..Self::default() }
+    }
+
+    /// Returns the time at `delay` after the last activation, or zero if there was none.
+    fn after(&self, delay: Duration) -> Monotonic {
+        self.activated_at.map_or(Monotonic(0), |at| at + delay)
+    }
+
+    fn until(&self) -> Monotonic {
+        self.after(if self.pause == Pause::Brief { BACK_PRESSURE_FOR } else { LONG_PAUSE })
     }
 
     pub(super) fn is_active(&self, now: Monotonic) -> bool {
-        now < self.until
+        now < self.until()
     }
 
     pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
-        let has_ever_paused = self.until > Monotonic(0);
-        has_ever_paused && now < self.until + LARGE_MESSAGES_WAIT
+        now < self.after(LONG_PAUSE)
     }
 
-    /// Returns whether the pause is over, or so near its end that a new wave is worth sending.
-    pub(super) fn may_renew(&self, now: Monotonic) -> bool {
-        !self.is_active(now + RENEWED_BEFORE)
+    /// Returns whether the last wave is old enough that a new one is worth sending.
+    pub(super) fn may_renew(&self, now: Monotonic, interval: Duration) -> bool {
+        now + RENEWAL_SLACK >= self.after(interval)
     }
 
     pub(super) fn wave(&self) -> u64 {
@@ -73,13 +82,13 @@ impl BackPressureState {
         if !self.is_active(now) {
             self.skipped.clear();
         }
-        self.until = now + BACK_PRESSURE_FOR;
+        self.activated_at = Some(now);
         self.set_timer(now);
     }
 
-    /// Wakes the node that started a wave in time to renew it before it ends anywhere.
-    pub(super) fn schedule_renewal(&mut self, now: Monotonic) {
-        self.renew_at = now + BACK_PRESSURE_FOR / 2;
+    /// Wakes this node in time to renew the last wave before it ends anywhere.
+    pub(super) fn schedule_renewal(&mut self, now: Monotonic, interval: Duration) {
+        self.renew_at = self.after(interval);
         self.set_timer(now);
     }
 
@@ -121,13 +130,16 @@ impl BackPressureState {
         }
     }
 
-    /// Sends the current wave to a peer, unless it is for large messages and the peer lacks that
-    /// feature.
+    /// Sends the current wave to a peer that supports its kind.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
-        if self.is_for_large {
-            // Large waves are part of the `RECEIPTS` feature.
-            match fx.sessions.supports(to, RECEIPTS) {
-                Some(true) => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
+        let extension = match self.pause {
+            Pause::Brief => None,
+            Pause::Long => Some((HEADS, Extension::LongBackPressure(self.wave))),
+            Pause::Large => Some((RECEIPTS, Extension::LargeBackPressure(self.wave))),
+        };
+        if let Some((feature, extension)) = extension {
+            match fx.sessions.supports(to, feature) {
+                Some(true) => fx.send_signal(to, &extension),
                 Some(false) => return,
                 // The peer's features are unknown. Ask for them, so that it gets the next wave.
                 None => return fx.send(to, &fx.capability_probe()),
@@ -149,7 +161,7 @@ impl BackPressureState {
     /// Sets the timer to the renewal or the end of the pause, if there is one.
     pub(super) fn set_timer(&mut self, now: Monotonic) {
         if self.is_active(now) {
-            self.timer.at(if self.renew_at > now { self.renew_at } else { self.until });
+            self.timer.at(if self.renew_at > now { self.renew_at } else { self.until() });
         }
     }
 }
@@ -165,7 +177,13 @@ mod tests {
 
     fn start_wave_at(node: &mut Node, now: Now, wave: u64) {
         node.fx.set_time(now);
-        node.broadcast.flow.start_wave(&mut node.fx, &node.broadcast.links, wave, None);
+        node.broadcast.flow.start_wave(
+            &mut node.fx,
+            &node.broadcast.links,
+            Pause::Brief,
+            wave,
+            None,
+        );
     }
 
     /// Three waves, 60 ms apart, each extend the pause of node 1. Its next deadline must be no
@@ -181,7 +199,10 @@ mod tests {
         let now = network.now();
         let node = network.node(1);
         assert_eq!(node.send_window(now), 0);
-        assert!(node.deadline().is_some_and(|due| due <= node.broadcast.flow.back_pressure.until));
+        assert!(
+            node.deadline()
+                .is_some_and(|due| due <= node.broadcast.flow.state(Pause::Brief).until())
+        );
     }
 
     fn windows_open(network: &mut TestNetwork) -> Vec<bool> {
@@ -208,12 +229,48 @@ mod tests {
         assert_eq!(network.count(|c| c.back_pressure_sent), 4, "an old wave gets a reply");
     }
 
+    /// In a line of four, node 1 gets none of node 2's messages. Node 4 must be held without a
+    /// break, also if it knows only brief waves.
+    #[test]
+    fn long_lag_holds_senders_with_few_waves() {
+        for is_old in [false, true] {
+            let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
+                config.limits_mut().messages_max = 16;
+                std::sync::Arc::make_mut(&mut config.spreading).healing = false;
+            });
+            network.run(SECOND * 3);
+            if is_old {
+                network.node(3).fx.sessions.set_features(NodeId(4), 0);
+            }
+            network.filter = Box::new(|_, to, frames| {
+                to != 1 || !frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)))
+            });
+            (0..8).for_each(|_| _ = network.send(2, "banana"));
+            let is_held_after = |network: &mut TestNetwork, time| {
+                network.run(time);
+                let now = network.now();
+                network.node(4).send_window(now) == 0
+            };
+            network.run(SECOND);
+            let [_, waves] = [(); 2].map(|()| {
+                let before = network.node(2).fx.counters.back_pressure_sent;
+                assert!((0..1_000).all(|_| is_held_after(&mut network, SECOND / 100)), "{is_old}");
+                network.node(2).fx.counters.back_pressure_sent - before
+            });
+            assert!(is_old || waves <= 100, "{waves} waves to two neighbours in ten seconds");
+
+            network.filter = Box::new(|_, _, _| true);
+            assert!(!is_held_after(&mut network, SECOND * 10));
+            assert_eq!(network.stored_count(1), 8);
+        }
+    }
+
     #[test]
     fn restarted_node_resynchronises_wave() {
         let mut network = TestNetwork::ring(3);
         network.run(SECOND);
         for node in [2, 3] {
-            network.node(node).broadcast.flow.back_pressure.wave = 1_000;
+            network.node(node).broadcast.flow.state(Pause::Brief).wave = 1_000;
         }
         // Node 1 counts from 1, as after a restart. The replies give it the current number.
         let now = network.now();
@@ -222,7 +279,7 @@ mod tests {
 
         // Its next wave is obeyed.
         let now = network.now();
-        let wave = network.node(1).broadcast.flow.back_pressure.wave;
+        let wave = network.node(1).broadcast.flow.state(Pause::Brief).wave;
         start_wave_at(network.node(1), now, wave + 1);
         network.run(Duration::from_millis(10));
         assert_eq!(windows_open(&mut network), [false; 3]);
