@@ -118,13 +118,15 @@ impl Node {
         for link in broadcast.links.alive().collect::<Vec<_>>() {
             self.compare_clock_on(link);
         }
-        let Self { fx, clocks: Some(clocks), report_once, .. } = self else { return };
+        let Self { fx, broadcast, clocks: Some(clocks), report_once, .. } = self else { return };
         if let Some(lead) = lead.filter(|lead| *lead > CLOCK_TOLERANCE) {
             report_once.on_stamps_ahead(lead);
         }
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let may_reply = |node| fx.sessions.supports(node, CLOCKS) != Some(false);
-        let offset = clocks.offset_from_majority(fx.now(), may_reply);
+        // Joining links count too, or the first neighbour to come up would be a majority.
+        let neighbours = broadcast.links.iter().map(|record| record.link.node);
+        let voters = neighbours.filter(|node| fx.sessions.supports(*node, CLOCKS) != Some(false));
+        let offset = clocks.offset_from_majority(fx.now(), voters);
         fx.counters.clock_ahead_us = micros(magnitude(offset.max(0)));
         fx.counters.clock_behind_us = micros(magnitude(offset.min(0)));
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
@@ -208,10 +210,9 @@ impl Node {
 impl Clocks {
     /// Returns the offset that more than half of the neighbours confirm, so that a node with one
     /// wrong neighbour among right ones is not blamed. Those that have yet to reply count as 0.
-    fn offset_from_majority(&self, now: Now, may_reply: impl Fn(NodeId) -> bool) -> i128 {
-        let peers = self.peers.iter().filter(|(node, _)| may_reply(**node));
-        let mut offsets: Vec<i128> =
-            peers.map(|(_, peer)| peer.sample.map_or(0, |sample| sample.offset(now))).collect();
+    fn offset_from_majority(&self, now: Now, voters: impl Iterator<Item = NodeId>) -> i128 {
+        let offset = |node| Some(self.peers.get(&node)?.sample?.offset(now));
+        let mut offsets: Vec<i128> = voters.map(|node| offset(node).unwrap_or(0)).collect();
         offsets.sort_unstable();
         let Some(last) = offsets.len().checked_sub(1) else { return 0 };
         // The median. With an even count, the value between the middle two that is nearest to zero.
@@ -245,6 +246,25 @@ fn magnitude(nanos: i128) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::network::{TestNetwork, addr};
+
+    /// Node 2's clock is a day ahead. Node 1 is blamed only if it has no other neighbour.
+    #[test]
+    fn joining_neighbours_count_towards_majority() {
+        for (links, is_blamed) in [(&[(1, 2)][..], true), (&[(1, 2), (1, 3)], false)] {
+            let mut network = TestNetwork::with_links(3, links);
+            network.kill(3);
+            network.run(Duration::from_millis(100));
+            let now = network.now();
+            let (asked_at, wall) = (now.monotonic, Wall(now.wall.0 + 86_400_000_000_000));
+            let node = network.node(1);
+            node.fx.set_time(now);
+            for is_reply in [false, true] {
+                node.on_clock(addr(2), ClockReading { is_reply, asked_at, wall, stamp: wall.0 });
+            }
+            assert_eq!(node.fx.counters.clock_behind_us > 0, is_blamed);
+        }
+    }
 
     #[test]
     fn first_reply_is_no_majority() {
@@ -255,10 +275,10 @@ mod tests {
         let peers = [(1, sample), (2, None), (3, None)]
             .map(|(node, sample)| (NodeId(node), PeerClock { sample, ..PeerClock::default() }));
         let mut clocks = Clocks { peers: peers.into(), ..Clocks::default() };
-        assert_eq!(clocks.offset_from_majority(now, |_| true), 0);
+        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId)), 0);
         // Node 1 is a majority if the others cannot reply. So are two replies out of three.
-        assert_eq!(clocks.offset_from_majority(now, |node| node == NodeId(1)), -5_000);
+        assert_eq!(clocks.offset_from_majority(now, [NodeId(1)].into_iter()), -5_000);
         clocks.peers.get_mut(&NodeId(2)).unwrap().sample = sample;
-        assert_eq!(clocks.offset_from_majority(now, |_| true), -5_000);
+        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId)), -5_000);
     }
 }
