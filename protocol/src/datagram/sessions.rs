@@ -594,11 +594,11 @@ impl Sessions {
         (!must_wait && self.poll_encryption(config.node, index, now)).then_some(index)
     }
 
-    /// Notes a peer's incarnation that was proved outside a session. If the session is with another
-    /// one, frames wait for a new handshake instead of being lost.
+    /// Notes a peer's incarnation that was proved outside a session. If the session is with an
+    /// earlier one, frames wait for a new handshake instead of being lost.
     pub(crate) fn on_identified(&mut self, now: Monotonic, peer: Origin) {
         if let Ok(index) = self.index_of(peer.node)
-            && self.peers[index].incarnation() != peer.incarnation
+            && self.peers[index].incarnation() < peer.incarnation
         {
             self.peers[index].handshake_state().restart_seen_at = Some(now);
         }
