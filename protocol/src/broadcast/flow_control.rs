@@ -11,13 +11,13 @@
 
 use std::time::Duration;
 
-use back_pressure::{BackPressureState, RENEWAL, SLOW_RENEWAL};
+use back_pressure::{BackPressureState, LONG_PAUSE, RENEWAL, SLOW_RENEWAL};
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::{LinkRecord, Links};
 use super::store::{Mark, Slot, Store};
 use crate::config::{Limits, SlowPeers};
-use crate::datagram::extension::{HEADS, Pause, RECEIPTS};
+use crate::datagram::extension::Pause;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
@@ -28,7 +28,7 @@ pub(super) mod send_window;
 
 /// A lag that lasts this long gets fewer waves, which would otherwise fill a narrow uplink and
 /// prolong it. Senders then resume up to a second late, which a short lag could not afford.
-const LONG_LAG: Duration = Duration::from_secs(5);
+const LONG_LAG: Duration = Duration::from_secs(10);
 
 /// The flow control state of one node.
 #[derive(Debug, Default)]
@@ -43,8 +43,8 @@ pub(crate) struct FlowControl {
 struct Pauses {
     /// Indexed by [`Pause`].
     states: [BackPressureState; 3],
-    /// Since when a neighbour of this node has been lagging.
-    lag_since: Option<Monotonic>,
+    /// Since when a neighbour of this node has been lagging, and whether that pauses all messages.
+    lag_since: Option<(Monotonic, bool)>,
 }
 
 impl Default for Pauses {
@@ -149,39 +149,40 @@ impl FlowControl {
     pub(super) fn check_lag(&mut self, fx: &mut Effects, store: &mut Store, links: &Links) {
         let (limits, backlog) = (&fx.config.limits, backlog(store, links));
         if self.is_lagging(limits, store, backlog) {
-            let since = *self.pauses.get_or_insert_default().lag_since.get_or_insert(fx.now);
-            let is_long = fx.now.since(since) >= LONG_LAG;
-            let pause = match self.must_pause_all(limits, store, backlog) {
-                true if is_long => Pause::Long,
-                true => Pause::Brief,
-                false => Pause::Large,
-            };
-            self.sustain(fx, links, pause, if is_long { SLOW_RENEWAL } else { RENEWAL });
+            let is_for_all = self.must_pause_all(limits, store, backlog);
+            let lag_since = &mut self.pauses.get_or_insert_default().lag_since;
+            lag_since.take_if(|(_, was_for_all)| *was_for_all != is_for_all);
+            let age = fx.now.since(lag_since.get_or_insert((fx.now, is_for_all)).0);
+            let [first, later] =
+                if is_for_all { [Pause::Brief, Pause::Long] } else { [Pause::Large; 2] };
+            if age >= LONG_LAG {
+                self.sustain(fx, links, later, SLOW_RENEWAL);
+            }
+            // They overlap, because the first long wave may be lost or have too low a number.
+            if age < LONG_LAG + LONG_PAUSE {
+                self.sustain(fx, links, first, RENEWAL);
+            }
         } else if let Some(pauses) = &mut self.pauses {
             pauses.lag_since = None;
         }
-        self.translate_long_pause(fx, links);
+        self.translate(fx, links);
     }
 
     /// Starts a wave unless there has been one in about the last `interval`, and sets the timer for
     /// the next.
     fn sustain(&mut self, fx: &mut Effects, links: &Links, pause: Pause, interval: Duration) {
-        self.renew(fx, links, pause, interval);
-        self.state(pause).schedule_renewal(fx.now, interval);
-    }
-
-    fn renew(&mut self, fx: &mut Effects, links: &Links, pause: Pause, interval: Duration) {
         if self.state(pause).may_renew(fx.now, interval) {
             let wave = self.state(pause).wave().saturating_add(1);
             self.start_wave(fx, links, pause, wave, None);
         }
+        self.state(pause).schedule_renewal(fx.now, interval);
     }
 
-    /// Fills a long pause with brief ones if a neighbour may be of an earlier release.
-    fn translate_long_pause(&mut self, fx: &mut Effects, links: &Links) {
-        if self.states().any(|state| state.pause == Pause::Long && state.is_active(fx.now))
-            && links.alive().any(|it| fx.sessions.supports(it.node, HEADS) != Some(true))
-        {
+    /// Fills a pause with brief waves if a neighbour of an earlier release does not know its kind.
+    fn translate(&mut self, fx: &mut Effects, links: &Links) {
+        let lacks =
+            |feature| links.alive().any(|it| fx.sessions.supports(it.node, feature) == Some(false));
+        if self.states().any(|it| it.is_active(fx.now) && it.pause.feature().is_some_and(lacks)) {
             self.sustain(fx, links, Pause::Brief, RENEWAL);
         }
     }
@@ -258,14 +259,8 @@ impl FlowControl {
     ) {
         self.pause(fx.now, pause);
         self.state(pause).forward(fx, links, wave, from);
-        let lacks_large = |node| fx.sessions.supports(node, RECEIPTS) == Some(false);
-        match pause {
-            Pause::Long => self.translate_long_pause(fx, links),
-            // One brief wave holds large messages for just as long.
-            Pause::Large if links.alive().any(|link| lacks_large(link.node)) => {
-                self.renew(fx, links, Pause::Brief, RENEWAL);
-            }
-            Pause::Large | Pause::Brief => {}
+        if pause != Pause::Brief {
+            self.translate(fx, links);
         }
     }
 

@@ -279,6 +279,15 @@ pub(crate) enum Pause {
 }
 
 impl Pause {
+    /// The feature bit that a receiver needs.
+    pub(crate) fn feature(self) -> Option<u8> {
+        match self {
+            Self::Brief => None,
+            Self::Long => Some(HEADS),
+            Self::Large => Some(RECEIPTS),
+        }
+    }
+
     /// Returns `None` if the frame is no wave.
     pub(crate) fn of(frame: &Frame<'_>) -> Option<Self> {
         match frame {

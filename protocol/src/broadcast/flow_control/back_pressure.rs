@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use crate::broadcast::links::Links;
-use crate::datagram::extension::{Extension, HEADS, Pause, RECEIPTS};
+use crate::datagram::extension::{Extension, Pause};
 use crate::datagram::frame::{BackPressure, Frame};
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -21,7 +21,7 @@ use crate::time::timers::Due;
 pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
 /// How long the other waves last. A brief one also holds large messages for this long: a wave may
 /// be late or lost, and each gap between waves would otherwise admit one.
-const LONG_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 /// The interval between waves, at first and during a long lag.
 pub(super) const RENEWAL: Duration = Duration::from_millis(50);
@@ -132,20 +132,16 @@ impl BackPressureState {
 
     /// Sends the current wave to a peer that supports its kind.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
-        let extension = match self.pause {
-            Pause::Brief => None,
-            Pause::Long => Some((HEADS, Extension::LongBackPressure(self.wave))),
-            Pause::Large => Some((RECEIPTS, Extension::LargeBackPressure(self.wave))),
-        };
-        if let Some((feature, extension)) = extension {
-            match fx.sessions.supports(to, feature) {
-                Some(true) => fx.send_signal(to, &extension),
-                Some(false) => return,
-                // The peer's features are unknown. Ask for them, so that it gets the next wave.
-                None => return fx.send(to, &fx.capability_probe()),
-            }
-        } else {
-            fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave }));
+        match self.pause.feature().map_or(Some(true), |it| fx.sessions.supports(to, it)) {
+            Some(true) => {}
+            Some(false) => return,
+            // The peer's features are unknown. Ask for them, so that it gets the next wave.
+            None => return fx.send(to, &fx.capability_probe()),
+        }
+        match self.pause {
+            Pause::Brief => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
+            Pause::Long => fx.send_signal(to, &Extension::LongBackPressure(self.wave)),
+            Pause::Large => fx.send_signal(to, &Extension::LargeBackPressure(self.wave)),
         }
         fx.counters.back_pressure_sent += 1;
     }
@@ -230,7 +226,7 @@ mod tests {
     }
 
     /// In a line of four, node 1 gets none of node 2's messages. Node 4 must be held without a
-    /// break, also if it knows only brief waves.
+    /// break, also if it knows only brief waves, and although node 2's long waves start too low.
     #[test]
     fn long_lag_holds_senders_with_few_waves() {
         for is_old in [false, true] {
@@ -239,6 +235,7 @@ mod tests {
                 std::sync::Arc::make_mut(&mut config.spreading).healing = false;
             });
             network.run(SECOND * 3);
+            network.node(3).broadcast.flow.state(Pause::Long).wave = 1_000;
             if is_old {
                 network.node(3).fx.sessions.set_features(NodeId(4), 0);
             }
@@ -252,7 +249,7 @@ mod tests {
                 network.node(4).send_window(now) == 0
             };
             network.run(SECOND);
-            let [_, waves] = [(); 2].map(|()| {
+            let [.., waves] = [(); 3].map(|()| {
                 let before = network.node(2).fx.counters.back_pressure_sent;
                 assert!((0..1_000).all(|_| is_held_after(&mut network, SECOND / 100)), "{is_old}");
                 network.node(2).fx.counters.back_pressure_sent - before
