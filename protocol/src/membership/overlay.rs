@@ -273,7 +273,12 @@ impl Membership {
         }
     }
 
-    /// Requests links to nodes of the sample, if this node has too few; see [`LINKS_MIN`].
+    /// The fewest links that this node should have; see [`LINKS_MIN`].
+    pub(crate) fn links_min(&self) -> usize {
+        self.overlay.configured_degree.min(LINKS_MIN)
+    }
+
+    /// Requests links to nodes of the sample, if this node has too few.
     fn request_links_from_sample(&mut self, fx: &mut Effects) {
         // A link request is overdue once `liveness` has stopped flow control from waiting for it.
         // It still counts as a link, since the peer may yet answer. But if this node has only
@@ -282,7 +287,7 @@ impl Membership {
             |peer: &Peer| matches!(peer.status, PeerStatus::Joining { .. }) && !peer.awaited;
         let are_all_overdue = self.peers.linked().all(is_overdue);
         let linked = if are_all_overdue { 0 } else { self.peers.linked().count() };
-        let wanted = self.overlay.configured_degree.min(LINKS_MIN);
+        let wanted = self.links_min();
         if linked >= wanted || self.sample.list.is_empty() {
             return;
         }

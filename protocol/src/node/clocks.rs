@@ -123,10 +123,9 @@ impl Node {
             report_once.on_stamps_ahead(lead);
         }
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        // Joining links count too, or the first neighbour to come up would be a majority.
         let neighbours = broadcast.links.iter().map(|record| record.link.node);
         let voters = neighbours.filter(|node| fx.sessions.supports(*node, CLOCKS) != Some(false));
-        let offset = clocks.offset_from_majority(fx.now(), voters);
+        let offset = clocks.offset_from_majority(fx.now(), voters, self.membership.links_min());
         fx.counters.clock_ahead_us = micros(magnitude(offset.max(0)));
         fx.counters.clock_behind_us = micros(magnitude(offset.min(0)));
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
@@ -210,11 +209,20 @@ impl Node {
 impl Clocks {
     /// Returns the offset that more than half of the neighbours confirm, so that a node with one
     /// wrong neighbour among right ones is not blamed. Those that have yet to reply count as 0.
-    fn offset_from_majority(&self, now: Now, voters: impl Iterator<Item = NodeId>) -> i128 {
+    /// Fewer than `quorum` voters decide nothing: while links change, the wrong one may be alone.
+    fn offset_from_majority(
+        &self,
+        now: Now,
+        voters: impl Iterator<Item = NodeId>,
+        quorum: usize,
+    ) -> i128 {
         let offset = |node| Some(self.peers.get(&node)?.sample?.offset(now));
         let mut offsets: Vec<i128> = voters.map(|node| offset(node).unwrap_or(0)).collect();
+        if offsets.len() < quorum.max(1) {
+            return 0;
+        }
         offsets.sort_unstable();
-        let Some(last) = offsets.len().checked_sub(1) else { return 0 };
+        let last = offsets.len() - 1;
         // The median. With an even count, the value between the middle two that is nearest to zero.
         0.clamp(offsets[last / 2], offsets[last.div_ceil(2)])
     }
@@ -248,13 +256,24 @@ mod tests {
     use super::*;
     use crate::testing::network::{TestNetwork, addr};
 
-    /// Node 2's clock is a day ahead. Node 1 is blamed only if it has no other neighbour.
+    /// Node 2's clock is a day ahead. Node 1 is blamed only if it was given no other neighbour,
+    /// and not while node 3 has yet to answer, has dropped the link or has left.
     #[test]
-    fn joining_neighbours_count_towards_majority() {
-        for (links, is_blamed) in [(&[(1, 2)][..], true), (&[(1, 2), (1, 3)], false)] {
+    fn one_wrong_neighbour_of_two_is_never_a_majority() {
+        let both = [(1, 2), (1, 3)];
+        for (links, from_third, is_blamed) in [
+            (&both[..1], None, true),
+            (&both, None, false),
+            (&both, Some(Frame::Unlink), false),
+            (&both, Some(Frame::Leave), false),
+        ] {
             let mut network = TestNetwork::with_links(3, links);
             network.kill(3);
             network.run(Duration::from_millis(100));
+            if let Some(frame) = from_third {
+                network.feed(1, 3, &[frame]);
+                assert_eq!(network.node(1).broadcast.links.len(), 1);
+            }
             let now = network.now();
             let (asked_at, wall) = (now.monotonic, Wall(now.wall.0 + 86_400_000_000_000));
             let node = network.node(1);
@@ -275,10 +294,10 @@ mod tests {
         let peers = [(1, sample), (2, None), (3, None)]
             .map(|(node, sample)| (NodeId(node), PeerClock { sample, ..PeerClock::default() }));
         let mut clocks = Clocks { peers: peers.into(), ..Clocks::default() };
-        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId)), 0);
-        // Node 1 is a majority if the others cannot reply. So are two replies out of three.
-        assert_eq!(clocks.offset_from_majority(now, [NodeId(1)].into_iter()), -5_000);
+        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId), 2), 0);
+        // Node 1 is a majority if it is the only neighbour. So are two replies out of three.
+        assert_eq!(clocks.offset_from_majority(now, [NodeId(1)].into_iter(), 1), -5_000);
         clocks.peers.get_mut(&NodeId(2)).unwrap().sample = sample;
-        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId)), -5_000);
+        assert_eq!(clocks.offset_from_majority(now, (1..=3).map(NodeId), 2), -5_000);
     }
 }
