@@ -73,6 +73,8 @@ pub(crate) struct Downloads {
     /// Messages that have lost their last complete source, so that repair has to find another. The
     /// coordinator takes them in `release_orphans`.
     pub(super) orphaned: Vec<MessageId>,
+    /// The latest abandoned messages, each with its [`Download::stalled_at`], oldest first.
+    abandoned: VecDeque<(MessageId, u32)>,
 }
 
 /// The number of incomplete messages, how many of them are being fetched, and the payload bytes
@@ -193,6 +195,8 @@ impl Downloads {
         let download = self.by_id.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
         download.reminded_at = fx.now;
+        let earlier = self.abandoned.iter().position(|(other, _)| *other == id);
+        download.stalled_at = earlier.and_then(|index| Some(self.abandoned.remove(index)?.1));
         let manifest = download.manifest;
         for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
             used.active += 1;
@@ -223,6 +227,7 @@ impl Downloads {
             if is_first_of_sender
                 && download.progress_at > download.reminded_at
                 && now.since(download.reminded_at) >= REMINDER_INTERVAL
+                && download.may_announce()
                 && is_overtaken(*id)
             {
                 download.reminded_at = now;
@@ -397,8 +402,13 @@ impl Downloads {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.by_id.is_empty() && self.orphaned.is_empty()
+    /// Forgets the peers' rates if no message is incomplete. Returns whether nothing is left.
+    pub(super) fn clear_if_idle(&mut self) -> bool {
+        let is_idle = self.by_id.is_empty() && self.orphaned.is_empty();
+        if is_idle {
+            *self = Self { abandoned: std::mem::take(&mut self.abandoned), ..Self::default() };
+        }
+        is_idle && self.abandoned.is_empty()
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
@@ -422,12 +432,18 @@ impl Downloads {
 
     /// Drops a stalled download, and the waiting ones that only the same peer has announced.
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
-        let Some(owner) = self.by_id.get(&id).map(|download| download.owner) else { return };
+        let Some(download @ &Download { owner, stalled_at, .. }) = self.by_id.get(&id) else {
+            return;
+        };
+        if self.abandoned.len() == DOWNLOADS_MAX {
+            self.abandoned.pop_front();
+        }
+        self.abandoned.push_back((id, download.missing().min(stalled_at.unwrap_or(u32::MAX))));
         // A waiting download for which the owner is a complete source is normally kept. It is
         // dropped too if the owner is unreliable even as a complete source: the stalled download
         // had a complete source, and the owner has stopped supplying chunks.
         let is_silent = |peer: &Supplier| fx.now.since(peer.supplied_at) > ABANDON_AFTER;
-        let had_complete_source = self.by_id[&id].has_complete_source();
+        let had_complete_source = download.has_complete_source();
         let is_owner_unreliable =
             had_complete_source && self.peers.get(&owner).is_none_or(is_silent);
         let has_no_other_source = |id: &MessageId| {
@@ -455,7 +471,7 @@ impl Downloads {
         if fx.now.since(alive_at) > stall_timeout {
             return self.abandon(fx, id);
         }
-        let missing = download.body.as_ref().map_or(0, |body| body.missing.len());
+        let missing = download.missing();
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
         let (node, timeout) = (request.node, links.answer_timeout(fx, request.node));
 

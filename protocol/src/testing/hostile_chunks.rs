@@ -206,6 +206,24 @@ fn incomplete_messages_are_bounded_and_expire() {
     }
 }
 
+#[test]
+fn abandoned_message_is_announced_again_only_if_a_peer_has_it() {
+    let mut attack = Attack::new();
+    let (id, manifest) = (forged_id(1), attack.false_manifest(HONEST_BYTES));
+    for (is_complete, passed_on) in [(false, 1), (false, 0), (false, 0), (true, 1)] {
+        if is_complete {
+            attack.send_copy(id, manifest);
+        } else {
+            attack.announce(id, manifest);
+        }
+        attack.send_chunk(id, 0, &[7; CHUNK_BYTES]);
+        attack.run(Duration::from_secs(1));
+        let incomplete = [TARGET, BEHIND].map(|node| attack.status(node).incomplete_messages);
+        assert_eq!(incomplete, [1, passed_on]);
+        attack.assert_recovers();
+    }
+}
+
 /// The hostile member fills the target's reassembly memory, and announces an honest message before
 /// its origin does, but sends no chunks.
 #[test]

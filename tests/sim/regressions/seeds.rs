@@ -164,3 +164,9 @@ fn dequeued_copy_is_no_proof_of_a_working_link() {
 fn back_pressure_leaves_room_on_a_narrow_uplink() {
     run(1_798_582_698_826, &ALL[..21]);
 }
+
+/// The announcement took longer to circle a ring than a node takes to abandon the message.
+#[test]
+fn announcement_of_a_lost_message_dies_out() {
+    run(1_798_618_313_681, &ALL[..21]);
+}

@@ -237,7 +237,8 @@ impl Broadcast {
             return;
         };
         while let Some((id, manifest, sources)) = downloads.start_next(fx, links) {
-            if recovery.repair.is_catching_up() || !fx.is_relaying {
+            let may_announce = downloads.get_mut(id).is_some_and(|it| it.may_announce());
+            if !may_announce || recovery.repair.is_catching_up() || !fx.is_relaying {
                 continue;
             }
             let onward = links.partners_up_to(links.newest);
@@ -248,6 +249,6 @@ impl Broadcast {
                 }
             }
         }
-        self.downloads.take_if(|downloads| downloads.is_empty());
+        self.downloads.take_if(|downloads| downloads.clear_if_idle());
     }
 }

@@ -32,6 +32,8 @@ pub(in crate::broadcast) struct Download {
     /// When the download started, or when this node last re-announced the message because a later
     /// message had overtaken it.
     pub(super) reminded_at: Monotonic,
+    /// The fewest chunks that were missing when this node abandoned the message, if it ever did.
+    pub(super) stalled_at: Option<u32>,
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
     pub(in crate::broadcast) bytes_served: u64,
@@ -153,6 +155,7 @@ impl Download {
             request: None,
             progress_at: now,
             reminded_at: now,
+            stalled_at: None,
             served: Vec::new(),
             bytes_served: 0,
         }
@@ -179,6 +182,17 @@ impl Download {
 
     pub(super) fn has_complete_source(&self) -> bool {
         self.sources.iter().any(|source| source.is_complete)
+    }
+
+    /// Whether the message may be announced. One that was abandoned must first get further than it
+    /// did then, or a message that no node has would circle a long ring for ever.
+    pub(in crate::broadcast) fn may_announce(&self) -> bool {
+        self.has_complete_source() || self.stalled_at.is_none_or(|then| self.missing() < then)
+    }
+
+    /// The number of chunks that have yet to arrive.
+    pub(super) fn missing(&self) -> u32 {
+        self.body.as_ref().map_or(self.manifest.chunks(), |body| body.missing.len())
     }
 
     /// Whether every chunk has arrived.
