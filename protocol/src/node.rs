@@ -26,7 +26,7 @@ use crate::datagram::purpose::Purpose;
 use crate::datagram::sessions::Datagram;
 use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
-use crate::ids::link::{Link, LinkChange, LinkState, Sender};
+use crate::ids::link::{Link, LinkChange, LinkId, LinkState, Sender};
 use crate::ids::topic::Topic;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr, incarnation_after};
 use crate::member_table::MemberTable;
@@ -490,6 +490,10 @@ impl Node {
             self.report_once.on_signals_unsupported(addr);
         }
         fx.flush(|node| membership.addr_of(node), out);
+        for copy in std::mem::take(&mut fx.sessions.held_copies) {
+            let link = membership.sender(copy.to).map_or(LinkId::NONE, |peer| peer.link);
+            broadcast.recount(copy, link);
+        }
     }
 
     /// Removes and returns the oldest pending [`Notice`].

@@ -120,6 +120,13 @@ impl Copies {
         }
     }
 
+    /// Changes the number of copies on a link whose payload has been sent.
+    pub(crate) fn add_payloads(&mut self, link: LinkId, count: i8) {
+        let Ok(index) = self.search(link) else { return };
+        let copies = &mut self.links[index];
+        copies.sent_bare = copies.sent_bare.saturating_add_signed(-count).min(copies.sent);
+    }
+
     /// Takes the message out of flight on all links.
     pub(crate) fn stop_awaiting(&mut self) {
         self.links.iter_mut().filter(|it| it.is_in_flight()).for_each(|it| it.ack = Ack::Dropped);

@@ -80,7 +80,7 @@ impl Observer {
 
 /// Returns the kind of a frame, and the messages that it is about. A range of ids is represented by
 /// its last id.
-fn classify(sender: NodeId, frame: &Frame<'_>) -> (&'static str, Vec<MessageId>) {
+pub(super) fn classify(sender: NodeId, frame: &Frame<'_>) -> (&'static str, Vec<MessageId>) {
     let last_ids = |ranges: &[IdRange]| ranges.iter().filter_map(IdRange::last_id).collect();
     let kind = match frame {
         Frame::Rumor(rumor) => return classify_copy(rumor),

@@ -30,11 +30,11 @@ use crate::datagram::extension::CUSTOM_SIGNAL;
 use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::members::FINGERPRINT;
-use crate::datagram::observer::Observer;
+use crate::datagram::observer::{Observer, classify};
 use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::report::Event;
 use crate::report::observation::FrameGroup;
 use crate::report::statistics::Recorded;
@@ -137,6 +137,17 @@ pub(crate) struct Encoded {
     has_payload: bool,
 }
 
+/// A strategy's copy that found no session with its receiver.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HeldCopy {
+    pub(crate) id: MessageId,
+    pub(crate) to: NodeId,
+    pub(crate) bytes: u64,
+    pub(crate) has_payload: bool,
+    /// Whether it has now been sent after all.
+    pub(crate) is_released: bool,
+}
+
 impl Encoded {
     /// Marks the frames as this many copies of messages.
     pub(crate) fn of_copies(self, copies: usize, has_payload: bool) -> Self {
@@ -157,6 +168,16 @@ impl Encoded {
                 counters.rumor_payloads_sent += if self.has_payload { copies } else { 0 };
             }
         }
+    }
+
+    /// Describes a single frame with these `bytes`, if it is a strategy's copy.
+    pub(super) fn as_held(&self, from: NodeId, to: NodeId, bytes: &[u8]) -> Option<HeldCopy> {
+        if self.copies == 0 || self.purpose == Purpose::Repair {
+            return None;
+        }
+        let id = *classify(from, frame::parse(from, bytes)?.first()?).1.first()?;
+        let (bytes, has_payload) = (bytes.len() as u64, self.has_payload);
+        Some(HeldCopy { id, to, bytes, has_payload, is_released: false })
     }
 
     /// Returns how the frame is batched. Repairs do not wait, because they are already late.

@@ -103,6 +103,8 @@ pub(crate) struct Sessions {
     pub(crate) keyring: Option<Box<Keyring>>,
     /// Peers whose waiting frames can now be sent.
     released: Vec<NodeId>,
+    /// The copies that were held or released in this flush, to correct their messages' counts.
+    pub(crate) held_copies: Vec<outbox::HeldCopy>,
     /// When this node started.
     started: Monotonic,
     /// The earliest time for the next hello that checks whether another node uses this node's
@@ -347,6 +349,7 @@ impl Sessions {
             steps: Vec::new(),
             keyring: None,
             released: Vec::new(),
+            held_copies: Vec::new(),
             started: now,
             next_own_number_probe: Monotonic::default(),
             summaries_owed: Vec::new(),
@@ -523,7 +526,12 @@ impl Sessions {
             self.drop_late_frames(config, now, index);
             let waited = std::mem::take(&mut self.peers[index].handshake_state().waiting);
             if waited.is_fresh(now) {
-                waited.count_copies(counters);
+                for (frame, bytes) in waited.messages() {
+                    frame.count_copies(counters);
+                    let held = frame.as_held(config.node, node, bytes);
+                    self.held_copies
+                        .extend(held.map(|it| outbox::HeldCopy { is_released: true, ..it }));
+                }
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
                 self.peers[index].handshake_state().released_at = now;
                 self.keep_if_clear(index, now, waited);
@@ -671,6 +679,7 @@ impl Sessions {
             self.peers[index].handshake_state().waiting.put(frame, buffer, now)
         });
         counters.limit_waiting_dropped += u64::from(!kept);
+        self.held_copies.extend(frame.as_held(config.node, to, frame.bytes(buffer)));
     }
 
     /// Schedules a summary for when there is a session with this peer.

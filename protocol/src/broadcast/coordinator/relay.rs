@@ -634,6 +634,20 @@ mod tests {
         assert_eq!(network.count(|c| c.repairs_sent), 0);
     }
 
+    /// Node 1 has no sessions when it sends. Node 2 answers its handshake, and node 3 never does.
+    #[test]
+    fn copy_counts_only_once_it_has_a_session() {
+        let mut network = TestNetwork::with_links(3, &[]);
+        network.kill(3);
+        network.start(1, 2, &[2, 3]);
+        let id = network.send(1, "apple");
+        network.run(Duration::from_secs(10));
+        network.kill(2);
+        let info = network.node(1).broadcast.store.get(id).unwrap().info(crate::NodeId(1));
+        assert_eq!((info.copies_sent, info.texts_sent), (1, 1));
+        assert_eq!(info.bytes_sent, network.count(|c| c.rumor_bytes_sent + c.repair_bytes_sent));
+    }
+
     /// A copy without a payload cannot be stored, so node 2 requests the message.
     #[test]
     fn unknown_bare_copy_triggers_request() {

@@ -17,7 +17,9 @@ use crate::broadcast::store::{Lookup, Slot};
 use crate::broadcast::transport::form::{Form, encode};
 use crate::broadcast::transport::{Channel, Queued};
 use crate::datagram::frame::Rumor;
+use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
+use crate::ids::link::{LinkId, Sender};
 
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
@@ -44,6 +46,21 @@ impl Broadcast {
         let downloads = self.downloads.as_deref_mut();
         transport.flush(fx, &self.links, &mut AllPayloads { store: &mut self.store, downloads });
         self.transport = transport;
+    }
+
+    /// Takes a copy out of its message's counts while it waits for a session, which may never come,
+    /// and puts it back when it is released. A trace then agrees with the node's counters.
+    pub(crate) fn recount(&mut self, copy: HeldCopy, link: LinkId) {
+        let link = self.links.counting_link(Sender { node: copy.to, link });
+        let sign: i8 = if copy.is_released { 1 } else { -1 };
+        let bytes = i64::from(sign) * copy.bytes as i64;
+        self.store.update(copy.id, |record| {
+            record.copies_sent = record.copies_sent.saturating_add_signed(sign.into());
+            record.bytes_sent = record.bytes_sent.saturating_add_signed(bytes);
+            if copy.has_payload {
+                record.copies.add_payloads(link, sign);
+            }
+        });
     }
 
     /// Sends the first queued copy with those that form a run with it, or drops it if it is

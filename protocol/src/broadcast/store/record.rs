@@ -342,7 +342,7 @@ impl Record {
             path.push(Some(node));
             PathInfo { hops: stored.hops, path }
         });
-        let bare = self.copies.iter().map(|copies| u32::from(copies.sent_bare)).sum();
+        let texts = self.copies.iter().map(|it| u32::from(it.sent.saturating_sub(it.sent_bare)));
         MessageInfo {
             id: self.id,
             payload: self.payload().to_owned(),
@@ -354,7 +354,7 @@ impl Record {
             repaired: self.repaired,
             paths: paths.collect(),
             copies_sent: self.copies_sent,
-            texts_sent: self.copies_sent.saturating_sub(bare),
+            texts_sent: texts.sum(),
             repairs_sent: self.repairs_sent,
             bytes_sent: self.bytes_sent,
             copies_received: self.copies_received,

@@ -14,7 +14,6 @@ use crate::config::{Config, Encryption};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX};
 use crate::datagram::purpose::Purpose;
 use crate::ids::NodeId;
-use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
 /// How long frames may wait. Older ones are dropped, because they have been retransmitted or will
@@ -64,9 +63,9 @@ impl Waiting {
         fits
     }
 
-    /// Counts the copies among the frames as sent.
-    pub(super) fn count_copies(&self, counters: &mut Recorded) {
-        self.messages.iter().for_each(|(.., frame)| frame.count_copies(counters));
+    /// Returns each frame about a message, with its bytes.
+    pub(super) fn messages(&self) -> impl Iterator<Item = (&Encoded, &[u8])> {
+        self.messages.iter().map(|(_, start, frame)| (frame, &self.frames[*start..][..frame.len()]))
     }
 
     /// Returns whether frames are queued and have not expired.
