@@ -120,11 +120,23 @@ impl Copies {
         }
     }
 
-    /// Changes the number of copies on a link whose payload has been sent.
-    pub(crate) fn add_payloads(&mut self, link: LinkId, count: i8) {
-        let Ok(index) = self.search(link) else { return };
-        let copies = &mut self.links[index];
-        copies.sent_bare = copies.sent_bare.saturating_add_signed(-count).min(copies.sent);
+    /// Changes the number of copies on a link whose payload has been sent. If the link has no such
+    /// copy, it has replaced the one that had, which `is_down`.
+    pub(crate) fn add_payloads(
+        &mut self,
+        link: LinkId,
+        count: i8,
+        is_down: impl Fn(LinkId) -> bool,
+    ) {
+        let current = self.search(link).ok();
+        let replaced = (0..self.links.len()).filter(|index| is_down(self.links[*index].link));
+        let changed = current.into_iter().chain(replaced).find_map(|index| {
+            let LinkCopies { sent, sent_bare, .. } = self.links[index];
+            Some((index, sent_bare.checked_add_signed(-count).filter(|bare| *bare <= sent)?))
+        });
+        if let Some((index, bare)) = changed {
+            self.links[index].sent_bare = bare;
+        }
     }
 
     /// Takes the message out of flight on all links.
@@ -151,6 +163,16 @@ impl Copies {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn held_payload_is_counted_after_its_link_was_replaced() {
+        let (mut copies, old, new) = (Copies::default(), LinkId(1), LinkId(2));
+        copies.on(old).sent = 1;
+        copies.add_payloads(old, -1, |_| false);
+        assert_eq!(copies.on(old).sent_bare, 1);
+        copies.add_payloads(new, 1, |link| link == old);
+        assert_eq!(copies.on(old).sent_bare, 0);
+    }
 
     #[test]
     fn excess_copy_is_not_counted() {

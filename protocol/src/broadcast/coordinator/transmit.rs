@@ -58,7 +58,7 @@ impl Broadcast {
             record.copies_sent = record.copies_sent.saturating_add_signed(sign.into());
             record.bytes_sent = record.bytes_sent.saturating_add_signed(bytes);
             if copy.has_payload {
-                record.copies.add_payloads(link, sign);
+                record.copies.add_payloads(link, sign, |it| self.links.node(it).is_none());
             }
         });
     }
