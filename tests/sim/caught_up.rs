@@ -157,6 +157,13 @@ fn seed_that_left_is_linked_after_its_restart() {
     [1_798_561_797_443, 1_798_582_699_081].into_iter().try_for_each(run).unwrap();
 }
 
+/// Congestion cuts the only survivor off, so it vouches for nobody, and its member table arrives
+/// later than a new cluster waits. Meanwhile two fresh nodes match each other.
+#[test]
+fn fresh_nodes_wait_for_the_members_of_a_survivor_that_was_cut_off() {
+    run(1_798_623_432_902).unwrap();
+}
+
 #[test]
 fn launched_network_is_caught_up_at_once() {
     let mut simulation = started(RING, 32, 1);

@@ -7,9 +7,10 @@
 //! voucher after that answer, and has fetched all that it lacked.
 //!
 //! A group without a voucher may be a new cluster, or a few fresh nodes that have found each other
-//! first. It waits for as long as running members would need to find it. That wait begins again
-//! whenever one of its nodes *has a lead*: it hears from a node that has caught up, or is still
-//! fetching what its neighbours had.
+//! first. Each node matches all its neighbours once, because any of them may be a running member
+//! that was cut off, and waits for as long as running members would need to find it. That wait
+//! begins again whenever a node of the group *has a lead*: it hears from a node that has caught up,
+//! or is still fetching the messages, values or members that its neighbours had.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,6 +29,8 @@ const HISTORY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A node's own fetching is a lead for at most this long, so that one host behind a broken path
 /// cannot hold a whole cluster back.
 const FETCHING_LEAD_MAX: Duration = Duration::from_secs(60);
+/// Two fresh nodes match within this time, so a neighbour that takes longer has something to fetch.
+const MATCHING_TIME: Duration = Duration::from_secs(2);
 /// A lead that is this much newer than the last is passed on without waiting for a heartbeat.
 const LEAD_STEP: Duration = Duration::from_secs(2);
 
@@ -77,8 +80,8 @@ struct Neighbour {
     /// Only a comparison from this time on counts.
     since: Monotonic,
     is_compared: bool,
-    /// Whether the node has once had all that it had.
-    was_matched: bool,
+    /// When it was first heard, until the node has once had all that it had.
+    unmatched_since: Option<Monotonic>,
 }
 
 /// What the other layers know about the node's place in the cluster.
@@ -153,10 +156,16 @@ impl Attempt {
         }
     }
 
-    fn neighbour(&mut self, node: NodeId) -> &mut Neighbour {
+    fn neighbour(&mut self, now: Monotonic, node: NodeId) -> &mut Neighbour {
         self.neighbours
             .entry(node)
-            .or_insert(Neighbour { since: self.began, ..Neighbour::default() })
+            .or_insert(Neighbour { since: self.began, ..Neighbour::new(now) })
+    }
+}
+
+impl Neighbour {
+    fn new(now: Monotonic) -> Self {
+        Self { since: now, unmatched_since: Some(now), ..Self::default() }
     }
 }
 
@@ -226,15 +235,18 @@ impl Broadcast {
             if matches && neighbour.vouched.is_some() {
                 return true;
             }
-            neighbour.was_matched |= matches;
+            neighbour.unmatched_since.take_if(|_| matches);
             has_matched |= matches;
             has_voucher |= neighbour.vouched.is_some();
         }
-        let is_new =
-            |link: Link| attempt.neighbours.get(&link.node).is_none_or(|it| !it.was_matched);
+        let is_new = |link: Link| {
+            attempt.neighbours.get(&link.node).is_none_or(|it| it.unmatched_since.is_some())
+        };
         let is_first_fetch =
             now.since(attempt.began) < FETCHING_LEAD_MAX && self.links.alive().any(is_new);
-        if has_voucher || (is_fetching && is_first_fetch) {
+        let unmatched_since = attempt.neighbours.values().filter_map(|it| it.unmatched_since).min();
+        let is_slow = unmatched_since.is_some_and(|at| now.since(at) >= MATCHING_TIME);
+        if has_voucher || (is_first_fetch && (is_fetching || is_slow)) {
             attempt.lead_at = Some(now);
         }
         if attempt.lead_at > attempt.announced.map(|at| at + LEAD_STEP) {
@@ -245,7 +257,8 @@ impl Broadcast {
             if attempt.was_alone { it.polled_by } else { attempt.began + it.discovery_time };
         let until = attempt.lead_at.map_or(until, |at| until.max(at + it.discovery_time));
         attempt.waits_until = (now < until).then_some(until);
-        has_matched && !has_voucher && attempt.waits_until.is_none()
+        let awaits_match = is_first_fetch && unmatched_since.is_some();
+        has_matched && !awaits_match && !has_voucher && attempt.waits_until.is_none()
     }
 
     fn is_fetching(&self) -> bool {
@@ -306,7 +319,7 @@ impl Broadcast {
             let lead_at = frame.lead_age_ms.map(|age| fx.now - Duration::from_millis(age) - rtt);
             attempt.lead_at = attempt.lead_at.max(lead_at);
             if is_neighbour {
-                let neighbour = attempt.neighbour(from);
+                let neighbour = attempt.neighbour(fx.now, from);
                 (neighbour.asked, neighbour.vouched) = (Some(frame.began), None);
             }
         }
@@ -323,9 +336,9 @@ impl Broadcast {
         (attempt.lead_at, self.catch_up.knows_stamps) = (Some(fx.now), true);
         self.stamps.observe(fx.now, frame.stamp);
         if is_neighbour {
-            let (neighbour, vouched) = (attempt.neighbour(from), Some(frame.store.version));
+            let (neighbour, vouched) = (attempt.neighbour(fx.now, from), Some(frame.store.version));
             if neighbour.vouched.is_none() {
-                *neighbour = Neighbour { vouched, since: fx.now, ..Neighbour::default() };
+                *neighbour = Neighbour { vouched, ..Neighbour::new(fx.now) };
             }
             if frame.store != Default::default() {
                 self.on_extension(fx, from, &Extension::StoreSummary(frame.store));
@@ -346,7 +359,7 @@ impl Broadcast {
         let is_complete = self.is_live_neighbour(from) && !self.anti_entropy.is_listing(from);
         if let (State::CatchingUp(attempt), true) = (&mut self.catch_up.state, is_complete) {
             // A summary leaves recent ids out, and at first these may be ones that the node missed.
-            let neighbour = attempt.neighbour(from);
+            let neighbour = attempt.neighbour(fx.now, from);
             let is_settled = fx.now.since(neighbour.since) >= fx.config.timing.recent_window * 2;
             let mut unknown =
                 summary.recent.iter().flat_map(|it| self.store.known().missing_in(*it));
