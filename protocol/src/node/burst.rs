@@ -6,10 +6,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Node, SummaryCause};
+use super::{Node, RUN_MAX, SummaryCause};
 use crate::datagram::extension::PADDING;
-use crate::datagram::frame::Frame;
-use crate::datagram::transfer::ANNOTATED;
+use crate::datagram::frame::{Frame, Rumor};
+use crate::ids::NodeId;
 use crate::time::Now;
 
 impl Node {
@@ -35,21 +35,30 @@ impl Node {
             let frames = match &datagram.frames[..] {
                 [frames @ .., Frame::Extension { kind: PADDING, .. }] | frames => frames,
             };
-            if frames.iter().all(is_copy) {
-                copies.extend_from_slice(frames);
-            } else {
-                self.on_frames(sender.0, &copies, true);
+            let before = copies.len();
+            for frame in frames {
+                match frame {
+                    Frame::Rumor(rumor) => copies.push(*rumor),
+                    _ => copies.extend(frame.copy(sender.0)),
+                }
+            }
+            if copies.len() < before + frames.len() {
+                self.on_copies(sender.0, &copies[..before]);
                 copies.clear();
                 self.on_frames(sender.0, frames, datagram.is_newest);
             }
         }
         if let Some((sender, _)) = copies_from {
-            self.on_frames(sender, &copies, true);
+            self.on_copies(sender, &copies);
             self.send_summaries(SummaryCause::Reply);
         }
     }
-}
 
-fn is_copy(frame: &Frame<'_>) -> bool {
-    matches!(frame, Frame::Rumor(_) | Frame::Extension { kind: ANNOTATED, .. })
+    fn on_copies(&mut self, from: NodeId, copies: &[Rumor<'_>]) {
+        for copies in copies.chunks(RUN_MAX) {
+            let Some(sender) = self.membership.sender(from) else { return };
+            self.broadcast.on_rumors(&mut self.fx, sender, copies);
+            self.sync_layers();
+        }
+    }
 }

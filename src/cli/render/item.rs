@@ -64,7 +64,8 @@ impl Lines {
         if !topic.is_empty() {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
-        if escape::is_plain_ascii(payload) {
+        // In pieces, so that a large binary payload is not scanned to its end.
+        if payload.chunks(4_096).all(escape::is_plain_ascii) {
             to.extend_from_slice(payload);
         } else if let Ok(text) = std::str::from_utf8(payload) {
             to.extend_from_slice(escape::text(text).as_bytes());

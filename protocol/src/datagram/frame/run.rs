@@ -4,7 +4,7 @@
 //! rest out of all but the first in a datagram, and parsing puts it back, so no other layer sees this
 //! frame. A copy without its payload, which is an acknowledgement, then takes two bytes.
 
-use super::{EXTENSION, Frame, Frames, Rumor, decode_frame};
+use super::{EXTENSION, Frame, Frames, RUMOR, Rumor};
 use crate::datagram::codec;
 use crate::ids::NodeId;
 
@@ -44,14 +44,16 @@ pub(crate) fn pack(run: &[u8], room: usize, to: &mut Vec<u8>) -> usize {
 }
 
 /// Returns the first copy in `run` without any annotation, and its frame's length.
-#[inline]
+#[inline(always)]
 fn copy_at(run: &[u8]) -> Option<(Rumor<'_>, usize)> {
-    run.first()?;
-    match decode_frame(run)? {
-        (Frame::Rumor(rumor), length) => Some((rumor, length)),
-        (Frame::Extension { mut body, .. }, length) => Some((Rumor::take(&mut body)?, length)),
-        _ => None,
-    }
+    let (&kind, mut rest) = run.split_first()?;
+    let rumor = if kind == RUMOR {
+        Rumor::take(&mut rest)?
+    } else {
+        let _extension_kind = codec::take_u32(&mut rest)?;
+        Rumor::take(&mut codec::take_bytes(&mut rest)?)?
+    };
+    Some((rumor, run.len() - rest.len()))
 }
 
 /// Appends the copies in a run frame's `body`. Returns `None`, and appends nothing, if that is

@@ -26,8 +26,10 @@ pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits
         rumor.payload.len() <= limits.short_text_bytes_max.min(limits.text_bytes_max)
             && rumor.frame_bytes_max() <= FRAME_BYTES_MAX
     };
-    // These slices are only a few bytes long, so a loop is faster than a call to `memcmp`.
-    let same = |a: &[u8], b: &[u8]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a == b);
+    // The copies of a run frame share these slices. For so few bytes, a loop beats `memcmp`.
+    let same = |a: &[u8], b: &[u8]| {
+        std::ptr::eq(a, b) || (a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a == b))
+    };
     last.id.sequence.checked_add(1) == Some(next.id.sequence)
         && last.id.origin == next.id.origin
         && (last.relays, last.repaired, last.hops) == (next.relays, next.repaired, next.hops)
