@@ -164,6 +164,16 @@ fn fresh_nodes_wait_for_the_members_of_a_survivor_that_was_cut_off() {
     run(1_798_623_432_902).unwrap();
 }
 
+/// With ten joins a second and an RTT of 80 ms, some member tables differ at any time.
+#[test]
+fn steady_joins_do_not_prolong_the_wait_of_a_new_cluster() {
+    let mut simulation = cluster(150, &[1], 1, 2);
+    (1..=150).for_each(|node| simulation.schedule(millis(100) * (node - 1), Action::Start(node)));
+    assert!(
+        simulation.run_until(secs(10), millis(100), |it| is_caught_up(it, 2)).unwrap().is_some()
+    );
+}
+
 #[test]
 fn launched_network_is_caught_up_at_once() {
     let mut simulation = started(RING, 32, 1);

@@ -216,6 +216,12 @@ impl MemberTable {
         self.records.len() >= MEMBERS_MAX || self.peers.get(&node).is_some_and(has_matched)
     }
 
+    /// Whether `node` keeps a table, but its own record has not arrived.
+    pub(crate) fn lacks_peer(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|it| it.has_table == Some(true))
+            && self.records.get(node).is_none()
+    }
+
     /// Whether the table has equalled that of at least one peer, and of every neighbour that may
     /// keep one. A match with a single peer is not enough, because both may have just started.
     pub(super) fn has_matched_all_neighbours(&self) -> bool {

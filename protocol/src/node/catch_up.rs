@@ -63,6 +63,7 @@ impl Node {
             has_members_of: &|node, at| {
                 member_table.as_ref().is_none_or(|it| it.has_matched(node, at))
             },
+            lacks_member: &|node| member_table.as_ref().is_some_and(|it| it.lacks_peer(node)),
         };
         drop(states);
         let vouched_for = broadcast.update_catch_up(fx, &surroundings);

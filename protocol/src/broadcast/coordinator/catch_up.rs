@@ -29,8 +29,9 @@ const HISTORY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A node's own fetching is a lead for at most this long, so that one host behind a broken path
 /// cannot hold a whole cluster back.
 const FETCHING_LEAD_MAX: Duration = Duration::from_secs(60);
-/// Two fresh nodes match within this time, so a neighbour that takes longer has something to fetch.
-const MATCHING_TIME: Duration = Duration::from_secs(2);
+/// A fresh neighbour introduces itself within this time. One that is still no member after it has a
+/// table to fetch. That tables differ would be no such sign: they do whenever nodes keep joining.
+const INTRODUCTION_TIME: Duration = Duration::from_secs(2);
 /// A lead that is this much newer than the last is passed on without waiting for a heartbeat.
 const LEAD_STEP: Duration = Duration::from_secs(2);
 
@@ -98,6 +99,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) polled_by: Monotonic,
     /// Whether it has had all the members that a neighbour knew at some time.
     pub(crate) has_members_of: &'a dyn Fn(NodeId, Monotonic) -> bool,
+    /// Whether its member table lacks a neighbour that keeps one too.
+    pub(crate) lacks_member: &'a dyn Fn(NodeId) -> bool,
 }
 
 impl CatchUp {
@@ -244,9 +247,13 @@ impl Broadcast {
         };
         let is_first_fetch =
             now.since(attempt.began) < FETCHING_LEAD_MAX && self.links.alive().any(is_new);
-        let unmatched_since = attempt.neighbours.values().filter_map(|it| it.unmatched_since).min();
-        let is_slow = unmatched_since.is_some_and(|at| now.since(at) >= MATCHING_TIME);
-        if has_voucher || (is_first_fetch && (is_fetching || is_slow)) {
+        let unmatched = || {
+            attempt.neighbours.iter().filter_map(|(node, it)| Some((*node, it.unmatched_since?)))
+        };
+        let awaits_match = is_first_fetch && unmatched().next().is_some();
+        let is_fetching_members = unmatched()
+            .any(|(node, at)| now.since(at) >= INTRODUCTION_TIME && (it.lacks_member)(node));
+        if has_voucher || (is_first_fetch && (is_fetching || is_fetching_members)) {
             attempt.lead_at = Some(now);
         }
         if attempt.lead_at > attempt.announced.map(|at| at + LEAD_STEP) {
@@ -257,7 +264,6 @@ impl Broadcast {
             if attempt.was_alone { it.polled_by } else { attempt.began + it.discovery_time };
         let until = attempt.lead_at.map_or(until, |at| until.max(at + it.discovery_time));
         attempt.waits_until = (now < until).then_some(until);
-        let awaits_match = is_first_fetch && unmatched_since.is_some();
         has_matched && !awaits_match && !has_voucher && attempt.waits_until.is_none()
     }
 
