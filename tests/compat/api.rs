@@ -1,4 +1,4 @@
-//! Programs that use the whole Rust API of a release. The test is that they compile.
+//! Functions that use the whole Rust API of every release. The test is that they compile.
 //!
 //! Nothing calls them, so the compiler checks their types and generates no code. Unlike
 //! cargo-semver-checks, they follow re-exports between crates and notice a changed type.
@@ -44,17 +44,5 @@ macro_rules! implements {
 #[allow(deprecated, reason = "a deprecated item still works")]
 #[allow(unused, non_snake_case, irrefutable_let_patterns, clippy::all, reason = "generated")]
 #[rustfmt::skip]
-#[path = "releases/577b404/api.rs"]
-mod release_577b404;
-
-#[allow(deprecated, reason = "a deprecated item still works")]
-#[allow(unused, non_snake_case, irrefutable_let_patterns, clippy::all, reason = "generated")]
-#[rustfmt::skip]
-#[path = "releases/dc9e2ea/api.rs"]
-mod release_dc9e2ea;
-
-#[allow(deprecated, reason = "a deprecated item still works")]
-#[allow(unused, non_snake_case, irrefutable_let_patterns, clippy::all, reason = "generated")]
-#[rustfmt::skip]
-#[path = "releases/9194e42/api.rs"]
-mod release_9194e42;
+#[path = "releases/api.rs"]
+mod released;
