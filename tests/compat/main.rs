@@ -9,6 +9,7 @@ mod api;
 mod cursor;
 mod data_dir;
 mod forwarded;
+mod http;
 mod json;
 mod restored;
 mod results;

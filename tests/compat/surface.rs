@@ -9,6 +9,7 @@
 
 mod fields;
 mod record;
+mod schema;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,9 +53,9 @@ struct Surface {
 /// What running a script produced.
 #[derive(Default, Serialize, Deserialize)]
 struct Output {
-    /// Exit codes by step.
+    /// Exit codes and HTTP statuses by step.
     exits: BTreeMap<String, i32>,
-    /// JSON fields by command or event.
+    /// JSON fields by command, route or event.
     fields: BTreeMap<String, fields::Fields>,
     /// CSV columns and metric series.
     names: BTreeSet<String>,
@@ -79,8 +80,10 @@ macro_rules! release {
             #[test]
             fn output_is_compatible() {
                 let surface = load($commit);
-                let now = script::run(&Lab::new(), &surface.script);
+                let lab = Lab::new();
+                let now = script::run(&lab, &surface.script);
                 assert_breaks_eq(surface.output.breaking_changes(&now), &$differences);
+                assert_breaks_eq(schema::breaking_changes(&lab, &release_directory($commit)), &[]);
             }
 
             #[test]
@@ -95,6 +98,7 @@ release!(release_d697a66, "d697a66", D697A66_DIFFERENCES);
 release!(release_577b404, "577b404", []);
 release!(release_dc9e2ea, "dc9e2ea", []);
 release!(release_9194e42, "9194e42", []);
+release!(release_e09dd798, "e09dd798", []);
 
 fn release_directory(commit: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases").join(commit)

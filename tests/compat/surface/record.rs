@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{env, fs};
 
-use super::{Output, STORED, Surface, load, open_stored_files, release_directory, script};
+use super::{Output, STORED, Surface, load, open_stored_files, release_directory, schema, script};
 use crate::harness::{Lab, finish};
 
 /// A flag is recorded with the first of these values that it accepts.
@@ -52,7 +52,7 @@ fn record(lab: &Lab, directory: &Path, runs: usize) {
         include_str!("script.txt").lines().filter(is_step).map(str::to_owned).collect();
     let mut output = script::run(lab, &script);
     for (step, &code) in &output.exits {
-        assert!(code == 0 || step.starts_with('!'), "{step}: exit code {code}");
+        assert!(matches!(code, 0 | 200) || step.starts_with('!'), "{step}: exit code {code}");
     }
     for _ in 1..runs {
         intersect(&mut output, &script::run(&Lab::new(), &script));
@@ -64,6 +64,7 @@ fn record(lab: &Lab, directory: &Path, runs: usize) {
     let surface = Surface { commands: commands(lab), settings: settings(lab), script, output };
     let json = serde_json::to_string_pretty(&surface).unwrap();
     fs::write(directory.join("surface.json"), json + "\n").unwrap();
+    schema::record(lab, directory);
     for (files, _) in STORED {
         let copy = lab.tool("cp").arg("-r").args(files).arg(directory).spawn().unwrap();
         finish(copy).ok("copying stored files");

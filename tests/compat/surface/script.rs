@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Output;
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish};
+use crate::http;
 
 /// The experiment file that steps refer to as `study.toml`.
 const STUDY: &str = r#"topology = "circular"
@@ -23,6 +24,7 @@ at-least = "90%"
 pub(super) fn run(lab: &Lab, steps: &[String]) -> Output {
     fs::write(lab.directory().join("study.toml"), STUDY).unwrap();
     fs::write(lab.directory().join("stdin"), "one\ntwo\n").unwrap();
+    fs::write(lab.directory().join("tags.json"), r#"{"role":"db","zone":null}"#).unwrap();
     let (mut output, mut streams) = (Output::default(), Vec::new());
     for step in steps {
         let line = expand_ports(step.trim_start_matches("! "), lab.ports_origin());
@@ -32,6 +34,10 @@ pub(super) fn run(lab: &Lab, steps: &[String]) -> Output {
             // The record of a release without metrics has this step, but starts no endpoint.
             Some(("scrape", _)) if !steps.iter().any(|step| step.contains("--metrics")) => {}
             Some(("scrape", port)) => output.names.extend(series(port)),
+            Some(("http", line)) => {
+                let status = run_request(lab, line, &mut output);
+                output.exits.insert(step.clone(), status);
+            }
             _ => {
                 let code = run_command(lab, &line, &mut output);
                 output.exits.insert(step.clone(), code);
@@ -71,6 +77,27 @@ fn run_command(lab: &Lab, line: &str, output: &mut Output) -> i32 {
         }
     }
     run.code.unwrap_or_else(|| panic!("{line}: killed by a signal"))
+}
+
+/// Runs a step of the form `PORT METHOD TARGET [< FILE] [> FILE]`. Adds the fields of the response
+/// to `output`, and returns its status.
+fn run_request(lab: &Lab, line: &str, output: &mut Output) -> i32 {
+    let (port, line) = line.split_once(' ').unwrap();
+    let (line, saved) = line.split_once(" > ").unwrap_or((line, "stdout"));
+    let (line, body) = match line.split_once(" < ") {
+        Some((line, file)) => (line, fs::read_to_string(lab.directory().join(file)).unwrap()),
+        None => (line, String::new()),
+    };
+    let response = http::request(lab, port.parse().unwrap(), line, &body);
+    let text = response.as_str().unwrap();
+    fs::write(lab.directory().join(saved), text).unwrap();
+    // That document has a comparison of its own.
+    if saved != "openapi.json" {
+        for document in documents(text) {
+            output.fields.entry(line.to_owned()).or_default().add(&document);
+        }
+    }
+    response.status_code.into()
 }
 
 fn command_name(line: &str) -> String {
