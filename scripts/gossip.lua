@@ -625,7 +625,7 @@ end
 
 -- The feature bits of a capabilities frame, by position.
 local feature_names =
-  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads" }
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads", "searches" }
 
 local features = {
   declare = function(abbr, name)
@@ -1097,6 +1097,18 @@ local extensions = {
     function(e) return ("and the next %d"):format(e.copy.count) end),
   [32] = extension_kind("long_back_pressure", { { "wave", u64 } }, function()
     return "asks all to hold messages for a second"
+  end),
+  [33] = extension_kind("sought", { { "token", hash }, { "range", list(id_range) } }, function(e)
+    return "seeks " .. enumerated(e.range, "nothing")
+  end),
+  [34] = extension_kind("held", { { "token", hash }, { "range", list(id_range) } }, function(e)
+    return "still holds " .. enumerated(e.range, "nothing")
+  end),
+  [35] = extension_kind("coming", { { "token", hash }, { "range", list(id_range) } }, function(e)
+    return "can get " .. enumerated(e.range, "nothing")
+  end),
+  [36] = extension_kind("overdue", { { "token", hash }, { "head", list(topic_head) } }, function(e)
+    return "reports as overdue: " .. enumerated(e.head, "nothing")
   end),
 }
 

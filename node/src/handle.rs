@@ -350,7 +350,7 @@ impl Handle {
     }
 
     /// Returns the topics that begin with `prefix` and whose current value this node lacks, in
-    /// order. Such a value exceeds the node's limits, or has not arrived within the gap timeout.
+    /// order. Such a value exceeds the node's limits, or is still in transit after the gap timeout.
     ///
     /// The empty topic comes first if the node has dropped topics that it cannot name. Any topic
     /// without a value may then be one of them.

@@ -39,7 +39,7 @@ pub(crate) struct Capabilities {
 struct Peer {
     probed_at: Option<Monotonic>,
     /// Frames that wait for the reply, each with the feature it needs.
-    queued: Vec<(u8, Extension)>,
+    queued: Vec<(u16, Extension)>,
 }
 
 /// Whether a probe or answer with this `on_behalf_of` field belongs to a capability probe by
@@ -54,7 +54,7 @@ impl Capabilities {
         &mut self,
         fx: &mut Effects,
         to: PeerAddr,
-        feature: u8,
+        feature: u16,
         extension: Extension,
     ) -> Result<(), Unsupported> {
         match fx.sessions.supports(to.node, feature) {
@@ -67,7 +67,7 @@ impl Capabilities {
 
     /// Queues a frame until the peer's features are known, and probes the peer if a probe is due. A
     /// new probe discards the frames that waited for the previous one.
-    fn queue(&mut self, fx: &mut Effects, to: PeerAddr, feature: u8, extension: Extension) {
+    fn queue(&mut self, fx: &mut Effects, to: PeerAddr, feature: u16, extension: Extension) {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&to.node) {
             let oldest = self.peers.iter().min_by_key(|(_, peer)| peer.probed_at);
             if let Some(node) = oldest.map(|(node, _)| *node) {

@@ -325,7 +325,7 @@ impl Effects {
     }
 
     /// Returns whether a peer is known to have `feature`, and asks it if that is not known yet.
-    pub(crate) fn supports_or_probes(&mut self, to: NodeId, feature: u8) -> bool {
+    pub(crate) fn supports_or_probes(&mut self, to: NodeId, feature: u16) -> bool {
         let supports = self.sessions.supports(to, feature);
         if supports.is_none() && self.sessions.incarnation_of(to).is_some() {
             self.send(to, &self.capability_probe());

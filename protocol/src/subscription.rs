@@ -256,7 +256,7 @@ impl Subscription {
     /// Iterates over the matching unknown topics. The empty one stands for dropped topics.
     fn unknown_topics<'a>(&self, store: &'a Store) -> impl Iterator<Item = &'a str> {
         let only_topic = self.topic.as_ref().filter(|_| !self.is_prefix).map(Topic::as_str);
-        let named = store.unknown_topics().map(|(topic, _)| topic).filter(|it| self.matches(it));
+        let named = store.unknown_topics().filter(|it| self.matches(it));
         store.may_have_dropped(only_topic).then_some("").into_iter().chain(named)
     }
 

@@ -41,7 +41,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "gap-timeout",
         value_name: "TIME",
-        help: "How long to wait for a message that no peer offers before reporting a gap \
+        help: "How long to wait for a message that no node can supply before reporting a gap \
                [default: 5s]",
         set: |options, text| positive(text).map(|time| options.gap_timeout = time),
     },

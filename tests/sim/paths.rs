@@ -13,6 +13,7 @@ use rand::{Rng, SeedableRng};
 use super::harness::{SimulationExt, graph, millis, secs};
 
 mod bad_links;
+mod busy;
 mod congestion;
 mod encrypted;
 mod large_messages;

@@ -293,7 +293,7 @@ const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
 /// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
 const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 03 fbff00";
+const CAPABILITIES: &str = "17 00 03 fbff01";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 // A survey's requests, and two responses that report failures.
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";
@@ -334,6 +334,11 @@ const STORE_ACK: &str = "17 1a 0b 01 fd5b02216019416905 00";
 const CATCHING_UP: &str = "17 1b 02 00 00";
 const CATCHING_UP_WITH_LEAD: &str = "17 1b 05 05 01 fbb80b";
 const CAUGHT_UP: &str = "17 1c 15 05 fd16cd853dfe9c9717 01 fd5b02216019416905 00";
+// The search for message 8.1, with token 7.
+const SOUGHT: &str = "17 21 06 07 01 08 01 01 00";
+const HELD: &str = "17 22 06 07 01 08 01 01 00";
+const COMING: &str = "17 23 06 07 01 08 01 01 00";
+const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04";
 
 /// Node 9's first message.
 const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
@@ -345,7 +350,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 71] = [
+const ALL: [&str; 75] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -417,6 +422,10 @@ const ALL: [&str; 71] = [
     CATCHING_UP,
     CATCHING_UP_WITH_LEAD,
     CAUGHT_UP,
+    SOUGHT,
+    HELD,
+    COMING,
+    OVERDUE,
 ];
 
 pub(crate) mod examples_shown;
@@ -736,6 +745,7 @@ mod receipts;
 mod refused;
 mod regressions;
 
+mod search;
 mod surveys;
 
 mod tampered;

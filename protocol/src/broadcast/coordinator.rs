@@ -14,16 +14,17 @@
 
 use catch_up::CatchUp;
 use delivery::Delivery;
+use search::Search;
 use signals::Signals;
 
 use super::anti_entropy::{AntiEntropy, Context, heads};
 use super::downloads::Downloads;
 use super::flow_control::FlowControl;
-use super::holders::Holders;
+use super::holders::{self, Holders};
 use super::links::Links;
 use super::recovery::Recovery;
 use super::stamp_clock::StampClock;
-use super::store::{AckLevel, Store};
+use super::store::{AckLevel, Sparing, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, WHOLE_BYTES_MAX};
@@ -38,6 +39,7 @@ use crate::time::Monotonic;
 mod catch_up;
 mod delivery;
 mod relay;
+mod search;
 mod signals;
 mod strategy_driver;
 mod transfer;
@@ -68,6 +70,8 @@ pub(crate) struct Broadcast {
     pub(crate) catch_up: CatchUp,
     /// Allocated on first use.
     pub(crate) delivery: Option<Box<Delivery>>,
+    /// Allocated on first use.
+    search: Option<Box<Search>>,
 }
 
 impl Broadcast {
@@ -76,7 +80,16 @@ impl Broadcast {
         links.reserve(config.neighbours.len());
         let mut broadcast = Self { links, emits_messages: true, ..Self::default() };
         broadcast.begin_strategy(config);
+        broadcast.update_sparing(config);
         broadcast
+    }
+
+    fn update_sparing(&mut self, config: &Config) {
+        self.store.sparing = match (config.spreading.repair, self.catch_up.is_done()) {
+            (false, _) => Sparing::None,
+            (true, true) => Sparing::Unshared,
+            (true, false) => Sparing::All,
+        };
     }
 
     /// Switches to a new instance of the configured strategy, and to the kind of acknowledgement
@@ -157,10 +170,15 @@ impl Broadcast {
         self.transport.tick(fx.now);
         if let Some(downloads) = &mut self.downloads {
             downloads.tick(fx, &self.links);
-            self.announce_overtaken(fx);
             self.release_orphans(fx);
         }
         self.tick_gaps(fx);
+        if membership_ticked {
+            self.tick_overdue(fx);
+            if self.catch_up.is_done() {
+                holders::pass_on_spared(fx, &mut self.store, &self.links);
+            }
+        }
         self.holders.tick(fx, &self.store, &self.links);
         self.tick_expiry(fx);
     }
@@ -176,7 +194,7 @@ impl Broadcast {
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
             self.delivery.as_ref().and_then(|delivery| delivery.expiry.earliest()),
             self.holders.deadline(),
-            self.store.ledger.waiting_since().map(|since| since + self.gap_timeout(fx)),
+            self.gap_deadline(fx),
         ])
     }
 
@@ -357,6 +375,7 @@ impl Broadcast {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
                 anti_entropy.heads.on_summary(&mut cx, from, *summary);
             }
+            Extension::Search { token, step } => self.on_search(fx, from, *token, step),
             Extension::StoreAck(summary) => self.anti_entropy.heads.on_ack(from, *summary),
             Extension::CaughtUp(frame) => self.on_caught_up(fx, from, *frame),
             Extension::WantHeads(after) => heads::send_page(fx, &self.store, from, *after),
@@ -365,7 +384,8 @@ impl Broadcast {
                 page.heads.iter().for_each(|head| self.stamps.observe(fx.now, head.stamp.time));
                 let timeout = self.gap_timeout(fx);
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-                anti_entropy.heads.on_page(&mut cx, from, page, timeout);
+                let overdue = anti_entropy.heads.on_page(&mut cx, from, page, timeout);
+                self.on_overdue(fx, from, &overdue);
                 self.evict(fx);
             }
             _ => {}

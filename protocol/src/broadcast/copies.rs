@@ -29,7 +29,7 @@ pub(crate) enum Ack {
     /// copy.
     Offered,
     /// Not awaited, because the copy was dropped while the peer was unreachable, or the message has
-    /// left the store's log and remains only as the retained value of its topic.
+    /// left the store's log and is only kept.
     Dropped,
     /// Not awaited: the peer has the message or cannot receive it.
     Settled,

@@ -22,10 +22,12 @@ use download::{Body, PendingCopy, Request, SOURCES_MAX};
 use super::links::Links;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
+use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{Chunk, Manifest, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
+use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::{Due, back_off};
@@ -35,6 +37,9 @@ mod download;
 /// The maximum number of incomplete messages, and of those being fetched. One peer's announcements
 /// may use half of each limit, and half of the memory.
 pub(crate) const DOWNLOADS_MAX: usize = 1_024;
+/// How many of the incomplete messages are reserved for those that repair has requested. It asks for
+/// each sender's oldest first, which a stream of new ones would otherwise crowd out.
+pub(super) const RESERVED: usize = DOWNLOADS_MAX / 2;
 const ACTIVE_MAX: usize = UPLOADS_MAX;
 /// A source's rate is measured over this period, or over two answer timeouts if that is longer.
 const PERIOD_MIN: Duration = Duration::from_millis(125);
@@ -48,10 +53,6 @@ const REFRESH_AFTER: Duration = Duration::from_secs(4);
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
 /// Replaces `ABANDON_AFTER` if other downloads wait for memory and no source is complete.
 const DISPLACED_AFTER: Duration = Duration::from_secs(2);
-/// The interval between *reminders*: announcements of a download that a later message of its sender
-/// has overtaken. A node that knew only the later message would give up on this one after its gap
-/// timeout. A reminder advances one hop per interval, and must arrive before then.
-const REMINDER_INTERVAL: Duration = Duration::from_millis(250);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -106,6 +107,38 @@ impl Downloads {
         self.by_id.get_mut(&id)
     }
 
+    /// Returns the first message in `range` whose download can be expected to end.
+    pub(super) fn first_supplied(
+        &self,
+        fx: &Effects,
+        range: IdRange,
+        is_live: impl Fn(NodeId) -> bool,
+    ) -> Option<MessageId> {
+        // An incomplete source is trusted only if it cannot be asked whether it has a holder.
+        let can_ask =
+            |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
+        let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
+        let supplied =
+            self.by_id.range(range.first_id()..=range.last_id()?).find(|(id, download)| {
+                let mut live = download.sources.iter().filter(|source| is_live(source.node));
+                live.any(|source| source.is_complete || !can_ask(source.node))
+                    || self.progress_at(**id).is_some_and(is_recent)
+            });
+        supplied.map(|(id, _)| *id)
+    }
+
+    /// Returns when a download last got further than any earlier attempt.
+    pub(super) fn progress_at(&self, id: MessageId) -> Option<Monotonic> {
+        let download = self.by_id.get(&id)?;
+        let missing_before = download.stalled_at.unwrap_or(download.manifest.chunks());
+        (download.missing() < missing_before).then_some(download.progress_at)
+    }
+
+    /// Returns whether only requested messages get a download.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.used.messages >= DOWNLOADS_MAX - RESERVED
+    }
+
     /// The chunks of a message that have arrived so far.
     pub(super) fn available(&self, id: MessageId) -> Option<Available<'_>> {
         let body = self.by_id.get(&id)?.body.as_ref()?;
@@ -121,6 +154,7 @@ impl Downloads {
         from: Sender,
         (id, manifest): (MessageId, Manifest),
         copy: Option<&Rumor<'_>>,
+        is_requested: bool,
     ) -> bool {
         if let Some(known) = self.by_id.get(&id).filter(|known| known.manifest != manifest) {
             // The manifests conflict. A copy overrides mere announcements, because only the sender
@@ -132,7 +166,8 @@ impl Downloads {
         }
         if !self.by_id.contains_key(&id) {
             let owner = self.peers.entry(from.node).or_default();
-            if self.used.messages >= DOWNLOADS_MAX || owner.used.messages >= DOWNLOADS_MAX / 2 {
+            let limit = if is_requested { DOWNLOADS_MAX } else { DOWNLOADS_MAX - RESERVED };
+            if self.used.messages >= limit || owner.used.messages >= limit / 2 {
                 fx.transport_counters().transfers_refused += 1;
                 return false;
             }
@@ -150,7 +185,9 @@ impl Downloads {
         if copy.is_some() && download.body.is_none() {
             let [owner_usage, sender_usage] =
                 [download.owner, from.node].map(|node| self.peers.entry(node).or_default().used);
-            if sender_usage.bytes < owner_usage.bytes && sender_usage.messages < DOWNLOADS_MAX / 2 {
+            if sender_usage.bytes < owner_usage.bytes
+                && sender_usage.messages < (DOWNLOADS_MAX - RESERVED) / 2
+            {
                 self.peers.entry(download.owner).or_default().used.messages -= 1;
                 self.peers.entry(from.node).or_default().used.messages += 1;
                 (download.owner, self.may_start) = (from.node, true);
@@ -194,7 +231,6 @@ impl Downloads {
         self.may_start = !self.waiting.is_empty();
         let download = self.by_id.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
-        download.reminded_at = fx.now;
         let earlier = self.abandoned.iter().position(|(other, _)| *other == id);
         download.stalled_at = earlier.and_then(|index| Some(self.abandoned.remove(index)?.1));
         let manifest = download.manifest;
@@ -210,33 +246,6 @@ impl Downloads {
         }
         self.timer.at(fx.now + PERIOD_MIN);
         Some((id, manifest, sources))
-    }
-
-    /// Returns each sender's first download if it is due for a reminder: it is making progress, and
-    /// a later message has overtaken it. Like [`Downloads::start_next`], it also returns the peers
-    /// that already know of the message.
-    pub(super) fn take_overtaken(
-        &mut self,
-        now: Monotonic,
-        is_overtaken: impl Fn(MessageId) -> bool,
-    ) -> Vec<(MessageId, Manifest, Vec<NodeId>)> {
-        let (mut due, mut previous_origin) = (Vec::new(), None);
-        for (id, download) in self.by_id.iter_mut().filter(|(_, it)| it.body.is_some()) {
-            let is_first_of_sender = previous_origin != Some(id.origin);
-            previous_origin = Some(id.origin);
-            if is_first_of_sender
-                && download.progress_at > download.reminded_at
-                && now.since(download.reminded_at) >= REMINDER_INTERVAL
-                && download.may_announce()
-                && is_overtaken(*id)
-            {
-                download.reminded_at = now;
-                let sources = download.sources.iter().map(|source| source.node);
-                let informed = sources.chain(download.served.iter().map(|peer| peer.node));
-                due.push((*id, download.manifest, informed.collect()));
-            }
-        }
-        due
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was

@@ -210,3 +210,26 @@ impl Holders {
         Monotonic::earliest([receipts, self.handover.as_deref().and_then(Handover::deadline)])
     }
 }
+
+/// Releases the oldest spared messages that all live neighbours have stored or refused, and probes
+/// for the next ones.
+pub(super) fn pass_on_spared(fx: &mut Effects, store: &mut Store, links: &Links) {
+    if store.spared().next().is_none() || links.alive().next().is_none() {
+        return;
+    }
+    let oldest = store.spared().take(receipts::IDS_MAX);
+    let settled =
+        oldest.filter(|(_, record)| links.alive().all(|link| record.is_settled_on(link.id)));
+    for slot in Vec::from_iter(settled.map(|(slot, _)| slot)) {
+        store.release(slot);
+    }
+    for link in links.alive() {
+        let oldest = store.spared().take(receipts::IDS_MAX).map(|(_, record)| record);
+        let unsettled = oldest.filter(|record| !record.is_settled_on(link.id));
+        let ids: Vec<MessageId> = unsettled.map(|record| record.id).collect();
+        if !ids.is_empty() {
+            fx.counters.haves_sent += 1;
+            fx.send_timed(link.node, Frame::Have, ids);
+        }
+    }
+}

@@ -58,7 +58,7 @@ pub(crate) struct Recovery {
 
 impl Recovery {
     /// Starts tracking the copies of a run (consecutive messages of one sender) that was just
-    /// stored.
+    /// stored. `is_backlog` is whether the run was not relayed, although the neighbours may lack it.
     pub(super) fn on_stored(
         &mut self,
         fx: &mut Effects,
@@ -66,6 +66,7 @@ impl Recovery {
         links: &mut Links,
         flow: &mut FlowControl,
         slots: Range<u64>,
+        is_backlog: bool,
     ) {
         let Self { acks, probes, passed_over, .. } = self;
         let awaits_ack =
@@ -81,7 +82,7 @@ impl Recovery {
         // A flood among neighbours skips no link. Any other strategy may, and so may a flood to the
         // nodes of a directory. `passed_over` probes the neighbours that were skipped.
         let floods_neighbours = acks.are_implicit && fx.config.directory.is_empty();
-        if floods_neighbours {
+        if floods_neighbours && !is_backlog {
             passed_over.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
             passed_over.offer_if_many(fx, store, links, probes, flow);

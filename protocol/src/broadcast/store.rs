@@ -3,12 +3,13 @@
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
 //! again nor counted as missing, until their sender is forgotten. Only the *retained value* of each
-//! topic (`values`) outlasts eviction, and is then called *kept*. The store knows nothing about
-//! neighbours or timeouts.
+//! topic (`values`) and the only copy of the node's own messages outlast eviction (`kept`). The store
+//! knows nothing about neighbours or timeouts.
 //!
 //! The messages are in the *log*, where each has an index in arrival order, its [`Slot`].
 
 mod age;
+mod kept;
 mod large;
 mod log;
 mod record;
@@ -17,6 +18,8 @@ mod values;
 
 use std::ops::Range;
 
+pub(crate) use kept::Sparing;
+use kept::{Kept, Own};
 use large::Large;
 use log::Log;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
@@ -51,6 +54,9 @@ pub(crate) struct Store {
     pub(crate) ledger: Ledger,
     large: Option<Box<Large>>,
     values: Option<Box<Values>>,
+    kept: Option<Box<Kept>>,
+    own: Own,
+    pub(crate) sparing: Sparing,
     /// The count and fingerprint of the stored messages.
     stored_checksum: Checksum,
     /// The messages before this index have expired.
@@ -104,12 +110,12 @@ impl Store {
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
         let log =
             (self.messages.first..self.messages.end).rev().filter_map(|index| self.at(Slot(index)));
-        log.chain(self.values.iter().flat_map(|values| values.kept.values().rev()))
+        log.chain(self.kept.iter().flat_map(|kept| kept.records.values().rev()))
     }
 
     /// Iterates over the stored messages from slot `first` on, in arrival order.
     pub(crate) fn records_from(&self, first: u64) -> impl Iterator<Item = (Slot, &Record)> {
-        let kept = self.values.iter().flat_map(move |values| values.kept.range(first..));
+        let kept = self.kept.iter().flat_map(move |kept| kept.records.range(first..));
         let log = (first.max(self.messages.first)..self.messages.end).map(Slot);
         let log = log.filter_map(|slot| Some((slot, self.messages.get(slot)?)));
         kept.map(|(slot, record)| (Slot(*slot), record)).chain(log)
@@ -206,7 +212,7 @@ impl Store {
         Mark { bytes_before: mark.bytes_before + self.large_bytes_from(mark.first), ..mark }
     }
 
-    /// Looks up a message in the log. A retained value that has left the log is no longer relayed,
+    /// Looks up a message in the log. A kept message is no longer relayed,
     /// so it counts as gone here; [`Store::slot`] finds it too. Slots are never reused, so a stale
     /// slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Lookup {
@@ -237,7 +243,7 @@ impl Store {
 
     /// Returns the message in `slot`, unless it has been evicted.
     pub(crate) fn at(&self, slot: Slot) -> Option<&Record> {
-        self.messages.get(slot).or_else(|| self.values.as_ref()?.kept.get(&slot.0))
+        self.messages.get(slot).or_else(|| self.kept.as_ref()?.records.get(&slot.0))
     }
 
     /// Returns a stored message.
@@ -290,6 +296,9 @@ impl Store {
             self.bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
             self.unread += 1;
+            if record.is_own() {
+                self.own.add(&record);
+            }
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(id));
             // Start a new period, so that one message with long paths does not inflate all later
             // records.
@@ -321,14 +330,15 @@ impl Store {
     }
 
     /// Evicts the oldest messages while they have expired or a limit is exceeded, and shows each to
-    /// `on_evicted`. Only evictions due to a limit are counted.
+    /// `on_evicted`, with whether it is spared. Only evictions due to a limit are counted.
     pub(crate) fn evict(
         &mut self,
         limits: &Limits,
         counters: &mut Recorded,
-        mut on_evicted: impl FnMut(&Record),
+        mut on_evicted: impl FnMut(&Record, bool),
     ) {
         self.limit_values(limits, counters);
+        self.limit_spared(limits);
         // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
@@ -350,10 +360,14 @@ impl Store {
             self.evicted_bytes += record.in_flight_bytes();
             self.unread -= u64::from(!record.read);
             self.trim_large_offsets();
-            on_evicted(&record);
-            if self.is_value(slot) {
+            let is_spared = record.is_own() && self.should_spare(slot, &record, limits);
+            if record.is_own() && !is_spared {
+                self.own.remove(&record);
+            }
+            on_evicted(&record, is_spared);
+            if is_spared || self.is_value(slot) {
                 record.copies.stop_awaiting();
-                self.keep(slot, record);
+                self.keep(slot, record, is_spared);
                 continue;
             }
             match &mut run {
@@ -463,7 +477,7 @@ mod tests {
     /// limit.
     fn evict(store: &mut Store, limits: &Limits) -> (u64, u64) {
         let mut counters = Recorded::default();
-        store.evict(limits, &mut counters, |_| ());
+        store.evict(limits, &mut counters, |_, _| ());
         (counters.limit_messages_evicted, counters.limit_bytes_evicted)
     }
 

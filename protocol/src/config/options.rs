@@ -28,10 +28,10 @@ pub struct NodeOptions {
     /// A batch leaves early when it fills a datagram, or when an urgent frame goes to that peer.
     /// All nodes of a network should have the same time.
     pub batch: Duration,
-    /// How long the node waits for a missing message that no peer offers, before it reports a gap.
-    /// The sender's later messages are held back meanwhile. The actual wait is up to twice this,
-    /// and longer on paths with a long RTT. While the message is being fetched, or the node has no
-    /// live neighbour, the wait is up to 60 times this.
+    /// How long the node waits for a missing message that no reachable node can supply, before it
+    /// reports a gap. The sender's later messages are held back meanwhile. The actual wait is up to
+    /// twice this, and longer on paths with a long RTT. While the node has no live neighbour, it is
+    /// up to 60 times this.
     ///
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
     /// 5 s, and values below 10 ms count as 10 ms.

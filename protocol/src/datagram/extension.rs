@@ -22,26 +22,28 @@ use crate::time::{Monotonic, Wall};
 // Feature bits. A node announces the features that it supports in `Extension::Capabilities`.
 
 /// The feature bit for forwarding and answering queries.
-pub(crate) const QUERIES: u8 = 1;
+pub(crate) const QUERIES: u16 = 1;
 /// The feature bit for large messages in chunks, and for annotated copies; see [`super::transfer`].
-pub(crate) const CHUNKS: u8 = 2;
+pub(crate) const CHUNKS: u16 = 2;
 /// The feature bit for custom signals.
-pub(crate) const SIGNALS: u8 = 4;
+pub(crate) const SIGNALS: u16 = 4;
 /// The feature bit for comparing clocks.
-pub(crate) const CLOCKS: u8 = 8;
+pub(crate) const CLOCKS: u16 = 8;
 /// The feature bit for receipts ([`Extension::Receipt`]), and for back-pressure that pauses only
 /// large messages.
-pub(crate) const RECEIPTS: u8 = 16;
+pub(crate) const RECEIPTS: u16 = 16;
 /// The feature bit for [`Extension::Dates`], the send times of evicted messages.
-pub(crate) const DATES: u8 = 32;
+pub(crate) const DATES: u16 = 32;
 /// The feature bit for the member table; see [`super::members`].
-pub(crate) const MEMBERS: u8 = 64;
+pub(crate) const MEMBERS: u16 = 64;
 /// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
 /// and for acknowledgement delays, padding, run frames and long back-pressure.
-pub(crate) const HEADS: u8 = 128;
+pub(crate) const HEADS: u16 = 128;
+/// The feature bit for [`Extension::Search`].
+pub(crate) const SEARCHES: u16 = 256;
 /// All features of this release.
-pub(crate) const SUPPORTED: u8 =
-    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS;
+pub(crate) const SUPPORTED: u16 =
+    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS | SEARCHES;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -80,6 +82,10 @@ const ACK_DELAY: u32 = 29;
 pub(crate) const PADDING: u32 = 30;
 // Kind 31 is defined in `frame::run`.
 const LONG_BACK_PRESSURE: u32 = 32;
+const SOUGHT: u32 = 33;
+const HELD: u32 = 34;
+const COMING: u32 = 35;
+const OVERDUE: u32 = 36;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +124,21 @@ pub(crate) enum Extension {
     AckDelay(u32),
     /// 32: like [`Frame::BackPressure`], but lasts longer.
     LongBackPressure(u64),
+    /// 33 to 36: a step in the search for a node that can supply missing messages. A node forwards
+    /// a frame with the same token only once.
+    Search { token: u64, step: SearchStep },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SearchStep {
+    /// 33: the sender, or a node behind it, awaits these messages.
+    Sought(Vec<IdRange>),
+    /// 34: the sender stores them.
+    Held(Vec<IdRange>),
+    /// 35: the sender lacks them, but can get them.
+    Coming(Vec<IdRange>),
+    /// 36: these retained values have been on their way for a gap timeout, and still are.
+    Overdue(Vec<Head>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,7 +301,7 @@ pub(crate) enum Pause {
 
 impl Pause {
     /// The feature bit that a receiver needs.
-    pub(crate) fn feature(self) -> Option<u8> {
+    pub(crate) fn feature(self) -> Option<u16> {
         match self {
             Self::Brief => None,
             Self::Long => Some(HEADS),
@@ -311,6 +332,12 @@ impl Extension {
             Self::Receipt(verdict, ids) => (RECEIPT, codec::encode(&(verdict, ids))),
             Self::LargeBackPressure(wave) => (LARGE_BACK_PRESSURE, codec::encode(wave)),
             Self::LongBackPressure(wave) => (LONG_BACK_PRESSURE, codec::encode(wave)),
+            Self::Search { token, step } => match step {
+                SearchStep::Sought(ids) => (SOUGHT, codec::encode(&(token, ids))),
+                SearchStep::Held(ids) => (HELD, codec::encode(&(token, ids))),
+                SearchStep::Coming(ids) => (COMING, codec::encode(&(token, ids))),
+                SearchStep::Overdue(heads) => (OVERDUE, codec::encode(&(token, heads))),
+            },
             Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
             Self::StoreSummary(summary) => (STORE_SUMMARY, codec::encode(summary)),
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
@@ -327,6 +354,12 @@ impl Extension {
         fn prefix<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)
         }
+        fn search<T: DeserializeOwned>(
+            body: &[u8],
+            step: fn(T) -> SearchStep,
+        ) -> Option<Extension> {
+            prefix(body).map(|(token, list)| Extension::Search { token, step: step(list) })
+        }
         let extension = match kind {
             CAPABILITIES => Self::Capabilities(prefix(body)?),
             REQUEST => Self::Request(prefix(body)?),
@@ -336,6 +369,10 @@ impl Extension {
             RECEIPT => prefix(body).map(|(verdict, ids)| Self::Receipt(verdict, ids))?,
             LARGE_BACK_PRESSURE => Self::LargeBackPressure(prefix(body)?),
             LONG_BACK_PRESSURE => Self::LongBackPressure(prefix(body)?),
+            SOUGHT => search(body, SearchStep::Sought)?,
+            HELD => search(body, SearchStep::Held)?,
+            COMING => search(body, SearchStep::Coming)?,
+            OVERDUE => search(body, SearchStep::Overdue)?,
             EVICTED_DATES => Self::Dates(prefix(body)?),
             STORE_SUMMARY => Self::StoreSummary(prefix(body)?),
             STORE_ACK => Self::StoreAck(prefix(body)?),
@@ -361,8 +398,15 @@ impl Extension {
             | Self::CaughtUp(_)
             | Self::AckDelay(_)
             | Self::WantHeads(_) => true,
-            Self::Heads(page) => page.heads.iter().all(|it| Head::is_valid(&it.topic, it.stamp)),
-            Self::Receipt(_, ids) => ids.iter().all(|range| range.last().is_some()),
+            Self::Heads(HeadsPage { heads, .. })
+            | Self::Search { step: SearchStep::Overdue(heads), .. } => {
+                heads.iter().all(|head| Head::is_valid(&head.topic, head.stamp))
+            }
+            Self::Receipt(_, ids)
+            | Self::Search {
+                step: SearchStep::Sought(ids) | SearchStep::Held(ids) | SearchStep::Coming(ids),
+                ..
+            } => ids.iter().all(|range| range.last().is_some()),
             Self::Signal(CustomSignal { about, data, .. }) => {
                 about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX
             }

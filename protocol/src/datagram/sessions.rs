@@ -710,9 +710,14 @@ impl Sessions {
         u64::try_from(now.since(self.started).as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// Returns when a peer was last heard in a session.
+    pub(crate) fn heard_at(&self, node: NodeId) -> Option<Monotonic> {
+        Some(self.peers[self.index_of(node).ok()?].last_heard_session()?.heard)
+    }
+
     /// Whether a peer has `feature`, or `None` if its current incarnation has not reported its
     /// features yet.
-    pub(crate) fn supports(&self, node: NodeId, feature: u8) -> Option<bool> {
+    pub(crate) fn supports(&self, node: NodeId, feature: u16) -> Option<bool> {
         let session = self.peers[self.index_of(node).ok()?].newest.as_ref()?;
         session.features.map(|features| features & feature != 0)
     }
@@ -727,7 +732,7 @@ impl Sessions {
         let Ok(index) = self.index_of(node) else { return };
         let Entry { newest, previous, .. } = &mut self.peers[index];
         for session in newest.iter_mut().chain(previous.as_deref_mut()) {
-            session.features = Some(features as u8 & SUPPORTED);
+            session.features = Some(features as u16 & SUPPORTED);
         }
     }
 

@@ -197,14 +197,6 @@ impl IdSet {
         self.ranges = self.ranges + numbers.ranges().len() - before;
         numbers.is_empty()
     }
-
-    /// Removes and returns the lowest id.
-    pub(crate) fn pop_first(&mut self) -> Option<MessageId> {
-        let IdRange { origin, first, .. } = self.ids().iter().next()?;
-        let id = MessageId { origin, sequence: first };
-        self.remove(id);
-        Some(id)
-    }
 }
 
 /// A read-only view of a set of ids, over any map whose values contain [`Numbers`]. It lets an

@@ -235,6 +235,7 @@ impl Node {
             Extension::LargeBackPressure(_)
             | Extension::LongBackPressure(_)
             | Extension::Dates(_)
+            | Extension::Search { .. }
             | Extension::StoreSummary(_)
             | Extension::StoreAck(_)
             | Extension::CaughtUp(_)

@@ -60,10 +60,11 @@ impl Node {
         self.broadcast.restore(&mut self.fx, evicted, first, messages)
     }
 
-    /// Returns the indexes of the retained values, including cleared ones. [`Node::save_message`]
-    /// encodes them even if they precede [`Node::stored`].
+    /// Returns the indexes of the retained values, including cleared ones, and of this node's own
+    /// messages that outlast eviction until its peers have them. [`Node::save_message`] encodes
+    /// them even if they precede [`Node::stored`].
     pub fn retained_indexes(&self) -> impl Iterator<Item = u64> {
-        self.broadcast.store.value_slots(0).map(|slot| slot.0)
+        self.broadcast.store.lasting_slots().map(|slot| slot.0)
     }
 
     /// Adds saved retained values, each with its index. Call it right after [`Node::restore`].

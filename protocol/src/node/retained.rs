@@ -52,14 +52,16 @@ impl Node {
     /// Iterates over the topics that begin with `prefix` and whose current value this node lacks,
     /// in order. [`Node::retained`] leaves them out.
     ///
-    /// The value is too large for this node, does not fit beside the others, or has not arrived
-    /// within the gap timeout. The empty topic comes first if the node has had more topics than it
+    /// The value is too large for this node, does not fit beside the others, or is still on its
+    /// way after the gap timeout. The empty topic comes first if the node has had more topics than it
     /// can even name.
     pub fn unknown_retained<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Topic> {
         let store = &self.broadcast.store;
-        let topics = store.unknown_topics().map(|(topic, _)| topic);
+        let mut topics: Vec<_> =
+            store.unknown_topics().filter(|topic| topic.starts_with(prefix)).collect();
+        topics.sort_unstable();
         let unnamed = store.may_have_dropped(None).then_some("").into_iter();
-        unnamed.chain(topics.filter(move |it| it.starts_with(prefix))).map(Topic::from_checked)
+        unnamed.chain(topics).map(Topic::from_checked)
     }
 
     /// Returns what a subscription to retained values lacks, if that has changed since the last

@@ -14,7 +14,7 @@ use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
     CatchingUp, CaughtUp, ClockReading, CustomSignal, Dated, Envelope, Extension, Head, HeadsPage,
     Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response,
-    SIGNAL_DATA_BYTES_MAX, StoreSummary, Verdict,
+    SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
@@ -110,7 +110,16 @@ impl Input<'_> {
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(18) {
+        let extension = match self.below(20) {
+            18 | 19 => {
+                let step = match self.below(4) {
+                    0 => SearchStep::Sought(self.several(3, Self::range)),
+                    1 => SearchStep::Held(self.several(3, Self::range)),
+                    2 => SearchStep::Coming(self.several(3, Self::range)),
+                    _ => SearchStep::Overdue(self.several(3, Self::head)),
+                };
+                Extension::Search { token: self.skewed_u64(), step }
+            }
             17 => Extension::AckDelay(self.skewed_u32()),
             16 => Extension::CatchingUp(CatchingUp {
                 began: Monotonic(self.skewed_u64()),

@@ -237,7 +237,7 @@ fn signal_waits_for_capabilities() {
     network.node(2).set_strategy(now, offering);
     network.latency = Duration::from_millis(150);
     network.run(5 * SECOND);
-    let any_feature = u8::MAX;
+    let any_feature = u16::MAX;
     assert_eq!(network.node(1).fx.sessions.supports(NodeId(2), any_feature), None);
     network.send(1, "banana");
     network.run(2 * SECOND);

@@ -235,6 +235,10 @@ fn skips_same_extensions_as_node() {
         "gossip.caught_up",
         "gossip.ack_delay",
         "gossip.long_back_pressure",
+        "gossip.sought",
+        "gossip.held",
+        "gossip.coming",
+        "gossip.overdue",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -3,7 +3,8 @@
 //! Ids cannot show whether a node has the current values, because the id of a value that it has
 //! refused or evicted is known like any other. So neighbours also tell each other their *heads*:
 //! the highest stamp on each topic. A node that learns of a higher one either gets that value, or
-//! marks the topic as unknown, and passes the head on in both cases.
+//! marks the topic as unknown, and passes the head on in both cases. A value that is only slow to
+//! arrive is *overdue*. It does not become the head, because its holders may all crash first.
 //!
 //! After a change, each heartbeat carries a fingerprint of the heads until the neighbour acknowledges
 //! it. If its own differs, the neighbour first asks for the heads that have changed since the version
@@ -93,18 +94,18 @@ impl Heads {
         }
     }
 
-    /// Handles a page of heads. A value that is still on its way after `timeout` counts as unknown
-    /// until it arrives.
+    /// Handles a page of heads. Returns those whose values are still on their way after `timeout`.
     pub(in crate::broadcast) fn on_page(
         &mut self,
         cx: &mut Context<'_>,
         from: NodeId,
         page: &HeadsPage,
         timeout: Duration,
-    ) {
-        let Some(peer) = self.0.get_mut(&from) else { return };
+    ) -> Vec<Head> {
+        let mut overdue = Vec::new();
+        let Some(peer) = self.0.get_mut(&from) else { return overdue };
         if peer.requested.take_if(|(after, _)| *after == page.after).is_none() {
-            return;
+            return overdue;
         }
         let (mut is_lacking, now, limits) = (false, cx.fx.now, &cx.fx.config.limits);
         for head @ Head { topic, stamp, .. } in &page.heads {
@@ -118,8 +119,10 @@ impl Heads {
             }
             let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout);
             let is_gone = cx.store.ledger.known().contains(stamp.id);
-            if !can_fetch || is_gone || is_overdue {
+            if !can_fetch || is_gone {
                 cx.store.set_unknown(topic, *stamp);
+            } else if is_overdue {
+                overdue.push(head.clone());
             }
             if can_fetch && is_gone {
                 cx.store.accept_again(stamp.id);
@@ -138,6 +141,7 @@ impl Heads {
         if page.has_more && page.up_to > page.after {
             peer.request(cx.fx, from, page.up_to);
         }
+        overdue
     }
 }
 

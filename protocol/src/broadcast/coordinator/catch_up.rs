@@ -219,6 +219,7 @@ impl Broadcast {
                 }
             },
         };
+        self.update_sparing(&fx.config);
         self.catch_up.knows_stamps |= self.catch_up.is_done();
         if self.catch_up.is_linked_and_done() {
             self.catch_up.history_end.get_or_insert(self.store.messages.end);

@@ -6,8 +6,6 @@ use super::Broadcast;
 use crate::broadcast::store::RestoreError;
 use crate::config::DeliveryOptions;
 use crate::effects::Effects;
-use crate::ids::MessageId;
-use crate::ids::set::IdRange;
 use crate::time::timers::Due;
 
 const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
@@ -48,36 +46,6 @@ impl Broadcast {
 
     pub(super) fn retention_age(&self) -> Option<Duration> {
         self.delivery.as_ref()?.options.retention_age
-    }
-
-    /// Gives up on the missing messages that have timed out.
-    pub(super) fn tick_gaps(&mut self, fx: &Effects) {
-        if self.store.ledger.waiting_since().is_none() {
-            return;
-        }
-        let timeout = self.gap_timeout(fx);
-        let Self { store, links, recovery, downloads, .. } = self;
-        // A missing message may still arrive if it is being fetched, or if there is no live
-        // neighbour to ask yet. This returns the first such sequence number in a range.
-        let first_awaited = |range: IdRange| {
-            if links.alive().next().is_none() {
-                return Some(range.first);
-            }
-            let downloading = downloads.iter().flat_map(|downloads| downloads.ids());
-            let is_in_range = |id: &MessageId| {
-                id.origin == range.origin
-                    && id
-                        .sequence
-                        .checked_sub(range.first)
-                        .is_some_and(|offset| offset <= range.more)
-            };
-            downloading
-                .filter(is_in_range)
-                .map(|id| id.sequence)
-                .chain(recovery.repair.first_fetching(range))
-                .min()
-        };
-        store.ledger.tick(fx.now, timeout, first_awaited);
     }
 
     pub(super) fn tick_expiry(&mut self, fx: &mut Effects) {

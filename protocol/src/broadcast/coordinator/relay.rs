@@ -346,7 +346,11 @@ impl Broadcast {
                 }
             }
         }
-        self.recovery.on_stored(fx, &mut self.store, &mut self.links, &mut self.flow, slots);
+        // A node that has only fallen behind must still hold senders for the nodes behind it.
+        let is_backlog =
+            stats.sent == 0 && self.recovery.repair.is_catching_up() && self.catch_up.is_done();
+        let Self { store, links, flow, recovery, .. } = self;
+        recovery.on_stored(fx, store, links, flow, slots, is_backlog);
     }
 
     /// Relays the start of a run of new messages, before they are stored. `from` is `None` for this

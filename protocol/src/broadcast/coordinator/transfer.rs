@@ -102,12 +102,20 @@ impl Broadcast {
             _ => {}
         }
         let downloads = self.downloads.get_or_insert_default();
-        let is_accepted = downloads.on_manifest(fx, &self.links, from, (id, manifest), copy);
+        let repair = &mut self.recovery.repair;
+        // With repair off, nothing needs the downloads that are reserved for it.
+        let is_requested = repair.wanted.contains_key(&id) || !fx.config.spreading.repair;
+        let is_accepted =
+            downloads.on_manifest(fx, &self.links, from, (id, manifest), copy, is_requested);
         if is_accepted && copy.is_some() {
             self.release_orphans(fx);
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
+        } else if copy.is_some() && !is_requested {
+            // The message waits its turn as an offer, which costs no state of its own.
+            repair.add_offer(&fx.config.limits, from.node, IdRange::one(id));
+            repair.request(fx, &self.store, &self.links, from.node);
         }
     }
 
@@ -211,25 +219,6 @@ impl Broadcast {
         }
     }
 
-    /// Announces a download to all neighbours if a later message from the same sender has overtaken
-    /// it. A neighbour that knew only the later message would report a gap.
-    pub(super) fn announce_overtaken(&mut self, fx: &mut Effects) {
-        let Self { downloads: Some(downloads), store, links, .. } = self else { return };
-        let is_overtaken = |id| {
-            let may_announce = fx.config.spreading.repair && fx.is_relaying;
-            may_announce && store.known().common_with(IdRange::starting_at(id)).next().is_some()
-        };
-        for (id, manifest, informed) in downloads.take_overtaken(fx.now, is_overtaken) {
-            for to in links.alive().map(|link| link.node).filter(|to| !informed.contains(to)) {
-                match fx.sessions.supports(to, CHUNKS) {
-                    Some(true) => fx.send_transfer(to, &TransferFrame::Announce { id, manifest }),
-                    Some(false) => {}
-                    None => fx.send(to, &fx.capability_probe()),
-                }
-            }
-        }
-    }
-
     /// Starts the downloads that memory allows. Each is announced, so that neighbours can fetch its
     /// chunks as they arrive.
     pub(super) fn start_downloads(&mut self, fx: &mut Effects) {
@@ -249,6 +238,7 @@ impl Broadcast {
                 }
             }
         }
+        recovery.repair.are_downloads_crowded = downloads.is_crowded();
         self.downloads.take_if(|downloads| downloads.clear_if_idle());
     }
 }

@@ -29,9 +29,6 @@ pub(in crate::broadcast) struct Download {
     pub(super) request: Option<Request>,
     /// When the download started or a chunk last arrived.
     pub(super) progress_at: Monotonic,
-    /// When the download started, or when this node last re-announced the message because a later
-    /// message had overtaken it.
-    pub(super) reminded_at: Monotonic,
     /// The fewest chunks that were missing when this node abandoned the message, if it ever did.
     pub(super) stalled_at: Option<u32>,
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
@@ -154,7 +151,6 @@ impl Download {
             body: None,
             request: None,
             progress_at: now,
-            reminded_at: now,
             stalled_at: None,
             served: Vec::new(),
             bytes_served: 0,

@@ -2,18 +2,20 @@
 //!
 //! A gap is a timeout, not a verdict. Its ids stay unknown, so the node still accepts and relays
 //! their messages if they turn up.
+//!
+//! **The timeout runs only while nobody can supply the message.** Each sender with awaited messages
+//! has one timer. When it expires, the messages that were awaited at its start are given up, as far
+//! as the first one that was *supplied* meanwhile: some node showed that it can still be had.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::Ledger;
-use crate::ids::Origin;
 use crate::ids::set::IdRange;
+use crate::ids::{MessageId, Origin};
 use crate::report::delivery::Gap;
 use crate::time::Monotonic;
 
-/// A message that is being fetched is given up after this many timeouts.
-const TIMEOUTS_MAX: u8 = 60;
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
 
@@ -21,6 +23,8 @@ const REPORTS_MAX: usize = 1_024;
 pub(crate) struct Gaps {
     /// One for each sender with awaited messages, oldest first.
     pub(super) timers: VecDeque<Timer>,
+    /// The lowest sequence number of each such sender that was supplied since its timer started.
+    pub(super) supplied: BTreeMap<Origin, u64>,
     pub(crate) reports: VecDeque<Gap>,
     /// The totals of reported gaps, of the messages in them, and of such messages that arrived
     /// later.
@@ -36,9 +40,9 @@ pub(super) struct Timer {
     started: Monotonic,
     /// The highest sequence number that was known to exist at the start.
     pub(super) up_to: u64,
-    /// The lowest sequence number that was awaited then, and how many timeouts it had outlasted.
+    /// The lowest sequence number that was awaited then, and since when it has made no progress.
     first: u64,
-    timeouts: u8,
+    stalled_since: Monotonic,
 }
 
 impl Gaps {
@@ -65,33 +69,78 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
-    /// Gives up on the messages that have timed out. `first_fetching` returns the lowest sequence
-    /// number in a range that may still arrive.
+    /// Stops the timers that have nothing left to wait for. Returns the ids that the others cover,
+    /// if they started by `latest`.
+    pub(crate) fn timed_ranges(&mut self, latest: Monotonic) -> Vec<IdRange> {
+        let Some(Gaps { timers, supplied, .. }) = self.gaps.as_deref_mut() else {
+            return Vec::new();
+        };
+        timers.retain(|timer| {
+            let Some(entry) = self.entries.get_mut(timer.origin) else { return false };
+            entry.has_timer = entry.awaits_any();
+            if !entry.has_timer {
+                supplied.remove(&timer.origin);
+            }
+            entry.has_timer
+        });
+        let started = timers.iter().take_while(|timer| timer.started <= latest);
+        started
+            .map(|&Timer { origin, first, up_to, .. }| IdRange {
+                origin,
+                first,
+                more: up_to - first,
+            })
+            .collect()
+    }
+
+    /// Returns the awaited ids in `range` that precede the first supplied one.
+    pub(crate) fn unsupplied(&self, range: IdRange) -> impl Iterator<Item = IdRange> {
+        let supplied = self.gaps.as_ref().and_then(|gaps| gaps.supplied.get(&range.origin));
+        let last = supplied.map_or(u64::MAX, |sequence| sequence - 1);
+        self.awaited(range.origin, range.first, last.min(range.first + range.more))
+    }
+
+    /// Notes that the messages of a valid range can still be had.
+    pub(crate) fn on_supplied(&mut self, range: IdRange) {
+        let first = self.unsupplied(range).next();
+        if let (Some(gaps), Some(ids)) = (&mut self.gaps, first) {
+            gaps.supplied.insert(ids.origin, ids.first);
+        }
+    }
+
+    /// Gives up on the messages that have timed out. Being supplied stops counting if a sender's
+    /// first awaited message makes no progress for `stall_max`. `progress_at` returns when a part of
+    /// a message last arrived.
     pub(crate) fn tick(
         &mut self,
         now: Monotonic,
         timeout: Duration,
-        first_fetching: impl Fn(IdRange) -> Option<u64>,
+        stall_max: Duration,
+        progress_at: impl Fn(MessageId) -> Option<Monotonic>,
     ) {
         while self.waiting_since().is_some_and(|since| since + timeout <= now)
-            && let Some(timer) = self.gaps.as_mut().and_then(|gaps| gaps.timers.pop_front())
+            && let Some(gaps) = &mut self.gaps
+            && let Some(Timer { origin, up_to, first, stalled_since, .. }) = gaps.timers.pop_front()
         {
-            let (Timer { origin, up_to, first, .. }, timeouts) = (timer, timer.timeouts + 1);
-            let fetching = self.awaited(origin, up_to).find_map(&first_fetching);
-            let fetching = fetching.filter(|it| *it != first || timeouts < TIMEOUTS_MAX);
-            self.give_up(origin, fetching.map_or(up_to, |sequence| sequence - 1));
+            let supplied = gaps.supplied.remove(&origin);
+            let id = MessageId { origin, sequence: first };
+            let stalled_since = stalled_since.max(progress_at(id).unwrap_or_default());
+            let is_stalled = now.since(stalled_since) >= stall_max && !self.known().contains(id);
+            let supplied = supplied.filter(|sequence| *sequence != first || !is_stalled);
+            self.give_up(origin, supplied.map_or(up_to, |sequence| up_to.min(sequence - 1)));
             if let Some(next) = self.start_timer(now, origin).filter(|next| next.first == first) {
-                next.timeouts = timeouts;
+                next.stalled_since = stalled_since;
             }
         }
     }
 
     /// Starts a sender's timer, if any of its messages is awaited.
     pub(super) fn start_timer(&mut self, started: Monotonic, origin: Origin) -> Option<&mut Timer> {
-        let first = self.awaited(origin, u64::MAX).next().map(|range| range.first);
+        let first = self.awaited(origin, 1, u64::MAX).next().map(|range| range.first);
         let entry = self.entries.get_mut(origin)?;
         entry.has_timer = first.is_some();
-        let timer = Timer { origin, started, up_to: entry.highest, first: first?, timeouts: 0 };
+        let timer =
+            Timer { origin, started, up_to: entry.highest, first: first?, stalled_since: started };
         let timers = &mut self.gaps.get_or_insert_default().timers;
         timers.push_back(timer);
         timers.back_mut()
@@ -99,16 +148,16 @@ impl Ledger {
 
     /// Reports a sender's awaited messages up to sequence number `last` as gaps.
     pub(super) fn give_up(&mut self, origin: Origin, last: u64) {
-        for ids in self.awaited(origin, last).collect::<Vec<_>>() {
+        for ids in self.awaited(origin, 1, last).collect::<Vec<_>>() {
             self.change(origin, |entry| entry.given_up = ids.first + ids.more);
             self.gaps.get_or_insert_default().report(ids);
         }
     }
 
-    /// Returns a sender's awaited ids up to sequence number `last`.
-    fn awaited(&self, origin: Origin, last: u64) -> impl Iterator<Item = IdRange> {
+    /// Returns a sender's awaited ids from sequence number `first` to `last`.
+    fn awaited(&self, origin: Origin, first: u64, last: u64) -> impl Iterator<Item = IdRange> {
         let range = self.entry(origin).and_then(|entry| {
-            let first = entry.given_up.checked_add(1)?;
+            let first = entry.given_up.checked_add(1)?.max(first);
             Some(IdRange { origin, first, more: last.min(entry.highest).checked_sub(first)? })
         });
         range.into_iter().flat_map(|range| self.known().missing_in(range))

@@ -64,6 +64,7 @@ impl Ledger {
         forgotten.iter().for_each(|(_, origin)| self.forget(*origin));
         if let Some(gaps) = &mut self.gaps {
             gaps.timers.retain(|timer| self.entries.get(timer.origin).is_some());
+            gaps.supplied.retain(|origin, _| self.entries.get(*origin).is_some());
         }
         let room = self.room.get_or_insert_default();
         (room.unlisted, room.scanned_len) = (room.unlisted.max(version), self.entries.len());

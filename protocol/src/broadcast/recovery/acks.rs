@@ -178,10 +178,13 @@ impl Acks {
             Settled::GivenUp => (AckLevel::None, true),
         };
         let Lookup::Held(slot) = store.find(id) else {
-            // The message is not in the log, so it is not in flight. It may still be stored as the
-            // retained value of its topic.
+            // The message is not in the log, so it is not in flight. It may still be kept.
+            let is_awaited = is_up && store.is_spared(id);
             if let Some(record) = store.kept_mut(id) {
                 record.ack_level = record.ack_level.max(ack_level);
+                if is_awaited {
+                    record.settle(link);
+                }
             }
             return;
         };

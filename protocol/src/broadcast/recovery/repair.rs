@@ -13,6 +13,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use source::Source;
 
+use crate::broadcast::downloads;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
 use crate::config::Limits;
@@ -61,6 +62,8 @@ pub(crate) struct Repair {
     pub(crate) repaired_by_non_neighbour: bool,
     /// The requests and offers that were dropped since the last flush.
     pub(in crate::broadcast) abandoned: Vec<IdRange>,
+    /// Whether the sources have to share the downloads that are reserved for repair.
+    pub(in crate::broadcast) are_downloads_crowded: bool,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -105,13 +108,21 @@ impl Repair {
         offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
 
-    /// Returns the lowest sequence number in `range` that is requested or on offer.
-    pub(in crate::broadcast) fn first_fetching(&self, range: IdRange) -> Option<u64> {
-        let last = range.last_id()?;
-        let wanted = self.wanted.range(range.first_id()..=last).next().map(|(id, _)| id.sequence);
+    /// Returns the first ids in `range` that a live peer has offered, requested or not.
+    pub(in crate::broadcast) fn first_offered(
+        &self,
+        range: IdRange,
+        is_live: impl Fn(NodeId) -> bool,
+    ) -> Option<IdRange> {
+        let mut wanted = self.wanted.range(range.first_id()..=range.last_id()?);
+        let wanted = wanted.find(|(_, wanted)| is_live(wanted.asked));
+        let sources = self
+            .sources
+            .iter()
+            .filter(|(node, source)| !source.offers.is_empty() && is_live(**node));
         let offered =
-            self.sources.values().filter_map(|it| it.offers.ids().common_with(range).next());
-        offered.map(|part| part.first).chain(wanted).min()
+            sources.filter_map(|(_, source)| source.offers.ids().common_with(range).next());
+        offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
     }
 
     /// Returns the last id of each range that is requested or on offer.
@@ -187,8 +198,13 @@ impl Repair {
         from: NodeId,
     ) -> bool {
         let limits = &fx.config.limits;
+        let mut wanted_max = limits.request_max();
+        if self.are_downloads_crowded {
+            let others =
+                self.sources.iter().filter(|(node, peer)| **node != from && peer.asked > 0);
+            wanted_max = wanted_max.min(downloads::RESERVED.div_ceil(others.count() + 1));
+        }
         let Some(peer) = self.sources.get_mut(&from) else { return false };
-        let wanted_max = limits.request_max();
         // Request in batches, instead of once for each reply: wait until a quarter of the limit is
         // free.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
@@ -203,7 +219,7 @@ impl Repair {
         // Also bound the total, because requests can outlive the sources that they were sent to.
         let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
         while peer.asked < wanted_max && self.wanted.len() < total_max {
-            let Some(id) = peer.offers.pop_first() else { break };
+            let Some(id) = peer.pop_offer() else { break };
             // The message may have arrived by the flood since it was offered.
             if store.knows(id) || store.is_arriving(id) {
                 continue;

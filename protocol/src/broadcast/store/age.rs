@@ -48,6 +48,7 @@ impl Store {
 
     /// Marks the messages at the front that are older than `age_max` for eviction.
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
+        self.release_while(|store, slot| store.age(slot, now) > Some(age_max));
         let is_kept = |index: &u64| self.age(Slot(*index), now).is_none_or(|age| age <= age_max);
         let (first, end) = (self.messages.first, self.messages.end);
         self.expired_before = (first..end).find(is_kept).unwrap_or(end).max(self.expired_before);

@@ -52,7 +52,7 @@ impl Store {
     /// if the payload exceeds one chunk.
     pub(crate) fn manifest(&mut self, slot: Slot) -> Option<Manifest> {
         // The lookup of `Store::at`, written out so that `self.large` can be borrowed mutably.
-        let kept = || self.values.as_ref()?.kept.get(&slot.0);
+        let kept = || self.kept.as_ref()?.records.get(&slot.0);
         let record = self.messages.get(slot).or_else(kept)?;
         if record.payload().len() <= CHUNK_BYTES {
             return Some(Manifest::of(record.payload()));

@@ -176,6 +176,11 @@ impl Record {
         self.copies_received == 0 && self.ack_level != AckLevel::Stored
     }
 
+    /// Returns whether this node accepted the message, in this start or an earlier one.
+    pub(super) fn is_own(&self) -> bool {
+        self.first_path().0 == 0
+    }
+
     /// Returns whether the peer on a link has the message or cannot get it.
     pub(crate) fn is_settled_on(&self, link: LinkId) -> bool {
         self.copies.get(link).is_some_and(|copies| copies.ack == Ack::Settled)

@@ -79,7 +79,7 @@ impl Store {
         let senders: Senders = ((horizon.stamp, span, 0), senders.collect());
         let checksum = self.ledger.checksum.minus(self.stored_checksum);
         let evicted: Evicted = (stamp_floor, checksum, ranges);
-        let unknown = self.unknown_topics().map(|(topic, stamp)| (topic.into(), stamp));
+        let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
         codec::encode(&(evicted, senders, no_floor(), details))
     }
@@ -139,8 +139,8 @@ impl Store {
         Ok(arrival.rumor.stamp())
     }
 
-    /// Adds a saved retained value that was at `index` of the log, unless its id is known, and
-    /// returns its stamp.
+    /// Adds a saved retained value or spared message that was at `index` of the log, unless its id
+    /// is known, and returns its stamp.
     pub(crate) fn restore_value(
         &mut self,
         me: NodeId,
@@ -148,14 +148,16 @@ impl Store {
         index: u64,
         bytes: &[u8],
     ) -> Result<Stamp, RestoreError> {
-        let arrival = decode_message(me, now, bytes).filter(|it| it.rumor.retained().is_some());
+        let arrival = decode_message(me, now, bytes)
+            .filter(|Arrival { rumor, .. }| rumor.retained().is_some() || rumor.hops == 0);
         let arrival = arrival.ok_or(RestoreError::Message(index))?;
         let (rumor, slot) = (&arrival.rumor, Slot(index));
         let stamp = Stamp { time: rumor.stamp(), id: rumor.id };
         if self.knows(rumor.id) {
             return Ok(stamp);
         }
-        if !self.is_new_value(rumor) {
+        let is_spared = rumor.retained().is_none();
+        if !is_spared && !self.is_new_value(rumor) {
             // The value has been superseded, so only its id is remembered.
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             let date = Date::new(rumor.id.sequence, rumor.sent_at, now, rumor.age());
@@ -171,7 +173,10 @@ impl Store {
             self.track_large_or_incompatible(slot, rumor);
             self.track_value(slot, rumor);
             let record = Record::new(&arrival, SentCopies::default(), 0);
-            self.keep(slot, record);
+            if is_spared {
+                self.own.add(&record);
+            }
+            self.keep(slot, record, is_spared);
         }
         Ok(stamp)
     }

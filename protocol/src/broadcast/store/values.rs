@@ -2,14 +2,15 @@
 //! to be retained.
 //!
 //! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
-//! instead. It then leaves the log, no longer counts against the log's limits, and is no longer
-//! relayed. But it stays stored under its slot, so repair and subscriptions still find it. It is
-//! dropped once a higher stamp replaces it. A topic is cleared by a *marker*, an empty value that
-//! is retained like any other.
+//! instead (see `kept`), until a higher stamp replaces it. A topic is cleared by a *marker*, an empty
+//! value that is retained like any other.
 //!
 //! **A value is current or known to be unknown.** A topic has the highest stamp that the node has
 //! heard of, its *head*, whether or not the node has that message. Without it the topic is
 //! *unknown*, and has no value at all.
+//!
+//! **A write that reached no survivor did not happen.** A topic is also unknown while a newer value
+//! is *overdue*, but keeps its head and value, which count again if that write is lost.
 //!
 //! The number of topics and the bytes of all values are limited. A sender refuses to exceed these
 //! limits, but concurrent senders can exceed them together, so a receiver allows [`OVERDRAFT`] times
@@ -19,15 +20,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{Record, Slot, Store};
+use super::{Slot, Store};
 use crate::config::Limits;
 use crate::datagram::annotation::Retain;
 use crate::datagram::extension::{Head, StoreSummary};
 use crate::datagram::frame::Rumor;
 use crate::ids::MessageId;
-use crate::ids::set::{Checksum, IdRange};
+use crate::ids::set::Checksum;
 use crate::report::delivery::{RetainError, Stamp};
 use crate::report::statistics::Recorded;
+use crate::time::Monotonic;
 
 /// The most payload bytes of all values that a sender allows.
 const BYTES_MAX: usize = 16 << 20;
@@ -50,7 +52,9 @@ pub(super) struct Values {
     fingerprint: u64,
     /// The topics whose value the node lacks.
     unknown: BTreeSet<Arc<str>>,
-    /// Their heads that are being fetched although the ledger has their ids as gone.
+    /// The other topics with an overdue value: its stamp, and when a holder was last known to have it.
+    overdue: BTreeMap<String, (Stamp, Monotonic)>,
+    /// The heads of `unknown` that are being fetched although the ledger has their ids as gone.
     accepted_again: BTreeSet<MessageId>,
     /// Their heads that were dropped for their size. A log must not have a message twice, so these
     /// are not fetched again.
@@ -60,10 +64,6 @@ pub(super) struct Values {
     slots: BTreeSet<u64>,
     /// The sum of [`Value::bytes`].
     bytes: usize,
-    /// The records that have left the log, by slot.
-    pub(super) kept: BTreeMap<u64, Record>,
-    /// The slots of `kept`.
-    kept_slots: BTreeMap<MessageId, Slot>,
     /// Whether there are more topics than the overdraft allows. The lowest head then gives way to
     /// each new topic. Topics never leave otherwise, so a dropped marker's value cannot return.
     is_full: bool,
@@ -172,9 +172,50 @@ impl Store {
         }
     }
 
+    /// Records that the value of `head` is overdue, and returns whether that is news: the node lacks
+    /// the value, and has not heard of it since `stale_before`.
+    pub(crate) fn set_overdue(
+        &mut self,
+        now: Monotonic,
+        stale_before: Monotonic,
+        head: &Head,
+        limits: &Limits,
+    ) -> bool {
+        if !self.lacks_value(&head.topic, head.stamp) {
+            return false;
+        }
+        let values = self.values.get_or_insert_default();
+        let is_news = match values.overdue.get(&head.topic) {
+            _ if values.unknown.contains(&*head.topic) => false,
+            Some((_, confirmed_at)) => *confirmed_at <= stale_before,
+            None => values.overdue.len() < OVERDRAFT * topics_max(limits),
+        };
+        if is_news && values.overdue.insert(head.topic.clone(), (head.stamp, now)).is_none() {
+            values.version += 1;
+        }
+        is_news
+    }
+
+    pub(crate) fn has_overdue(&self) -> bool {
+        self.values.as_ref().is_some_and(|values| !values.overdue.is_empty())
+    }
+
+    /// Forgets the overdue values that were last confirmed before `time`.
+    pub(crate) fn lapse_overdue(&mut self, time: Monotonic) {
+        let Some(values) = &mut self.values else { return };
+        let before = values.overdue.len();
+        values.overdue.retain(|_, (_, confirmed_at)| *confirmed_at >= time);
+        values.version += u64::from(values.overdue.len() < before);
+    }
+
     fn set_value(&mut self, topic: &str, stamp: Stamp, slot: Option<Slot>, bytes: usize) {
         self.remove_value(topic);
-        let (values, topic) = (self.values.get_or_insert_default(), Arc::from(topic));
+        let values = self.values.get_or_insert_default();
+        if values.overdue.get(topic).is_some_and(|(overdue, _)| *overdue <= stamp || slot.is_none())
+        {
+            values.overdue.remove(topic);
+        }
+        let topic = Arc::from(topic);
         values.version += 1;
         let value = Value { stamp, slot, bytes, version: values.version };
         values.by_stamp.insert((stamp, Arc::clone(&topic)));
@@ -193,7 +234,6 @@ impl Store {
     fn remove_value(&mut self, topic: &str) {
         let old = self.values.as_mut().and_then(|it| it.by_topic.remove_entry(topic));
         let Some((topic, old)) = old else { return };
-        let date = old.slot.and_then(|slot| self.date_at(slot));
         let values = self.values.get_or_insert_default();
         values.unknown.remove(&topic);
         values.by_stamp.remove(&(old.stamp, topic));
@@ -202,13 +242,9 @@ impl Store {
         values.accepted_again.remove(&old.stamp.id);
         values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
         values.bytes -= old.bytes;
-        let Some(Slot(slot)) = old.slot else { return };
-        values.slots.remove(&slot);
-        values.kept_slots.remove(&old.stamp.id);
-        if let (Some(record), Some(date)) = (values.kept.remove(&slot), date) {
-            self.ledger.evict(IdRange::one(record.id), date);
-            self.forget_large(record.id);
-            self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
+        if let Some(slot) = old.slot {
+            values.slots.remove(&slot.0);
+            self.evict_kept(slot);
         }
     }
 
@@ -216,7 +252,7 @@ impl Store {
     pub(super) fn limit_values(&mut self, limits: &Limits, counters: &mut Recorded) {
         while let Some(values) = &mut self.values {
             counters.retained_topics = values.by_topic.len() as u64;
-            counters.retained_topics_unknown = values.unknown.len() as u64;
+            counters.retained_topics_unknown = (values.unknown.len() + values.overdue.len()) as u64;
             let excess = values.by_topic.len().saturating_sub(OVERDRAFT * topics_max(limits));
             values.is_full = excess > 0;
             let mut oldest = values.by_stamp.iter().cloned();
@@ -234,24 +270,6 @@ impl Store {
             }
             counters.retained_topics_dropped += 1;
         }
-    }
-
-    /// Keeps a value that has left the log.
-    pub(super) fn keep(&mut self, slot: Slot, record: Record) {
-        self.ledger.keep(record.id);
-        let values = self.values.get_or_insert_default();
-        values.kept_slots.insert(record.id, slot);
-        values.kept.insert(slot.0, record);
-    }
-
-    pub(super) fn kept_slot(&self, id: MessageId) -> Option<Slot> {
-        self.values.as_ref()?.kept_slots.get(&id).copied()
-    }
-
-    /// Returns a value that has left the log, which [`Store::update`] does not cover.
-    pub(crate) fn kept_mut(&mut self, id: MessageId) -> Option<&mut Record> {
-        let slot = self.kept_slot(id)?;
-        self.values.as_mut()?.kept.get_mut(&slot.0)
     }
 
     /// Returns whether the message in `slot` is a current value or marker.
@@ -275,11 +293,22 @@ impl Store {
         let range = (first, Bound::Unbounded);
         let rest = self.values.iter().flat_map(move |it| it.by_topic.range::<str, _>(range));
         let matching = rest.take_while(move |(topic, _)| topic.starts_with(prefix));
-        matching.filter(|(_, value)| value.bytes > 0).filter_map(|(_, value)| value.slot)
+        let is_overdue = |topic: &str| {
+            self.values.as_ref().is_some_and(|values| values.overdue.contains_key(topic))
+        };
+        matching
+            .filter(move |(topic, value)| value.bytes > 0 && !is_overdue(topic))
+            .filter_map(|(_, value)| value.slot)
     }
 
-    /// Iterates over the unknown topics and their heads, ordered by topic.
-    pub(crate) fn unknown_topics(&self) -> impl Iterator<Item = (&str, Stamp)> {
+    /// Iterates over the unknown topics, including those with an overdue value, in any order.
+    pub(crate) fn unknown_topics(&self) -> impl Iterator<Item = &str> {
+        let overdue = self.values.iter().flat_map(|values| values.overdue.keys());
+        self.lacking_heads().map(|(topic, _)| topic).chain(overdue.map(String::as_str))
+    }
+
+    /// Iterates over the heads whose value the node lacks, ordered by topic.
+    pub(super) fn lacking_heads(&self) -> impl Iterator<Item = (&str, Stamp)> {
         let values = self.values.iter();
         values.flat_map(|it| it.unknown.iter().map(|topic| (&**topic, it.by_topic[topic].stamp)))
     }

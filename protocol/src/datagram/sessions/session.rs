@@ -35,7 +35,7 @@ pub(super) struct Session {
     /// confirms the session. Always `None` for the responder.
     nonces: Option<Box<Nonces>>,
     /// The features that the peer shares with this node, once they are known.
-    pub(super) features: Option<u8>,
+    pub(super) features: Option<u16>,
     /// The counter of the next datagram that this node sends.
     next_counter: u64,
     window: ReplayWindow,

@@ -1,7 +1,11 @@
 //! A peer as a source of missing messages.
 
 use crate::ids::set::IdSet;
+use crate::ids::{MessageId, Origin};
 use crate::time::Monotonic;
+
+/// The most messages of one sender that are requested before the next sender has its turn.
+const TURN_MESSAGES: u8 = 32;
 
 /// The repair state for one peer, which need not be a neighbour.
 #[derive(Debug, Default)]
@@ -14,9 +18,25 @@ pub(crate) struct Source {
     pub(crate) answered: Monotonic,
     /// When its latest reply arrived.
     pub(crate) replied_at: Monotonic,
+    /// The sender whose turn it is, and how many of its messages were taken.
+    turn: Option<(Origin, u8)>,
 }
 
 impl Source {
+    /// Takes the oldest offer of a sender. They take turns, so that none waits for another's stream.
+    pub(super) fn pop_offer(&mut self) -> Option<MessageId> {
+        let offers = self.offers.ids();
+        let next = self.turn.and_then(|(origin, taken)| {
+            let sequence = if taken < TURN_MESSAGES { 0 } else { u64::MAX };
+            offers.between(MessageId { origin, sequence }, None).next()
+        });
+        let id = next.or_else(|| offers.iter().next())?.first_id();
+        let turn = self.turn.filter(|(origin, _)| *origin == id.origin);
+        self.turn = Some((id.origin, turn.map_or(0, |(_, taken)| taken % TURN_MESSAGES) + 1));
+        self.offers.remove(id);
+        Some(id)
+    }
+
     /// Returns whether at least `messages` are on offer. Examines no more than that many ranges.
     pub(crate) fn offers_at_least(&self, messages: usize) -> bool {
         let ranges = self.offers.ids().iter().take(messages);

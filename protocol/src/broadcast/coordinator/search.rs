@@ -1,0 +1,279 @@
+//! Finds out whether an awaited message can still be had, so that a backlog is not taken for a loss.
+//!
+//! It can if a live peer has offered it. Otherwise the node asks its neighbours, in *rounds*. As in
+//! RTPS, a holder answers with the ranges that it still has. The holder may be several hops away,
+//! behind a narrow link, so questions and answers are flooded among the nodes that lack the ids.
+//!
+//! Each frame has a *token*, and is forwarded once. No node answers from hearsay, so the answers end
+//! with the last holder, and the ledger's gap timers then run out.
+//!
+//! The news that a retained value is *overdue* spreads and lapses in the same way.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Broadcast;
+use crate::broadcast::transport::form::withheld_from;
+use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
+use crate::effects::Effects;
+use crate::ids::NodeId;
+use crate::ids::link::LinkState;
+use crate::ids::set::{self, IdRange, IdSet};
+use crate::time::Monotonic;
+
+/// The rounds in one gap timeout. One answer in all of them is enough.
+const ROUNDS: u32 = 16;
+/// A supplied message that makes no progress is given up after this many gap timeouts.
+const STALLED_TIMEOUTS: u32 = 60;
+/// With a live neighbour it gets at least this long, because a short timeout shortens no queue.
+const STALL_MIN: Duration = Duration::from_secs(300);
+/// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
+const OVERDUE_HEARTBEATS: u32 = 4;
+/// The most ranges in a frame, and their most bytes, so that it fits in one packet.
+const RANGES_MAX: usize = 64;
+const RANGE_BYTES_MAX: usize = 1_000;
+/// The most questions, and the most answers, that a node floods in a round.
+const FRAMES_PER_ROUND_MAX: u8 = 16;
+const TOKENS_MAX: usize = 1_024;
+
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    /// When the node last looked for its own awaited messages.
+    searched_at: Monotonic,
+    questions: Flooded,
+    answers: Flooded,
+    /// The tokens of the latest frames that it flooded, oldest first.
+    tokens: VecDeque<u64>,
+    last_token: u64,
+}
+
+/// The ids that a node has flooded in the current round. Each goes out once, however many nodes
+/// seek or hold it.
+#[derive(Debug, Default)]
+struct Flooded {
+    since: Monotonic,
+    ids: IdSet,
+    frames: u8,
+}
+
+impl Flooded {
+    /// Returns the part of `ranges` to flood now, if any.
+    fn admit(
+        &mut self,
+        now: Monotonic,
+        round: Duration,
+        ranges: &[IdRange],
+    ) -> Option<Vec<IdRange>> {
+        if now.since(self.since) >= round {
+            *self = Self { since: now, ..Self::default() };
+        }
+        let new = one_packet(ranges.iter().map(|range| self.ids.ids().missing_in(*range)));
+        if new.is_empty() || self.frames == FRAMES_PER_ROUND_MAX {
+            return None;
+        }
+        self.frames += 1;
+        self.ids.extend(new.iter().copied());
+        Some(new)
+    }
+}
+
+/// Takes ranges from each list in turn until a packet is full, because a timer depends on the first.
+fn one_packet(lists: impl Iterator<Item: Iterator<Item = IdRange>>) -> Vec<IdRange> {
+    let ranked = lists.take(RANGES_MAX).flat_map(|list| list.take(RANGES_MAX).enumerate());
+    let mut ranked: Vec<(usize, IdRange)> = ranked.collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut ranges: Vec<_> = ranked.into_iter().take(RANGES_MAX).map(|(_, range)| range).collect();
+    ranges.truncate(set::count_fitting(&ranges, RANGE_BYTES_MAX));
+    ranges
+}
+
+impl Broadcast {
+    /// Returns when the next round is due, or a gap timer expires.
+    pub(super) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
+        let since = self.store.ledger.waiting_since()?;
+        let timeout = self.gap_timeout(fx);
+        Some(self.next_round(since, timeout).min(since + timeout))
+    }
+
+    /// The strategy gets its own time to deliver a message first.
+    fn next_round(&self, waiting_since: Monotonic, timeout: Duration) -> Monotonic {
+        let searched_at = self.search.as_ref().map_or(Monotonic(0), |search| search.searched_at);
+        searched_at.max(waiting_since + self.strategy.max_delay()) + self.round(timeout)
+    }
+
+    fn round(&self, timeout: Duration) -> Duration {
+        timeout.saturating_sub(self.strategy.max_delay()) / ROUNDS
+    }
+
+    /// Searches for the awaited messages, and gives up on those that have timed out.
+    pub(super) fn tick_gaps(&mut self, fx: &mut Effects) {
+        let Some(since) = self.store.ledger.waiting_since() else { return };
+        let timeout = self.gap_timeout(fx);
+        let is_isolated = self.links.alive().next().is_none();
+        let (due, round) = (self.next_round(since, timeout), self.round(timeout));
+        if due <= fx.now {
+            let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
+            self.search_awaited(fx, round, !is_isolated && !was_suspended);
+        }
+        let stall_max = timeout.saturating_mul(STALLED_TIMEOUTS);
+        let stall_max = if is_isolated { stall_max } else { stall_max.max(STALL_MIN) };
+        let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
+        self.store.ledger.tick(fx.now, timeout, stall_max, progress_at);
+    }
+
+    /// Runs one round. Unless the node `could_ask`, it presumes that everything can still be had.
+    fn search_awaited(&mut self, fx: &mut Effects, round: Duration, could_ask: bool) {
+        let mut timed = self.store.ledger.timed_ranges(fx.now - round - self.strategy.max_delay());
+        if timed.is_empty() {
+            return;
+        }
+        self.search.get_or_insert_default().searched_at = fx.now;
+        timed.retain(|range| {
+            let offered =
+                self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids));
+            if let Some(ids) = if could_ask { offered } else { Some(*range) } {
+                self.store.ledger.on_supplied(ids);
+            }
+            self.store.ledger.unsupplied(*range).next().is_some()
+        });
+        // Senders that do not fit in one packet take turns.
+        let token = self.new_token(fx);
+        let first = token.checked_rem(timed.len() as u64).unwrap_or(0);
+        timed.rotate_left(first as usize);
+        let ids = one_packet(timed.iter().map(|range| self.store.ledger.unsupplied(*range)));
+        self.flood(fx, None, token, SearchStep::Sought(ids));
+    }
+
+    /// Returns the first ids in `range` that a live peer has offered or is sending.
+    fn first_offered(&self, fx: &Effects, range: IdRange) -> Option<IdRange> {
+        let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
+        let is_live = |node| match self.links.to(node) {
+            Some(record) => record.link.state == LinkState::Alive,
+            None => fx.sessions.heard_at(node).is_some_and(is_recent),
+        };
+        let downloads = self.downloads.as_ref();
+        let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_live));
+        let offered = self.recovery.repair.first_offered(range, is_live);
+        downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
+    }
+
+    pub(super) fn on_search(
+        &mut self,
+        fx: &mut Effects,
+        from: NodeId,
+        token: u64,
+        step: &SearchStep,
+    ) {
+        let onward = match step {
+            SearchStep::Sought(ids) => SearchStep::Sought(self.answer(fx, from, ids)),
+            SearchStep::Held(ids) | SearchStep::Coming(ids) => {
+                let lacking = self.lacking(ids);
+                lacking.iter().for_each(|range| self.store.ledger.on_supplied(*range));
+                if matches!(step, SearchStep::Held(_)) {
+                    self.recovery.repair.add_offers(fx, &self.store, from, &lacking);
+                    self.recovery.repair.request(fx, &self.store, &self.links, from);
+                }
+                SearchStep::Coming(lacking)
+            }
+            SearchStep::Overdue(heads) => SearchStep::Overdue(self.mark_overdue(fx, heads)),
+        };
+        if fx.is_relaying {
+            self.flood(fx, Some(from), token, onward);
+        }
+    }
+
+    fn lacking(&self, ids: &[IdRange]) -> Vec<IdRange> {
+        one_packet(ids.iter().map(|range| self.store.known().missing_in(*range)))
+    }
+
+    /// Tells a peer which of `sought` this node can supply. Returns those to ask other nodes for.
+    fn answer(&mut self, fx: &mut Effects, to: NodeId, sought: &[IdRange]) -> Vec<IdRange> {
+        let mut sought = sought.to_vec();
+        sought.retain(|range| fx.may_forward(range.first_id()));
+        let withheld = withheld_from(fx, &self.store, to).unwrap_or_default();
+        let held = one_packet(sought.iter().map(|range| {
+            self.store.held().common_with(*range).flat_map(|ids| withheld.ids().missing_in(ids))
+        }));
+        let (mut coming, mut onward) = (Vec::new(), Vec::new());
+        for range in self.lacking(&sought) {
+            let offered = self.first_offered(fx, range);
+            coming.extend(offered);
+            let more =
+                offered.map_or(Some(range.more), |ids| (ids.first - range.first).checked_sub(1));
+            onward.extend(more.map(|more| IdRange { more, ..range }));
+        }
+        coming.truncate(set::count_fitting(&coming, RANGE_BYTES_MAX));
+        let held = (!held.is_empty()).then_some(SearchStep::Held(held));
+        let coming = (!coming.is_empty()).then_some(SearchStep::Coming(coming));
+        for step in held.into_iter().chain(coming) {
+            let token = self.new_token(fx);
+            fx.send_repair(to, &Extension::Search { token, step });
+        }
+        onward
+    }
+
+    /// Handles values that the neighbour `holder` has had for a gap timeout, and this node lacks.
+    pub(super) fn on_overdue(&mut self, fx: &mut Effects, holder: NodeId, heads: &[Head]) {
+        let heads = self.mark_overdue(fx, heads);
+        // What a node fetches while it catches up is no news to the others.
+        if !heads.is_empty() && self.catch_up.is_done() && fx.is_relaying {
+            let token = self.new_token(fx);
+            self.flood(fx, Some(holder), token, SearchStep::Overdue(heads));
+        }
+    }
+
+    /// Makes the topics unknown for a while. Returns the heads that are news in this round.
+    fn mark_overdue(&mut self, fx: &mut Effects, heads: &[Head]) -> Vec<Head> {
+        let stale_before = fx.now - self.round(self.gap_timeout(fx));
+        let mut heads = heads.to_vec();
+        heads.retain(|head| {
+            // Setting an unknown topic again must win over its head.
+            self.stamps.observe(fx.now, head.stamp.time);
+            self.store.set_overdue(fx.now, stale_before, head, &fx.config.limits)
+        });
+        self.evict(fx);
+        heads
+    }
+
+    /// Forgets the overdue values that no holder confirms any more.
+    pub(super) fn tick_overdue(&mut self, fx: &mut Effects) {
+        if self.store.has_overdue() {
+            let heartbeats = fx.config.timing.summary_interval_max * OVERDUE_HEARTBEATS;
+            self.store.lapse_overdue(fx.now - self.gap_timeout(fx).max(heartbeats));
+            self.evict(fx);
+        }
+    }
+
+    /// Sends what is new in `step` to the live neighbours, except the one that it came `from`.
+    fn flood(&mut self, fx: &mut Effects, from: Option<NodeId>, token: u64, step: SearchStep) {
+        let round = self.round(self.gap_timeout(fx));
+        let Search { questions, answers, tokens, .. } = &mut **self.search.get_or_insert_default();
+        if !fx.config.spreading.repair || tokens.contains(&token) {
+            return;
+        }
+        let step = match step {
+            SearchStep::Sought(ids) => questions.admit(fx.now, round, &ids).map(SearchStep::Sought),
+            SearchStep::Held(ids) | SearchStep::Coming(ids) => {
+                answers.admit(fx.now, round, &ids).map(SearchStep::Coming)
+            }
+            SearchStep::Overdue(heads) => (!heads.is_empty()).then_some(SearchStep::Overdue(heads)),
+        };
+        let Some(step) = step else { return };
+        if tokens.len() == TOKENS_MAX {
+            tokens.pop_front();
+        }
+        tokens.push_back(token);
+        let frame = Extension::Search { token, step };
+        for to in self.links.alive().map(|link| link.node).filter(|to| Some(*to) != from) {
+            if fx.supports_or_probes(to, SEARCHES) {
+                fx.send_repair(to, &frame);
+            }
+        }
+    }
+
+    fn new_token(&mut self, fx: &Effects) -> u64 {
+        let last = &mut self.search.get_or_insert_default().last_token;
+        *last = set::mix(*last ^ fx.now.0 ^ set::mix(fx.config.node.0.into()));
+        *last
+    }
+}

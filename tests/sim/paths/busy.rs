@@ -1,0 +1,141 @@
+//! A busy cluster with a full retention loses nothing, and still reports what is really gone.
+
+use std::sync::Arc;
+
+use gossip_protocol::{Limits, Topic};
+use gossip_sim::simulator::{Application, Checks, Shaper, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{FAST, LAN, MIB, SLOW, Setup, bytes_sent, delivered, send, time_to_all};
+use crate::harness::{millis, secs};
+
+const UPLINK: Shaper = Shaper::new(5_000_000, 140_000);
+
+fn gap_messages(simulation: &Simulation) -> Vec<u64> {
+    let nodes = simulation.living().into_iter();
+    nodes.map(|node| simulation.node(node).unwrap().delivery_status().gap_messages).collect()
+}
+
+#[track_caller]
+fn assert_all_delivered(simulation: &mut Simulation, messages: u64) {
+    let has_all = |s: &Simulation| s.living().iter().all(|node| delivered(s, *node) == messages);
+    let took = simulation.run_until(secs(900), millis(500), has_all).unwrap();
+    println!("took {took:?} and {} bytes", bytes_sent(simulation));
+    assert_eq!(gap_messages(simulation), vec![0; simulation.living().len()]);
+    assert!(took.is_some());
+}
+
+/// Each burst outlasts the gap timeout, and has more messages than a node can download at once.
+#[test]
+fn bursts_on_narrow_uplinks_cause_no_gaps() {
+    for (senders, each, rtt) in [(1, 4_000, LAN), (6, 1_000, millis(80))] {
+        let mut setup = Setup::new(Kind::Circular, 6, rtt).uplinks(UPLINK);
+        setup.options.checks = Checks::Deliveries;
+        let mut simulation = setup.start();
+        (1..=senders).for_each(|node| simulation.feed_bytes(node, each, 2_000));
+        assert_all_delivered(&mut simulation, u64::from(senders * each));
+    }
+}
+
+/// Node 2 falls behind, and node 3 is slower still. The sender has to wait for both.
+#[test]
+fn burst_beyond_the_retention_waits_for_a_chain_of_slow_hosts() {
+    let mut setup = Setup::line(3, LAN).uplinks(FAST).behind(2, UPLINK);
+    setup = setup.behind(3, Shaper::new(1_000_000, 30_000));
+    setup.options.limits = Arc::new(Limits { messages_max: 4_000, ..Limits::default() });
+    setup.options.checks = Checks::Deliveries;
+    let mut simulation = setup.start();
+    for _ in 0..900 {
+        send(&mut simulation, 1, 2_000);
+    }
+    simulation.feed_bytes(1, 7_000, 2_000);
+    assert_all_delivered(&mut simulation, 7_900);
+}
+
+/// A long line whose first node slowly uploads a message that the next one has overtaken.
+fn overtaken_upload(strategy: &str) -> Simulation {
+    let mut setup = Setup::line(12, millis(80)).behind(1, SLOW);
+    setup.options.spreading.strategy = strategy.parse().unwrap();
+    let mut simulation = setup.start();
+    send(&mut simulation, 1, MIB);
+    send(&mut simulation, 1, 100);
+    simulation
+}
+
+/// `push` relays a message only when it is complete, so distant nodes see nothing of the upload.
+#[test]
+fn distant_holder_prevents_a_gap() {
+    assert_all_delivered(&mut overtaken_upload("push:fanout=2"), 2);
+}
+
+#[test]
+fn gap_follows_the_crash_of_the_last_holder() {
+    for strategy in ["flood", "push:fanout=2"] {
+        let mut simulation = overtaken_upload(strategy);
+        simulation.run_for(secs(18)).unwrap();
+        simulation.crash(1);
+        simulation.run_for(secs(5)).unwrap();
+        assert_eq!(gap_messages(&simulation), [0; 11], "{strategy}");
+        simulation.run_for(secs(8)).unwrap();
+        assert_eq!(gap_messages(&simulation), [1; 11], "{strategy}");
+    }
+}
+
+/// Node 3 fetches a full retention much faster than it can upload its own message.
+#[test]
+fn history_does_not_evict_the_only_copy() {
+    for crashes in [false, true] {
+        let mut setup = Setup::line(3, LAN);
+        setup.options.limits = Arc::new(Limits { messages_max: 1_000, ..Limits::default() });
+        setup.hosts.exceptions.entry(3).or_default().uplink = Some(SLOW);
+        let mut simulation = setup.start();
+        let mut durable = Application::default();
+        durable.save_interval = Some(millis(100));
+        simulation.set_application(3, durable);
+        simulation.crash(3);
+        simulation.feed(1, 1_010);
+        simulation.run_for(secs(15)).unwrap();
+        simulation.start(3);
+        let id = send(&mut simulation, 3, MIB);
+        simulation.run_for(secs(15)).unwrap();
+        let sender = simulation.node(3).unwrap();
+        assert!(sender.index_of(id).is_some_and(|index| index < sender.stored().start));
+        if crashes {
+            simulation.crash(3);
+            simulation.start(3);
+        }
+        let is_shared = |s: &Simulation| s.node(1).unwrap().index_of(id).is_some();
+        assert!(simulation.run_until(secs(90), secs(1), is_shared).unwrap().is_some());
+        simulation.run_for(secs(10)).unwrap();
+        assert_eq!(simulation.node(3).unwrap().index_of(id), None, "its memory is freed");
+    }
+}
+
+#[test]
+fn slow_write_counts_only_if_it_reaches_a_survivor() {
+    let topic: Topic = "colour".parse().unwrap();
+    // The length of each node's value, and its number of unknown topics.
+    let views = |simulation: &Simulation| {
+        [2, 3, 4].map(|node| simulation.node(node).unwrap()).map(|node| {
+            let value = node.retained("", None).next();
+            (value.map(|value| value.payload.len()), node.unknown_retained("").count())
+        })
+    };
+    for crashes in [false, true] {
+        let mut simulation = Setup::line(4, millis(80)).behind(1, SLOW).start();
+        let old = simulation.send_retained(1, &topic, b"red").unwrap();
+        assert!(time_to_all(&mut simulation, old, secs(5)).is_some());
+        simulation.run_for(secs(5)).unwrap();
+        simulation.send_retained(1, &topic, &vec![7; MIB]).unwrap();
+        simulation.run_for(secs(10)).unwrap();
+        for _ in 0..15 {
+            simulation.run_for(secs(1)).unwrap();
+            assert_eq!(views(&simulation), [(None, 1); 3]);
+        }
+        if crashes {
+            simulation.crash(1);
+        }
+        simulation.run_for(secs(if crashes { 8 } else { 30 })).unwrap();
+        assert_eq!(views(&simulation), [(Some(if crashes { 3 } else { MIB }), 0); 3]);
+    }
+}
