@@ -677,6 +677,7 @@ impl Runtime {
         self.node.count_faults(counts);
         let send_errors = self.socket.send(now.monotonic, out);
         self.node.count_socket_errors(send_errors, /* receiving */ 0);
+        self.node.report_lasting_loss(|to| self.socket.on_lasting_loss(now.monotonic, to));
         if let Some(sources) = self.socket.sources() {
             sources.on_flushed();
         }

@@ -447,6 +447,7 @@ impl Node {
                 self.report_once.on_silent_seed(addr);
             }
             self.compare_clocks();
+            self.report_black_holes();
             self.report_once.check_limits(&mut self.fx);
         }
     }

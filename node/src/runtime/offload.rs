@@ -2,7 +2,11 @@
 //!
 //! A *burst* is consecutive datagrams to or from one address, which pass through the kernel as one.
 //! All have the same size, except that the last may be shorter. On the wire they are separate.
+//!
+//! Some drivers refuse bursts, and others accept and lose them. Either way, datagrams go one by one
+//! for a while. Loss may have other causes, so it affects only the address that has it.
 
+use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,17 +21,49 @@ const BURST_DATAGRAMS_MAX: usize = 64;
 const BURST_BYTES_MAX: usize = 65_000;
 /// Larger datagrams may need IP fragments, which a burst cannot have.
 const SEGMENT_BYTES_MAX: usize = 1_200;
-/// How long datagrams go one by one after the system has refused a burst.
+/// How long datagrams go one by one after the system has refused a burst, or after lasting loss.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// That time doubles up to this if the loss returns with the bursts.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(160);
+/// This many bursts without lasting loss show that they arrive.
+const TRIAL_BURSTS: u32 = 1_000;
+/// The most addresses with a fallback. Beyond that, the one that ends first is dropped.
+const FALLBACKS_MAX: usize = 1_024;
 
 /// Groups outgoing datagrams into bursts.
 #[derive(Debug, Default)]
 pub(super) struct Offload {
     pub(super) is_on: bool,
     refused_until: Monotonic,
+    fallbacks: BTreeMap<SocketAddr, Fallback>,
+}
+
+/// The latest period without bursts to an address.
+#[derive(Debug)]
+struct Fallback {
+    until: Monotonic,
+    duration: Duration,
+    bursts_since: u32,
 }
 
 impl Offload {
+    /// Suspends bursts to an address. Returns whether they were allowed until now.
+    pub(super) fn on_lasting_loss(&mut self, now: Monotonic, to: SocketAddr) -> bool {
+        if !self.allows(now, to) {
+            return false;
+        }
+        let recent = self.fallbacks.remove(&to).filter(|last| last.bursts_since < TRIAL_BURSTS);
+        let duration = recent.map_or(RETRY_AFTER, |last| (last.duration * 2).min(RETRY_AFTER_MAX));
+        if self.fallbacks.len() == FALLBACKS_MAX
+            && let Some((&first, _)) = self.fallbacks.iter().min_by_key(|(_, other)| other.until)
+        {
+            self.fallbacks.remove(&first);
+        }
+        self.fallbacks.insert(to, Fallback { until: now + duration, duration, bursts_since: 0 });
+        tracing::info!(%to, ?duration, "sending without offload after heavy loss");
+        true
+    }
+
     /// Passes each burst or single datagram to `send`, and each datagram's error to `on_lost`.
     pub(super) fn send<'a>(
         &mut self,
@@ -39,9 +75,13 @@ impl Offload {
         let (mut datagrams, mut burst) = (datagrams.peekable(), Vec::new());
         while let Some((to, first)) = datagrams.next() {
             let follows = |(next, bytes): &(_, &[u8])| *next == to && bytes.len() <= first.len();
-            if !(datagrams.peek().is_some_and(follows) && self.applies(now, to, first)) {
+            let fits = (1..=SEGMENT_BYTES_MAX).contains(&first.len());
+            if !(fits && datagrams.peek().is_some_and(follows) && self.allows(now, to)) {
                 send(to, &[IoSlice::new(first)]).unwrap_or_else(|error| on_lost(to, error));
                 continue;
+            }
+            if let Some(fallback) = self.fallbacks.get_mut(&to) {
+                fallback.bursts_since = fallback.bursts_since.saturating_add(1);
             }
             burst.clear();
             burst.push(IoSlice::new(first));
@@ -64,10 +104,10 @@ impl Offload {
     }
 
     /// Loopback takes large datagrams instead, which a capture shows as they are.
-    fn applies(&self, now: Monotonic, to: SocketAddr, first: &[u8]) -> bool {
+    fn allows(&self, now: Monotonic, to: SocketAddr) -> bool {
         self.is_on
             && self.refused_until <= now
-            && (1..=SEGMENT_BYTES_MAX).contains(&first.len())
+            && self.fallbacks.get(&to).is_none_or(|fallback| fallback.until <= now)
             && !to.ip().to_canonical().is_loopback()
     }
 }
@@ -145,6 +185,28 @@ mod tests {
         assert_eq!(calls(&[(HOST, 100); 70]), [64, 6]);
         assert_eq!(calls(&[(HOST, 2_000); 2]), [1, 1]);
         assert_eq!(calls(&[([127, 0, 0, 1], 900); 2]), [1, 1]);
+    }
+
+    #[test]
+    fn lasting_loss_suspends_bursts_to_one_address() {
+        let offload = &mut Offload { is_on: true, ..Offload::default() };
+        let to = (HOST, 1).into();
+        let burst = [(HOST, 900); 2];
+        let mut now = Monotonic(0);
+        // The time doubles while the loss returns at once, and starts over after bursts have worked.
+        for (seconds, bursts) in
+            [(10, 1), (20, 1), (40, 1), (80, 1), (160, 1), (160, TRIAL_BURSTS), (10, 1)]
+        {
+            assert!(offload.on_lasting_loss(now, to));
+            assert_eq!(calls(offload, now, &[([192, 0, 2, 2], 900); 2], Ok(())), [2]);
+            now = now + Duration::from_secs(seconds - 1);
+            assert!(!offload.on_lasting_loss(now, to), "bursts did not cause this loss");
+            assert_eq!(calls(offload, now, &burst, Ok(())), [1, 1]);
+            now = now + Duration::from_secs(1);
+            for _ in 0..bursts {
+                assert_eq!(calls(offload, now, &burst, Ok(())), [2]);
+            }
+        }
     }
 
     #[test]

@@ -101,6 +101,11 @@ impl Socket {
         self.offload.is_on = offload::enable(&self.udp, is_on);
     }
 
+    /// See [`Offload::on_lasting_loss`].
+    pub(super) fn on_lasting_loss(&mut self, now: Monotonic, to: SocketAddr) -> bool {
+        self.offload.on_lasting_loss(now, to)
+    }
+
     pub(super) fn local_addr(&self) -> SocketAddr {
         self.local
     }

@@ -30,6 +30,7 @@ use crate::report::transport::LinkStatus;
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
+mod black_hole;
 #[cfg(test)]
 mod bottleneck;
 pub(super) mod chunk_set;
@@ -37,6 +38,7 @@ mod congestion;
 mod delay;
 mod flight;
 pub(super) mod form;
+mod lasting_loss;
 mod policer;
 mod received;
 mod uploads;
@@ -290,6 +292,26 @@ impl Transport {
         });
     }
 
+    /// Returns the peers whose paths drop long datagrams.
+    pub(crate) fn black_holes(&self) -> impl Iterator<Item = NodeId> {
+        let proven = self.channels.iter().filter(|channel| channel.flight.black_hole.is_proven());
+        proven.map(|channel| channel.node)
+    }
+
+    /// See [`Node::report_lasting_loss`](crate::Node::report_lasting_loss).
+    pub(crate) fn report_lasting_loss(
+        &mut self,
+        now: Monotonic,
+        mut fall_back: impl FnMut(NodeId) -> bool,
+    ) {
+        for channel in &mut self.channels {
+            if std::mem::take(&mut channel.flight.lasting_loss.is_found) && fall_back(channel.node)
+            {
+                channel.mark_dirty().flight.controller.forget_loss(now);
+            }
+        }
+    }
+
     pub(super) fn is_unused(&self) -> bool {
         self.channels.is_empty()
     }
@@ -337,6 +359,12 @@ impl Channel {
         self.flight.on_short_sent(now, bytes);
     }
 
+    /// Like [`Channel::on_sent`], for a repair.
+    pub(super) fn on_repair_sent(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
+        self.flight.on_repair(now, id, bytes);
+        self.on_sent(now, bytes);
+    }
+
     /// Whether the peer supports chunks. If that is unknown, it is asked until it replies.
     pub(super) fn supports_chunks(&mut self, fx: &Effects) -> Option<bool> {
         let supports = fx.sessions.supports(self.node, CHUNKS);
@@ -381,6 +409,10 @@ impl Channel {
         // would trigger another attempt.
         if awaits_handshake {
             return;
+        }
+        if let Some(deadline) = flight.check_path(fx, *node) {
+            self.used_at = fx.now;
+            timer.at(deadline);
         }
         let initial_timeout = |fx: &Effects| links.answer_timeout(fx, *node);
         if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {

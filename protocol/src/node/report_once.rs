@@ -24,6 +24,7 @@ enum Condition {
     OtherKey(SocketAddr),
     OtherVersion(SocketAddr),
     SilentSeed(SocketAddr),
+    BlackHole(SocketAddr),
     OldPeer(SocketAddr),
     NoChunks(SocketAddr),
     NoTopics(SocketAddr),
@@ -65,6 +66,12 @@ impl ReportOnce {
     pub(super) fn on_silent_seed(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::SilentSeed(addr)) {
             self.notices.insert(0, Notice::SilentSeed { addr });
+        }
+    }
+
+    pub(super) fn on_black_hole(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::BlackHole(addr)) {
+            self.notices.insert(0, Notice::LongDatagramsLost { addr });
         }
     }
 

@@ -1,5 +1,7 @@
 //! The node's interface for large messages, congestion control and slow peers.
 
+use std::net::SocketAddr;
+
 use super::Node;
 use crate::ids::PeerAddr;
 use crate::report::transport::TransportStatus;
@@ -15,6 +17,23 @@ impl Node {
         self.fx.sessions.forget_rtts();
         self.broadcast.links.forget_ack_times();
         self.membership.measure_paths_again(&mut self.fx);
+    }
+
+    /// Calls `fall_back` with the address of each peer to which heavy loss has lasted. It returns
+    /// whether the driver now sends in another way, so that congestion control should start afresh.
+    /// Call this after a flush. Not a stable API.
+    #[doc(hidden)]
+    pub fn report_lasting_loss(&mut self, mut fall_back: impl FnMut(SocketAddr) -> bool) {
+        let Self { fx, broadcast, .. } = self;
+        let for_node = |node| fx.sessions.addr_of(node).is_some_and(&mut fall_back);
+        broadcast.transport.report_lasting_loss(fx.now, for_node);
+    }
+
+    pub(super) fn report_black_holes(&mut self) {
+        let peers = self.broadcast.transport.black_holes();
+        for addr in peers.filter_map(|node| self.fx.sessions.addr_of(node)) {
+            self.report_once.on_black_hole(addr);
+        }
     }
 
     /// Returns the state of congestion control, large messages and slow peers.
@@ -39,5 +58,7 @@ impl Node {
     }
 }
 
+#[cfg(test)]
+mod silent_loss;
 #[cfg(test)]
 mod tests;

@@ -108,6 +108,14 @@ pub enum Notice {
         /// The neighbour's address.
         addr: SocketAddr,
     },
+    /// The path to a peer drops long datagrams and carries short ones, probably because its MTU is
+    /// too small. Messages that need long datagrams do not cross it. Reported once per address, for
+    /// at most 16 addresses.
+    #[non_exhaustive]
+    LongDatagramsLost {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
 }
 
 /// Each text is a sentence without its subject, which is the reporting node.
@@ -135,6 +143,16 @@ impl fmt::Display for Notice {
                 f,
                 "cannot link to the peer at {addr}, which uses wire version {version}; upgrade the \
                  older of the two nodes"
+            ),
+            Self::LongDatagramsLost { addr } => write!(
+                f,
+                "reaches the peer at {addr} with short datagrams but not with long ones, so \
+                 messages stall; the likely cause is the path's MTU, so {}",
+                if addr.ip().to_canonical().is_loopback() {
+                    "start all nodes with --limit packed-datagram-bytes-max=1200"
+                } else {
+                    "make sure that it carries packets of 1,280 bytes"
+                }
             ),
             Self::SilentSeed { addr } => write!(
                 f,

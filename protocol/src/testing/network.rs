@@ -63,6 +63,9 @@ pub(crate) fn encoded(frames: &[Frame<'_>]) -> Vec<u8> {
 /// Decides whether a datagram is delivered, given its sender, receiver and frames.
 type Filter = Box<dyn FnMut(u32, u32, &[Frame<'_>]) -> bool>;
 
+/// Decides whether a datagram is dropped, given the lengths of all in its flush and its index.
+pub(crate) type DropsByLength = fn(&[usize], usize) -> bool;
+
 /// The test network: nodes 1, 2, … and the datagrams in flight between them.
 pub(crate) struct TestNetwork {
     /// Node `n` is at index `n - 1`, and is `None` while it is killed or paused.
@@ -79,6 +82,7 @@ pub(crate) struct TestNetwork {
     /// The packet filter. It is called with the sender, the receiver and the frames of each
     /// datagram, and returns false to drop the datagram.
     pub(crate) filter: Filter,
+    pub(crate) drops_by_length: Option<DropsByLength>,
     /// Paths with limited bandwidth, by sender and receiver.
     pub(crate) narrow_paths: BTreeMap<(u32, u32), NarrowPath>,
     /// All events so far, each with the node that emitted it.
@@ -120,6 +124,7 @@ impl TestNetwork {
             in_flight: VecDeque::new(),
             latency: LATENCY,
             filter: Box::new(|_, _, _| true),
+            drops_by_length: None,
             narrow_paths: BTreeMap::new(),
             events: Vec::new(),
             sent: Vec::new(),
@@ -281,7 +286,8 @@ impl TestNetwork {
             let Some(node) = &mut self.nodes[number as usize - 1] else { continue };
             node.flush(&mut out);
             self.events.extend(out.events.drain(..).map(|event| (number, event)));
-            for (to_addr, bytes) in out.datagrams() {
+            let lengths: Vec<usize> = out.datagrams().map(|(_, bytes)| bytes.len()).collect();
+            for (position, (to_addr, bytes)) in out.datagrams().enumerate() {
                 let receiver = self.addresses.iter().position(|addr| *addr == to_addr);
                 let to = receiver.map_or(number_of(to_addr), |index| index as u32 + 1);
                 self.sent.push((number, to, bytes.len()));
@@ -299,6 +305,9 @@ impl TestNetwork {
                     frames.into_iter().map(|it| aged_copy_as_rumor(number, it)).collect();
                 // Datagrams to an address that is no longer in use are dropped too.
                 if !(self.filter)(number, to, &frames) || receiver.is_none() {
+                    continue;
+                }
+                if self.drops_by_length.is_some_and(|drops| drops(&lengths, position)) {
                     continue;
                 }
                 let path = self.narrow_paths.get_mut(&(number, to));

@@ -83,6 +83,31 @@ fn offload_sends_bursts_unless_it_is_off_or_refused() {
     });
 }
 
+/// The router sees a burst as one long packet, and drops it.
+#[test]
+fn lost_bursts_suspend_offload() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        hosts[0].shell("ip link set eth0 gso_max_segs 64");
+        net.drop_routed("meta length > 1500");
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(Texts { count: 20, bytes_each: 50 << 10 });
+        mesh.until_logged(1, &["without offload", &hosts[1].ipv4()]);
+        mesh.until_texts(2);
+    });
+}
+
+#[test]
+fn warns_if_path_drops_long_datagrams() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(2, MTU);
+        net.drop_routed("ip length > 1000");
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(Texts { count: 1, bytes_each: 3_000 });
+        mesh.until_logged(1, &["WARN", "MTU", &hosts[1].ipv4()]);
+    });
+}
+
 #[test]
 fn message_larger_than_queue_arrives() {
     with_hosts(|net| {

@@ -168,7 +168,7 @@ impl Replies {
                             .update_at(slot, count_repair)
                             .or_else(|| store.kept_mut(id).map(count_repair));
                         fx.outbox.put(*to, frame.of_copies(1, true).with_purpose(Purpose::Repair));
-                        channel.on_sent(fx.now, frame.len());
+                        channel.on_repair_sent(fx.now, id, frame.len());
                         // The first retransmission usually arrives, so it is not tracked.
                         let may_be_stuck = was_repaired_before && frame.len() > FRAME_BYTES_MAX;
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {

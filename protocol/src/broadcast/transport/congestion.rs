@@ -204,6 +204,14 @@ impl Controller {
         (self.window, self.is_slow_start) = (self.window.min(self.floor()), true);
     }
 
+    /// Returns to slow start, because the cause of the loss so far may be gone.
+    pub(super) fn forget_loss(&mut self, now: Monotonic) {
+        self.loss = Loss::default();
+        self.policer = Policer::default();
+        self.is_slow_start = true;
+        self.reduced_at = now;
+    }
+
     /// Ends the round once it is long enough: updates the usual loss, and shrinks the window if the
     /// round lost clearly more than that.
     fn end_round_if_due(&mut self, now: Monotonic, sent: Sent) {

@@ -8,12 +8,18 @@
 //! A *ping* is a packet without chunks. A *probe* asks a silent peer for an answer, with a ping or
 //! with a timestamp. A packet is *skipped* if a later one was acknowledged first.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use super::black_hole::BlackHole;
 use super::congestion::{Controller, PACKET_BYTES, Sent};
+use super::lasting_loss::LastingLoss;
 use super::received::is_acked;
 use super::{LIGHT_BYTES, LIGHT_PERIOD};
+use crate::datagram::extension::CHUNKS;
+use crate::datagram::frame::Frame;
+use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ChunkRange, PacketAck, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
@@ -37,6 +43,12 @@ const BATCHES_MAX: usize = 1_024;
 
 /// The most unanswered pings that are remembered.
 const PINGS_MAX: u8 = 64;
+/// The most repairs that are remembered, to notice that one is repeated.
+const REPAIRED_MAX: usize = 1_024;
+/// The bytes that a datagram takes apart from its frames.
+const DATAGRAM_OVERHEAD_BYTES: usize = HEADER_BYTES_MAX + TAG_BYTES;
+/// The frame type, kind and length of a long ping.
+const PING_OVERHEAD_BYTES: usize = 5;
 
 /// The chunks in a packet.
 pub(super) type Chunks = (MessageId, ChunkRange);
@@ -47,6 +59,8 @@ struct Packet {
     sent: Sent,
     /// `None` for a ping.
     chunks: Option<Chunks>,
+    /// The length of the frame, or 0 for a ping without padding.
+    frame_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -77,6 +91,12 @@ pub(super) struct Flight {
     probes: u8,
     /// Since when an answer has been awaited.
     silent_since: Option<Monotonic>,
+    /// The messages that were recently sent as repairs.
+    repaired: BTreeSet<MessageId>,
+    /// The bytes of frames that fit one datagram.
+    datagram_room: usize,
+    pub(super) black_hole: BlackHole,
+    pub(super) lasting_loss: LastingLoss,
 }
 
 impl Flight {
@@ -99,6 +119,10 @@ impl Flight {
             active_at: now,
             probes: 0,
             silent_since: None,
+            repaired: BTreeSet::new(),
+            datagram_room: datagram_bytes.saturating_sub(DATAGRAM_OVERHEAD_BYTES),
+            black_hole: BlackHole::default(),
+            lasting_loss: LastingLoss::default(),
         }
     }
 
@@ -157,6 +181,22 @@ impl Flight {
         }
         self.open_batch_bytes += bytes;
         self.controller.on_sent(now, bytes);
+        self.lasting_loss.on_sent(bytes);
+    }
+
+    /// Notes a repair. The first of a message may serve a peer that is catching up, but another
+    /// shows that the one before was lost.
+    pub(super) fn on_repair(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
+        if !self.repaired.insert(id) {
+            self.black_hole.on_lost(now, bytes, self.datagram_room);
+            self.lasting_loss.on_lost(now, now, bytes, self.rtt());
+        } else if self.repaired.len() > REPAIRED_MAX {
+            self.repaired.clear();
+        }
+    }
+
+    fn rtt(&self) -> Duration {
+        self.controller.rtt.smoothed().unwrap_or_default()
     }
 
     /// Ends the current batch if it is large enough, or if something waits for the window.
@@ -242,13 +282,21 @@ impl Flight {
             (self.bytes_since_ack_request, self.ack_requested_at) = (0, now);
         }
         self.controller.on_sent(now, bytes);
-        (self.push_packet(now, bytes, Some(chunks)), ack_now)
+        self.lasting_loss.on_sent(bytes);
+        let frame_bytes = bytes.saturating_sub(DATAGRAM_OVERHEAD_BYTES);
+        (self.push_packet(now, bytes, frame_bytes, Some(chunks)), ack_now)
     }
 
-    fn push_packet(&mut self, now: Monotonic, bytes: usize, chunks: Option<Chunks>) -> u64 {
+    fn push_packet(
+        &mut self,
+        now: Monotonic,
+        bytes: usize,
+        frame_bytes: usize,
+        chunks: Option<Chunks>,
+    ) -> u64 {
         self.packet_bytes += bytes;
         let (number, sent) = (self.next_packet, self.sent_now(now, bytes));
-        self.packets.push_back(Packet { number, sent, chunks });
+        self.packets.push_back(Packet { number, sent, chunks, frame_bytes });
         self.next_packet += 1;
         number
     }
@@ -294,6 +342,7 @@ impl Flight {
             let has_arrived = is_acked(ack, packet.number);
             if has_arrived {
                 self.controller.on_acked(now, packet.sent);
+                self.black_hole.on_acked(packet.frame_bytes);
                 packet.chunks.into_iter().for_each(&mut on_acked);
             }
             !has_arrived
@@ -316,8 +365,33 @@ impl Flight {
             && let Some((_, packet)) = self.skipped.pop_front()
         {
             self.controller.on_lost(now, packet.sent);
-            packet.chunks.into_iter().for_each(&mut on_lost);
+            if let Some(chunks) = packet.chunks {
+                self.black_hole.on_lost(now, packet.frame_bytes, self.datagram_room);
+                self.lasting_loss.on_lost(now, packet.sent.at, packet.sent.bytes, self.rtt());
+                on_lost(chunks);
+            } else {
+                self.black_hole.on_ping_lost(now, packet.frame_bytes);
+            }
         }
+    }
+
+    /// Sends the next ping of a check for a black hole if it is due, and returns the next deadline.
+    pub(super) fn check_path(&mut self, fx: &mut Effects, to: NodeId) -> Option<Monotonic> {
+        if let Some(frame_bytes) = self.black_hole.take_ping(fx.now, self.rtt())
+            && fx.supports_or_probes(to, CHUNKS)
+        {
+            self.send_ping(fx, to, frame_bytes);
+        }
+        self.black_hole.ping_at
+    }
+
+    /// Sends a ping, padded to `frame_bytes`. Receivers skip the bytes after the known fields.
+    fn send_ping(&mut self, fx: &mut Effects, to: NodeId, frame_bytes: usize) {
+        let packet = self.push_packet(fx.now, 0, frame_bytes, None);
+        let mut body = Vec::new();
+        let kind = TransferFrame::Ping { packet }.encode_into(&mut body);
+        body.resize(body.len().max(frame_bytes.saturating_sub(PING_OVERHEAD_BYTES)), 0);
+        fx.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
     /// Sends a probe if one is due, and returns the next deadline. A probe carries no data, so a
@@ -354,8 +428,7 @@ impl Flight {
                 {
                     self.packets.remove(oldest);
                 }
-                let packet = self.push_packet(now, 0, None);
-                fx.send_transfer(to, &TransferFrame::Ping { packet });
+                self.send_ping(fx, to, 0);
             }
             if awaits_echo {
                 self.close_batch(fx, to);

@@ -90,6 +90,11 @@ impl<'a> Mesh<'a> {
         self.until(node, &what, |status| status.counters.delivered >= count as u64);
     }
 
+    #[track_caller]
+    pub(super) fn until_logged(&mut self, node: usize, parts: &[&str]) {
+        self.nodes[node - 1].until_logged(parts);
+    }
+
     /// Waits until a node has delivered all texts, and checks that it printed each once, intact.
     #[track_caller]
     pub(super) fn until_texts(&mut self, node: usize) {
