@@ -112,6 +112,9 @@ impl Broadcast {
                 if before.is_none() {
                     self.anti_entropy.reset(link.node);
                 }
+                if let Some(search) = &mut self.search {
+                    search.isolated_since.take_if(|_| link.state == LinkState::Alive);
+                }
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
@@ -176,7 +179,7 @@ impl Broadcast {
         if membership_ticked {
             self.tick_overdue(fx);
             if self.catch_up.is_done() {
-                holders::pass_on_spared(fx, &mut self.store, &self.links);
+                holders::pass_on_spared(fx, &mut self.store, &self.links, &self.transport);
             }
         }
         self.holders.tick(fx, &self.store, &self.links);

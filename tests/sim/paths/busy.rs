@@ -106,7 +106,7 @@ fn history_does_not_evict_the_only_copy() {
         }
         let is_shared = |s: &Simulation| s.node(1).unwrap().index_of(id).is_some();
         assert!(simulation.run_until(secs(90), secs(1), is_shared).unwrap().is_some());
-        simulation.run_for(secs(10)).unwrap();
+        simulation.run_for(secs(40)).unwrap();
         assert_eq!(simulation.node(3).unwrap().index_of(id), None, "its memory is freed");
     }
 }
@@ -138,4 +138,29 @@ fn slow_write_counts_only_if_it_reaches_a_survivor() {
         simulation.run_for(secs(if crashes { 8 } else { 30 })).unwrap();
         assert_eq!(views(&simulation), [(Some(if crashes { 3 } else { MIB }), 0); 3]);
     }
+}
+
+/// No later value takes a gap timeout by itself, but each has waited that long behind the others.
+#[test]
+fn queued_writes_stay_unknown_until_they_arrive() {
+    let topics: Vec<Topic> = (0..10).map(|number| number.to_string().parse().unwrap()).collect();
+    let mut simulation = Setup::line(3, LAN).behind(1, SLOW).start();
+    for topic in &topics {
+        simulation.send_retained(1, topic, b"old").unwrap();
+    }
+    simulation.run_for(secs(5)).unwrap();
+    for (index, topic) in topics.iter().enumerate() {
+        simulation
+            .send_retained(1, topic, &vec![7; if index == 0 { 300_000 } else { 80_000 }])
+            .unwrap();
+        simulation.run_for(millis(500)).unwrap();
+    }
+    simulation.run_for(secs(4)).unwrap();
+    for _ in 0..45 {
+        simulation.run_for(secs(1)).unwrap();
+        assert!(
+            simulation.node(3).unwrap().retained("", None).all(|value| value.payload != b"old")
+        );
+    }
+    assert_eq!(simulation.node(3).unwrap().retained("", None).count(), topics.len());
 }

@@ -117,7 +117,8 @@ impl Heads {
             if is_first && peer.lacking.is_none_or(|(id, _)| id != stamp.id) {
                 peer.lacking = Some((stamp.id, now));
             }
-            let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout);
+            let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout)
+                || cx.store.is_overdue(topic);
             let is_gone = cx.store.ledger.known().contains(stamp.id);
             if !can_fetch || is_gone {
                 cx.store.set_unknown(topic, *stamp);

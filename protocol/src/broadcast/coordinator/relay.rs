@@ -346,9 +346,11 @@ impl Broadcast {
                 }
             }
         }
-        // A node that has only fallen behind must still hold senders for the nodes behind it.
-        let is_backlog =
-            stats.sent == 0 && self.recovery.repair.is_catching_up() && self.catch_up.is_done();
+        // A node that has fallen behind must still hold senders for the nodes behind it. That does
+        // not apply to the history from before its start.
+        let is_backlog = stats.sent == 0
+            && self.recovery.repair.is_catching_up()
+            && run[0].age() < fx.running_time();
         let Self { store, links, flow, recovery, .. } = self;
         recovery.on_stored(fx, store, links, flow, slots, is_backlog);
     }

@@ -23,9 +23,13 @@ use crate::time::Monotonic;
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
 const ROUNDS: u32 = 16;
-/// A supplied message that makes no progress is given up after this many gap timeouts.
-const STALLED_TIMEOUTS: u32 = 60;
-/// With a live neighbour it gets at least this long, because a short timeout shortens no queue.
+/// A node floods the same news once per round, or once in this time if that is shorter. The nodes
+/// behind it may have shorter timeouts.
+const REPEAT_AFTER_MAX: Duration = Duration::from_millis(250);
+/// A node without a live neighbour waits this many gap timeouts for one.
+const TIMEOUTS_MAX: u32 = 60;
+/// A supplied message may make no progress for as long, and at least for this time, because a short
+/// timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
@@ -40,6 +44,8 @@ const TOKENS_MAX: usize = 1_024;
 pub(super) struct Search {
     /// When the node last looked for its own awaited messages.
     searched_at: Monotonic,
+    /// The first round since the node last had a live neighbour.
+    pub(super) isolated_since: Option<Monotonic>,
     questions: Flooded,
     answers: Flooded,
     /// The tokens of the latest frames that it flooded, oldest first.
@@ -105,20 +111,27 @@ impl Broadcast {
         timeout.saturating_sub(self.strategy.max_delay()) / ROUNDS
     }
 
+    fn repeat_after(&self, fx: &Effects) -> Duration {
+        self.round(self.gap_timeout(fx)).min(REPEAT_AFTER_MAX)
+    }
+
     /// Searches for the awaited messages, and gives up on those that have timed out.
     pub(super) fn tick_gaps(&mut self, fx: &mut Effects) {
         let Some(since) = self.store.ledger.waiting_since() else { return };
         let timeout = self.gap_timeout(fx);
-        let is_isolated = self.links.alive().next().is_none();
+        let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
         let (due, round) = (self.next_round(since, timeout), self.round(timeout));
         if due <= fx.now {
             let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
-            self.search_awaited(fx, round, !is_isolated && !was_suspended);
+            let awaits_neighbour = self.links.alive().next().is_none() && {
+                let since =
+                    self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
+                fx.now.since(*since).saturating_add(timeout) < wait_max
+            };
+            self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         }
-        let stall_max = timeout.saturating_mul(STALLED_TIMEOUTS);
-        let stall_max = if is_isolated { stall_max } else { stall_max.max(STALL_MIN) };
         let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
-        self.store.ledger.tick(fx.now, timeout, stall_max, progress_at);
+        self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
     }
 
     /// Runs one round. Unless the node `could_ask`, it presumes that everything can still be had.
@@ -224,7 +237,7 @@ impl Broadcast {
 
     /// Makes the topics unknown for a while. Returns the heads that are news in this round.
     fn mark_overdue(&mut self, fx: &mut Effects, heads: &[Head]) -> Vec<Head> {
-        let stale_before = fx.now - self.round(self.gap_timeout(fx));
+        let stale_before = fx.now - self.repeat_after(fx);
         let mut heads = heads.to_vec();
         heads.retain(|head| {
             // Setting an unknown topic again must win over its head.
@@ -246,7 +259,7 @@ impl Broadcast {
 
     /// Sends what is new in `step` to the live neighbours, except the one that it came `from`.
     fn flood(&mut self, fx: &mut Effects, from: Option<NodeId>, token: u64, step: SearchStep) {
-        let round = self.round(self.gap_timeout(fx));
+        let round = self.repeat_after(fx);
         let Search { questions, answers, tokens, .. } = &mut **self.search.get_or_insert_default();
         if !fx.config.spreading.repair || tokens.contains(&token) {
             return;

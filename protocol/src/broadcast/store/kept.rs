@@ -68,6 +68,7 @@ impl Store {
             Sparing::All => true,
         };
         let spared = self.kept.as_ref().map_or(0, |kept| kept.spared.len());
+        // `own` still counts this record, and the log does not.
         let is_displaced_by_others = self.own.messages - spared <= self.len();
         is_at_risk
             && is_displaced_by_others

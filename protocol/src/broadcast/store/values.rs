@@ -196,6 +196,10 @@ impl Store {
         is_news
     }
 
+    pub(crate) fn is_overdue(&self, topic: &str) -> bool {
+        self.values.as_ref().is_some_and(|values| values.overdue.contains_key(topic))
+    }
+
     pub(crate) fn has_overdue(&self) -> bool {
         self.values.as_ref().is_some_and(|values| !values.overdue.is_empty())
     }
@@ -293,11 +297,8 @@ impl Store {
         let range = (first, Bound::Unbounded);
         let rest = self.values.iter().flat_map(move |it| it.by_topic.range::<str, _>(range));
         let matching = rest.take_while(move |(topic, _)| topic.starts_with(prefix));
-        let is_overdue = |topic: &str| {
-            self.values.as_ref().is_some_and(|values| values.overdue.contains_key(topic))
-        };
         matching
-            .filter(move |(topic, value)| value.bytes > 0 && !is_overdue(topic))
+            .filter(move |(topic, value)| value.bytes > 0 && !self.is_overdue(topic))
             .filter_map(|(_, value)| value.slot)
     }
 
