@@ -311,6 +311,14 @@ impl Node {
         false
     }
 
+    /// Returns the number of gaps so far, and those after the first `seen` that
+    /// [`Node::next_gap`] still has, without removing them.
+    pub fn gaps_after(&self, seen: u64) -> (u64, Vec<crate::Gap>) {
+        let Some(gaps) = &self.broadcast.store.ledger.gaps else { return (0, Vec::new()) };
+        let first = gaps.reports.len().saturating_sub(gaps.count.saturating_sub(seen) as usize);
+        (gaps.count, gaps.reports.range(first..).copied().collect())
+    }
+
     /// Returns the current gap timeout.
     pub fn gap_timeout(&self) -> Duration {
         self.broadcast.gap_timeout(&self.fx)

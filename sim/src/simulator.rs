@@ -57,10 +57,12 @@ mod secrecy;
 mod security;
 mod settled;
 mod subscriber;
+mod supply;
 mod tap;
 mod virtual_network;
 
 pub use action::Action;
+pub(crate) use allowances::Allowance;
 pub use application::Application;
 use application::Applications;
 use eavesdropper::Eavesdropper;
@@ -146,6 +148,8 @@ enum Event {
     Deadline,
     /// The node reads its receive buffer.
     Drain,
+    /// The next message of a steady sender is due.
+    Stream,
     /// A scheduled action, by index.
     Act(usize),
 }
@@ -177,6 +181,9 @@ pub struct Simulation {
     /// The configuration shared by all nodes, from which each node's own is derived.
     config: Config,
     checker: Checker,
+    pub(crate) allowances: allowances::Tally,
+    /// The most that any strategy so far may add to the gap timeout.
+    pauses_max: Duration,
     applications: Option<Box<Applications>>,
     /// The packet capture, if enabled.
     capture: Option<Capture>,
@@ -279,6 +286,8 @@ impl Simulation {
                 ..Config::new(NodeId(0), START, KEY, 0)
             },
             checker: Checker::new(options.checks, options.spreading.strategy, addresses),
+            allowances: allowances::Tally::default(),
+            pauses_max: allowances::pauses_max(options.spreading.strategy),
             applications: Applications::for_checks(options.checks),
             capture: None,
             tap: None,
@@ -365,6 +374,7 @@ impl Simulation {
                 }
                 (Event::Packet(packet), Some(to)) => self.on_packet(to, &packet),
                 (Event::Deadline, Some(member)) => self.on_deadline(member as usize),
+                (Event::Stream, Some(member)) => self.stream(member + 1),
                 (Event::Drain, Some(member)) => self.drain(member as usize),
             }
             if let Some(violation) = &self.checker.violation {

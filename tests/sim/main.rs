@@ -69,7 +69,7 @@ fn run(seed: u64, hazards: &[Hazard]) {
 #[test]
 fn random_faults() {
     let Some(seed) = seed_from_env() else {
-        SEEDS.for_each(|seed| run(seed, &hazards::enabled()));
+        SEEDS.for_each(|seed| run(seed, &hazards::in_suite(seed)));
         return;
     };
     let mut plan = plan::random(seed, &hazards::enabled());
@@ -97,7 +97,7 @@ fn random_faults_with_every_strategy() {
     {
         let strategy = strategy.parse().unwrap();
         for seed in SEEDS.take(10) {
-            let mut plan = plan::random(seed, &hazards::enabled());
+            let mut plan = plan::random(seed, &hazards::in_suite(seed));
             plan.options.spreading.strategy = strategy;
             if let Err(failure) = plan::run(&plan) {
                 panic!("{failure}");
@@ -124,7 +124,7 @@ fn never_idle_strategy_is_rejected() {
 fn same_seed_gives_same_trace() {
     // Each line includes a hash of its datagram, so equal traces mean equal bytes.
     let trace = |seed| {
-        let mut plan = plan::random(seed, &hazards::enabled());
+        let mut plan = plan::random(seed, &hazards::in_suite(seed));
         plan.options.traced = true;
         let (trace, result) = plan::run_traced(&plan);
         result.expect("the plan runs");

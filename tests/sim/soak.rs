@@ -2,6 +2,7 @@
 //!
 //! Each seed generates three random scenarios: with faults, with churn, and with mass joins.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -51,6 +52,8 @@ struct Soak {
     /// The seeds that passed, with their measurements.
     passed: Mutex<Vec<(u64, Outcome)>>,
     failures: Mutex<Vec<String>>,
+    /// For each of the checker's allowances, how often it applied in each seed that needed it.
+    allowances: Mutex<BTreeMap<&'static str, Vec<u64>>>,
     /// Whether to continue after a failure, to count the seeds that fail.
     keeps_going: bool,
 }
@@ -63,6 +66,7 @@ impl Soak {
             hazards: hazards::enabled(),
             passed: Mutex::default(),
             failures: Mutex::default(),
+            allowances: Mutex::default(),
             keeps_going: std::env::var("GOSSIP_SOAK_KEEP_GOING").is_ok(),
         }
     }
@@ -73,14 +77,18 @@ impl Soak {
 
     fn run_one(&self) {
         let seed = self.next.fetch_add(1, Ordering::Relaxed);
+        let on_count = |name, count| {
+            let mut allowances = self.allowances.lock().unwrap();
+            allowances.entry(name).or_default().extend((count > 0).then_some(count));
+        };
         // A panic in the protocol also counts as a failure of this seed.
-        let outcome = std::panic::catch_unwind(|| plan::run(&plan::random(seed, &self.hazards)));
         let outcome =
-            outcome.unwrap_or_else(|_| Err(Failure::new(seed, &self.hazards, "panicked")));
+            std::panic::catch_unwind(|| plan::random(seed, &self.hazards).run_counted(on_count).1);
+        let outcome = outcome.unwrap_or_else(|_| Err("panicked".into()));
         let churn =
             std::panic::catch_unwind(|| churn::run(seed).and_then(|()| caught_up::run(seed)));
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
-        let outcome = outcome.map_err(|failure| failure.to_string());
+        let outcome = outcome.map_err(|what| Failure::new(seed, &self.hazards, &what).to_string());
         match churn.and(outcome) {
             Ok(outcome) => self.passed.lock().unwrap().push((seed, outcome)),
             Err(failure) => {
@@ -103,6 +111,10 @@ impl Soak {
         print_percentiles("last fault to full delivery", &passed, |o| o.everywhere_after);
         print_percentiles("last fault to idle", &passed, |o| o.rest_after);
         print_percentiles("longest block of a sender", &passed, |o| o.held_up);
+        for (name, counts) in self.allowances.into_inner().unwrap() {
+            let total: u64 = counts.iter().sum();
+            println!("allowance {name}: {total} times in {} seeds", counts.len());
+        }
         let failures = self.failures.into_inner().unwrap();
         assert!(failures.is_empty(), "{} seeds failed, the first: {}", failures.len(), failures[0]);
     }

@@ -3,7 +3,8 @@
 //! A run starts with a period of faults: loss, delay, duplication, reordering, bit flips, cuts,
 //! partitions, crashes, restarts, pauses, late joiners, clock steps and garbage. Within 35 s after
 //! they end, every message must be delivered. Within another 90 s, the network must be *at rest*
-//! (converged, as [`Simulation::unrest`] defines it), and it must then stay idle.
+//! (converged, as [`Simulation::unrest`] defines it), and it must then stay idle. In a plan with load,
+//! delivery is first checked while the traffic continues.
 //!
 //! To *draw* a value is to choose it at random from the seed. A *hazard* is an optional kind of
 //! fault: see [`draw::hazards`].
@@ -16,7 +17,7 @@ use draw::PlanBuilder;
 use draw::hazards::{Hazard, hosts};
 use gossip_protocol::{Keys, Limits, NodeOptions, Security};
 
-use crate::simulator::{Action, Application, Hosts, Options, Simulation};
+use crate::simulator::{Action, Allowance, Application, Hosts, Options, Simulation};
 
 pub mod draw;
 
@@ -43,6 +44,10 @@ const QUIET_FOR: Duration = Duration::from_secs(10);
 /// - Back-pressure lasts another 0.1 s.
 /// - The window reopens within 1 s.
 const WINDOW_CLOSED_MAX: Duration = Duration::from_millis(2_000 + 2 * 1_250 + 100 + 1_000);
+/// How often the conditions are checked under load, when they cover many messages.
+const LOADED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long steady traffic runs without faults, before its delivery is checked.
+const STEADY_FOR: Duration = Duration::from_secs(5);
 /// How often the conditions are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most datagrams a second that each end of a link sends in a network at rest.
@@ -103,6 +108,15 @@ impl Plan {
     /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it,
     /// and the outcome or the guarantee that was broken.
     pub fn run_traced(&self) -> (Vec<String>, Result<Outcome, String>) {
+        self.run_counted(|_, _| ())
+    }
+
+    /// Like [`Plan::run_traced`], and passes `on_count` the name of each of the checks' allowances
+    /// and how often it applied.
+    pub fn run_counted(
+        &self,
+        mut on_count: impl FnMut(&'static str, u64),
+    ) -> (Vec<String>, Result<Outcome, String>) {
         let mut simulation = match self.hosts.clone() {
             Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
             None => Simulation::waiting(self.options.clone()),
@@ -120,16 +134,21 @@ impl Plan {
         if self.node_options.member_table == Some(true) {
             simulation.tag_each_start();
         }
+        if let Some(joining) = self.applications.first().filter(|first| !first.seeds.is_empty()) {
+            simulation.set_seeds(&joining.seeds);
+        }
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }
         for (at, action) in &self.actions {
             simulation.schedule(*at, action.clone());
         }
+        (1..=simulation.nodes()).for_each(|node| simulation.stream(node));
         let result = self.execute(&mut simulation).map_err(|error| error.to_string());
         if result.is_err() {
             simulation.log_state();
         }
+        simulation.allowances.counts().for_each(|(name, count)| on_count(name, count));
         (simulation.into_trace(), result)
     }
 
@@ -147,19 +166,30 @@ impl Plan {
         let allowance = hosts::allowance(self);
         // Each hop may hold a message for the batch time, and no path has more hops than nodes.
         let batching = self.node_options.batch * simulation.nodes();
-        let everywhere_after =
-            Self::await_delivery(simulation, DELIVERY_TIMEOUT + allowance + batching)?;
+        let held_up = simulation.take_held_up();
+        if held_up > WINDOW_CLOSED_MAX + allowance && !simulation.may_have_slow_peer() {
+            return Err(format!("a sender was held up for {held_up:?}").into());
+        }
+        let within = DELIVERY_TIMEOUT + allowance + batching;
+        if self.applications.iter().any(|application| application.load_bytes.is_some()) {
+            Self::check_under_load(simulation, within)?;
+        }
+        Self::await_delivery(simulation, within)?;
+        let everywhere_after = simulation.elapsed() - self.faulty_for;
+        let is_slow = everywhere_after > DELIVERY_TIMEOUT || held_up > WINDOW_CLOSED_MAX;
+        simulation.allowances.grant(Allowance::SlowPath, is_slow && self.hosts.is_some());
         let rest_after =
             everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
         let datagrams = Self::datagrams_at_rest(simulation)?;
         self.check_quiet(simulation, datagrams)?;
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
-        // With tiny limits on retention or messages in flight, long waits are normal.
-        let mut limits = self.limits.iter().map(|(_, limits)| limits).chain([&self.options.limits]);
-        let has_ample_limits = limits.all(|it| it.messages_max >= 1_000 && it.in_flight_max >= 8);
-        if has_ample_limits && simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
-            return Err(format!("a sender was held up for {:?}", simulation.held_up()).into());
+        if simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
+            return Err(format!(
+                "without faults, a sender was held up for {:?}",
+                simulation.held_up()
+            )
+            .into());
         }
         let outcome = Outcome {
             messages: simulation.sent(),
@@ -167,10 +197,28 @@ impl Plan {
             elapsed: simulation.elapsed(),
             everywhere_after,
             rest_after,
-            held_up: simulation.held_up(),
+            held_up: simulation.held_up().max(held_up),
         };
         self.check_late_subscription(simulation, allowance)?;
         Ok(outcome)
+    }
+
+    /// Lets the bursts run for up to `within`, and checks that all messages up to then reach all
+    /// nodes and subscribers while the traffic continues. Then stops the traffic.
+    fn check_under_load(
+        simulation: &mut Simulation,
+        within: Duration,
+    ) -> Result<(), Box<dyn Error>> {
+        simulation.run_for(STEADY_FOR)?;
+        simulation.run_until(within, CHECK_INTERVAL, |s| !s.is_feeding())?;
+        let mark = simulation.elapsed();
+        let problem = |s: &Simulation| {
+            s.apart().or_else(|| s.lacking_up_to(mark)).or_else(|| s.undelivered_up_to(mark))
+        };
+        simulation.run_until(within, LOADED_CHECK_INTERVAL, |s| problem(s).is_none())?;
+        simulation.stop_load();
+        problem(simulation)
+            .map_or(Ok(()), |what| Err(format!("{what}, after {within:?} under load").into()))
     }
 
     /// Checks that a subscription that starts "now" skips all earlier messages.
@@ -201,14 +249,11 @@ impl Plan {
     }
 
     /// Waits until all nodes have all messages: the overlay is connected, and no node lacks a
-    /// message that a neighbour has. Returns the time that this took.
-    fn await_delivery(
-        simulation: &mut Simulation,
-        within: Duration,
-    ) -> Result<Duration, Box<dyn Error>> {
+    /// message that a neighbour has.
+    fn await_delivery(simulation: &mut Simulation, within: Duration) -> Result<(), Box<dyn Error>> {
         let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
         let took = simulation.run_until(within, CHECK_INTERVAL, |s| problem(s).is_none())?;
-        took.ok_or_else(|| {
+        took.map(drop).ok_or_else(|| {
             let problem = problem(simulation).unwrap_or_default();
             format!("{problem}, {within:?} after the last fault").into()
         })

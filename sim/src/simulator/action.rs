@@ -226,7 +226,7 @@ impl Simulation {
         let limits = Arc::clone(self.limit_overrides.get(&node).unwrap_or(&self.config.limits));
         member.message_bytes_max = limits.message_bytes_max();
         if self.applications.is_some() {
-            self.checker.observed.on_start(member.id, &limits);
+            self.checker.observed.on_start(self.at, member.id, &limits);
         }
         let config = Config {
             node: number,
@@ -344,6 +344,7 @@ impl Simulation {
     fn set_strategy(&mut self, strategy: StrategyChoice) {
         Arc::make_mut(&mut self.config.spreading).strategy = strategy;
         self.checker.on_strategy(strategy);
+        self.pauses_max = self.pauses_max.max(super::allowances::pauses_max(strategy));
         for index in 0..self.members.len() {
             self.drive(index, |node, now, _| node.set_strategy(now, strategy));
         }

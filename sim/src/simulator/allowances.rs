@@ -1,43 +1,134 @@
 //! Every case in which the checks accept less than the delivery of each message, in time, to each
-//! subscriber. Each quotes the sentence of the manual that grants it.
+//! subscriber. Each quotes the sentence of the manual that grants it, and is counted.
 //!
 //! An allowance rests on the scenario and on what was [observed](super::observed), not on a node's
 //! own reasons. If a check fails, change the node.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, NodeOptions, StrategyChoice};
+use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Wall};
 
-use super::invariants::{Checker, Sent};
+use super::invariants::Sent;
 use super::member::Member;
+use super::{Action, Simulation, nanos};
 
-/// protocol.md, of a message that no peer offers: "One to two gap timeouts".
-pub(super) const GAP_TIMEOUTS: u32 = 2;
-/// protocol.md: "It is being fetched, or the node has no live neighbour | Up to 60 more".
-pub(super) const EXTENDED_GAP_TIMEOUTS: u32 = 60 + GAP_TIMEOUTS;
-/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
-/// them, for at most 5 s from the start of the catch-up."
-pub(super) const CATCH_UP: Duration = Duration::from_secs(5);
+/// Declares [`Allowance`] and the names of its variants.
+macro_rules! allowances {
+    ($($(#[$quote:meta])+ $name:ident,)+) => {
+        /// A reason for which a check accepts a loss or a delay.
+        #[derive(Clone, Copy, Debug)]
+        pub(crate) enum Allowance {
+            $($(#[$quote])+ $name,)+
+        }
 
-/// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
-///
-/// retained.md: "A node that cannot have the current value of a topic marks the topic as unknown."
-pub(super) fn is_too_large(member: &Member, sent: &Sent) -> bool {
-    sent.bytes > member.message_bytes_max
+        const NAMES: &[&str] = &[$(stringify!($name)),+];
+    };
 }
 
-/// following.md: "A message is not skipped if its send time lies between the start of the command
-/// and the present."
+allowances! {
+    /// delivery.md, of gaps: "their holders had evicted them, had crashed or were cut off".
+    NoHolder,
+    /// simulator.md: "A gap is accepted if no holder was connected to the node by working links
+    /// throughout the wait."
+    NoWorkingPath,
+    /// protocol.md: "A node that has evicted or refused the message forwards neither, because it
+    /// would not relay the message either."
+    BlockedPath,
+    /// delivery.md: "The node had them, but evicted them before this follower read them".
+    EvictedUnread,
+    /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
+    ///
+    /// retained.md: "A node that cannot have the current value of a topic marks the topic as
+    /// unknown."
+    TooLarge,
+    /// delivery.md: "A message that arrives older than the node's retention age becomes a gap."
+    ///
+    /// protocol.md, of the wall clock at a restart: "If that has jumped forward, the node's
+    /// messages seem older, also to the peers that fetch them from it."
+    TooOld,
+    /// delivery.md: "A message within both bounds may have been delivered, so it is refused and
+    /// reported as a gap".
+    ForgottenSender,
+    /// delivery.md: "It also keeps that many holes in their ids open, and closes the oldest."
+    ClosedHole,
+    /// delivery.md: "It lists the newer half of a full ledger to its peers".
+    UnlistedSender,
+    /// delivery.md: "A follower that may have missed senders which are no longer listed gets an
+    /// unnamed gap."
+    UnnamedGap,
+    /// delivery.md: "Only the retention age and the node's own newer messages evict it sooner."
+    OnlyCopyEvicted,
+    /// delivery.md: it stays until "each live neighbour has stored or refused it".
+    OnlyCopyRefused,
+    /// simulator.md: "If a node without message events stores and evicts messages within one step,
+    /// the checks see their number, and take their ids from the node."
+    EvictedUnobserved,
+    /// following.md: "A message is not skipped if its send time lies between the start of the
+    /// command and the present."
+    ///
+    /// following.md: "A gap is shown whole if its sender has also sent a new message".
+    OldShownAsNew,
+    /// following.md: "A new message can be skipped only if it was restored from a data directory by
+    /// a clock that jumped forward, and its sender's clock also disagrees with the follower's."
+    NewSkippedAsOld,
+    /// delivery.md: "while a reachable node can supply the message, `--gap-timeout` does not run."
+    ///
+    /// protocol.md: "The node has no live neighbour | Up to 60 more gap timeouts".
+    ExtendedWait,
+    /// protocol.md: "A slow peer reads from its neighbours' stores at its own pace and delays
+    /// nobody, until it lags by a quarter of their retention."
+    SlowPeer,
+    /// simulator.md: "On hosts, deadlines grow by the time that all messages need on the slowest
+    /// link."
+    SlowPath,
+}
+
+/// How often each allowance has applied. Checks only borrow the simulation, which is `Sync`.
+#[derive(Debug, Default)]
+pub(crate) struct Tally([AtomicU64; NAMES.len()]);
+
+impl Tally {
+    /// Counts an allowance if it `applies`, and returns whether it does.
+    pub(crate) fn grant(&self, allowance: Allowance, applies: bool) -> bool {
+        self.0[allowance as usize].fetch_add(applies.into(), Ordering::Relaxed);
+        applies
+    }
+
+    pub(crate) fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        NAMES.iter().zip(&self.0).map(|(name, count)| (*name, count.load(Ordering::Relaxed)))
+    }
+}
+
+/// protocol.md, of a message that no reachable node can supply: "One to two gap timeouts".
+pub(super) const GAP_TIMEOUTS: u32 = 2;
+/// The bound of [`Allowance::ExtendedWait`].
+pub(super) const EXTENDED_GAP_TIMEOUTS: u32 = 60 + GAP_TIMEOUTS;
+/// protocol.md, of a message that has a holder: "5 minutes, or 60 gap timeouts if that is longer".
+pub(super) const STALL_MIN: Duration = Duration::from_secs(300);
+/// What a wait may take beyond its gap timeouts, for either of two reasons.
 ///
-/// following.md: "A new message can be skipped only if it was restored from a data directory by a
-/// clock that jumped forward, and its sender's clock also disagrees with the follower's."
-pub(super) fn looks_new(sent: &Sent, wall: gossip_protocol::Wall, following_for: Duration) -> bool {
+/// guarantees.md: nodes "report a crash after about 5 s", such as that of the last holder.
+///
+/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
+/// them, for at most 5 s from the start of the catch-up."
+pub(super) const GRACE: Duration = Duration::from_secs(5);
+/// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
+/// and the topic, for one message.
+const RECORD_OVERHEAD_BYTES: usize = 1_000;
+
+/// simulator.md: "Injected loss of up to 5 % counts as working, unless the gap timeout is below
+/// its default."
+pub(super) fn working_loss_max(options: &NodeOptions) -> f64 {
+    if options.gap_timeout < NodeOptions::default().gap_timeout { 0.0 } else { 0.05 }
+}
+
+/// Whether the wall clocks place a message after the start of a subscription.
+pub(super) fn looks_new(sent: &Sent, wall: Wall, following_for: Duration) -> bool {
     sent.sent_at <= wall && wall.since(sent.sent_at) <= following_for
 }
 
 /// Returns the last id that can make a gap which ends at `last` count as new.
-///
-/// following.md: "A gap is shown whole if its sender has also sent a new message".
 pub(super) fn last_to_date(last: MessageId) -> MessageId {
     MessageId { sequence: u64::MAX, ..last }
 }
@@ -53,52 +144,108 @@ pub(super) fn pauses_max(strategy: StrategyChoice) -> Duration {
     }
 }
 
-impl Checker {
+impl Simulation {
     /// protocol.md: "The gap timeout is 5 s by default, or eight RTTs of the farthest neighbour if
     /// that is longer, plus the pauses of the strategy."
     pub(super) fn gap_timeout_max(&self, options: &NodeOptions) -> Duration {
         // An acknowledgement of chunks may be delayed.
-        let rtt = self.observed.transit_max * 2 + Duration::from_millis(25);
-        let pauses = if self.is_flood { Duration::ZERO } else { self.pauses_max };
+        let rtt = self.checker.observed.transit_max * 2 + Duration::from_millis(25);
+        let pauses = if self.checker.is_flood { Duration::ZERO } else { self.pauses_max };
         options.gap_timeout.max(rtt * 8) + pauses
     }
 
-    /// delivery.md: "A message within both bounds may have been delivered, so it is refused and
-    /// reported as a gap".
-    pub(super) fn may_be_forgotten(
-        &self,
-        member: &Member,
-        sent: &Sent,
-        expired_before: u64,
-    ) -> bool {
-        let Some(node) = &member.node else { return false };
-        let is_gone = |id, it: &Sent| {
-            let may_have_refused = it.at < expired_before || is_too_large(member, it);
-            !node.holds(id) && (may_have_refused || self.observed.has_ever_stored(member, id))
-        };
-        self.observed.senders.len() > self.observed.limit(member)
-            && self.sent.iter().any(|(id, it)| it.stamp_time >= sent.stamp_time && is_gone(*id, it))
+    /// Whether a member may report a gap for a message that it can get.
+    pub(super) fn may_refuse(&self, member: &Member, id: MessageId) -> bool {
+        self.refusal(member, id).is_some_and(|allowance| self.allowances.grant(allowance, true))
     }
 
-    /// delivery.md: "It also keeps that many holes in their ids open, and closes the oldest."
-    pub(super) fn may_be_closed(&self, member: &Member, id: MessageId) -> bool {
-        let mut later = self.sent.range(id..).take_while(|(it, _)| it.origin == id.origin);
-        self.observed.holes_max(member) > self.observed.limit(member)
-            && later.any(|(id, _)| self.observed.has_ever_stored(member, *id))
+    /// The allowance under which a member may refuse a message, without counting it.
+    pub(super) fn refusal(&self, member: &Member, id: MessageId) -> Option<Allowance> {
+        let sent = &self.checker.sent[&id];
+        match () {
+            () if sent.is_too_large_for(member) => Some(Allowance::TooLarge),
+            () if self.has_expired(sent) || self.may_seem_expired(sent) => Some(Allowance::TooOld),
+            () if self.may_be_closed(member, id) => Some(Allowance::ClosedHole),
+            () if self.may_be_forgotten(member, sent) => Some(Allowance::ForgottenSender),
+            () => None,
+        }
+    }
+
+    fn may_be_forgotten(&self, member: &Member, sent: &Sent) -> bool {
+        let observed = &self.checker.observed;
+        let is_gone = |id, other: &Sent| {
+            let may_have_refused = self.has_expired(other) || other.is_too_large_for(member);
+            !member.holds(id) && (may_have_refused || observed.has_ever_stored(member, id))
+        };
+        let mut all = self.checker.sent.iter();
+        observed.senders.len() > observed.limit(member)
+            && all.any(|(id, other)| other.stamp_time >= sent.stamp_time && is_gone(*id, other))
+    }
+
+    fn may_be_closed(&self, member: &Member, id: MessageId) -> bool {
+        let observed = &self.checker.observed;
+        let mut later = self.checker.sent.range(id..=last_to_date(id));
+        observed.holes_max(member) > observed.limit(member)
+            && later.any(|(id, _)| observed.has_ever_stored(member, *id))
+    }
+
+    fn has_expired(&self, sent: &Sent) -> bool {
+        self.node_options.retention_age.is_some_and(|age| sent.at + nanos(age) <= self.at)
+    }
+
+    fn may_seem_expired(&self, sent: &Sent) -> bool {
+        self.node_options.retention_age.is_some()
+            && Some(sent.at) <= self.checker.observed.restored_at
+            && self
+                .actions
+                .iter()
+                .any(|action| matches!(action, Action::StepWall { by_ms: 1.., .. }))
     }
 
     /// Whether a subscriber may get an unnamed gap, in place of the ids of earlier messages.
-    ///
-    /// delivery.md: "A follower that may have missed senders which are no longer listed gets an
-    /// unnamed gap."
-    pub(super) fn may_be_unnamed(&self, members: &[Member]) -> bool {
-        members.iter().any(|member| self.may_be_unlisted(member))
+    pub(super) fn may_be_unnamed(&self) -> bool {
+        let applies = self.members.iter().any(|member| self.has_many_senders(member));
+        self.allowances.grant(Allowance::UnnamedGap, applies)
     }
 
     /// Whether a member may keep an evicted message's id from its neighbours.
-    ///
-    /// delivery.md: "It lists the newer half of a full ledger to its peers".
     pub(super) fn may_be_unlisted(&self, member: &Member) -> bool {
-        self.observed.senders.len() > self.observed.limit(member) / 2
+        self.allowances.grant(Allowance::UnlistedSender, self.has_many_senders(member))
+    }
+
+    fn has_many_senders(&self, member: &Member) -> bool {
+        self.checker.observed.senders.len() > self.checker.observed.limit(member) / 2
+    }
+
+    /// Whether a member may evict its own message although no other has stored it.
+    pub(super) fn may_evict_only_copy(&self, member: &Member, id: MessageId) -> bool {
+        let sent = &self.checker.sent[&id];
+        let own =
+            self.checker.sent.range(id..).filter(|(other, _)| other.origin.node == member.number);
+        let is_displaced = self.exceed_retention(own.map(|(_, sent)| sent), member, 1);
+        let neighbours = self.neighbours(member.id.0);
+        let refuses = |node: &u32| self.refusal(&self.members[*node as usize - 1], id).is_some();
+        let is_refused = !neighbours.is_empty() && neighbours.iter().all(refuses);
+        self.allowances.grant(Allowance::OnlyCopyEvicted, is_displaced || self.has_expired(sent))
+            || self.allowances.grant(Allowance::OnlyCopyRefused, is_refused)
+    }
+
+    /// Whether so much has been sent that senders may have waited for a peer behind a faulty link.
+    pub(crate) fn may_have_slow_peer(&self) -> bool {
+        let can_lag = |member| self.exceed_retention(self.checker.sent.values(), member, 4);
+        self.allowances.grant(Allowance::SlowPeer, self.members.iter().any(can_lag))
+    }
+
+    /// Whether these messages can take more than 1/`divisor` of a member's retention.
+    fn exceed_retention<'a>(
+        &self,
+        messages: impl Iterator<Item = &'a Sent> + Clone,
+        member: &Member,
+        divisor: usize,
+    ) -> bool {
+        let limits = self.limit_overrides.get(&member.id.0).unwrap_or(&self.config.limits);
+        let bytes: usize = messages.clone().map(|sent| sent.bytes + RECORD_OVERHEAD_BYTES).sum();
+        messages.count() > limits.messages_max / divisor
+            || bytes > limits.retained_bytes_max / divisor
     }
 }

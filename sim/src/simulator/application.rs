@@ -17,7 +17,7 @@ use gossip_protocol::{
     Connectivity, Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic,
 };
 
-use super::allowances::is_too_large;
+use super::allowances::Allowance;
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
@@ -29,6 +29,8 @@ use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most messages of a load whose replicas are awaited at once. Each is polled in every step.
+const LOADED_UNCONFIRMED_MAX: usize = 8;
 /// The interval between two audits of one node.
 const AUDIT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -68,15 +70,21 @@ pub struct Application {
     pub(crate) is_after_rest: bool,
     /// Whether [`Action::Send`](super::Action::Send) sets or clears a retained value.
     pub(crate) retains: bool,
+    /// The payload sizes of its feeds and its steady traffic; `None` for a short text.
+    pub(crate) load_bytes: Option<Range<usize>>,
+    /// The interval of its steady traffic: see [`Simulation::stream`].
+    pub(crate) send_interval: Option<Duration>,
+    /// The seeds through which a random scenario makes it join. All nodes have the same.
+    pub(crate) seeds: Vec<u32>,
 }
 
 /// An [`Application`] and its state, which outlives the node.
 #[derive(Debug, Default)]
 pub(super) struct Running {
-    behaviour: Application,
+    pub(super) behaviour: Application,
     subscriber: Subscriber,
     /// A second subscriber, which reads and checks the retained values.
-    values: Values,
+    pub(super) values: Values,
     disk: Disk,
     /// The copy of `disk` that [`Application::restores_backup`] restores, once it has been taken.
     backup: Option<Disk>,
@@ -110,7 +118,7 @@ impl Applications {
     }
 
     /// The application of the member at `index`. A member without one gets the default.
-    fn of(&mut self, index: usize) -> &mut Running {
+    pub(super) fn of(&mut self, index: usize) -> &mut Running {
         if self.running.len() <= index {
             self.running.resize_with(index + 1, Running::default);
         }
@@ -188,14 +196,28 @@ impl Simulation {
     /// it started, and its node must have caught up. Nodes without a neighbour are exempt.
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
+        self.applications.as_ref()?;
+        let wrong_connectivity = self.living().into_iter().find_map(|me| {
+            let node = self.node(me).filter(|_| !self.neighbours(me).is_empty())?;
+            let members_min = node.options().min_members;
+            let has_members = members_min <= 1 || self.component(me).len() >= members_min;
+            match (node.connectivity() == Connectivity::CaughtUp, has_members) {
+                (false, true) => Some(format!("node {me} has not caught up")),
+                (true, false) => Some(format!("node {me} is caught up with too few members")),
+                _ => None,
+            }
+        });
+        wrong_connectivity.or_else(|| self.undelivered_up_to(self.elapsed()))
+    }
+
+    /// Like [`Simulation::undelivered`], for the messages sent up to the time `mark`, and whether or
+    /// not nodes have caught up.
+    pub(crate) fn undelivered_up_to(&self, mark: Duration) -> Option<String> {
         let all = self.applications.as_ref()?;
         self.alive().find_map(|member| {
             let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
             let node = self.node(me).filter(|_| !neighbours.is_empty())?;
-            if node.options().min_members <= 1 && node.connectivity() != Connectivity::CaughtUp {
-                return Some(format!("node {me} has not caught up"));
-            }
             let checker = &self.checker;
             let neighbours = || neighbours.iter().map(|it| &self.members[*it as usize - 1]);
             let listed = neighbours().flat_map(|it| it.node.as_deref()).flat_map(Node::last_listed);
@@ -208,28 +230,29 @@ impl Simulation {
                 // An unnamed gap covers only what came before it.
                 let is_covered = subscriber.unnamed_gap_at >= stored_at(member).or(Some(sent.at));
                 let can_learn = stored_at(member).is_some()
-                    || informed.any(|it| {
-                        holds(it) || listed.contains(&id) || !checker.may_be_unlisted(it)
-                    });
+                    || informed
+                        .any(|it| holds(it) || listed.contains(&id) || !self.may_be_unlisted(it));
                 node.knows(id) || (can_learn && !is_covered)
             };
             let mut open =
                 checker.sent.iter().filter(|(id, it)| !subscriber.has_accounted_for(**id, it));
-            let (id, _) = open.find(|(id, sent)| is_owed(**id, sent))?;
+            let (id, _) = open.find(|(id, sent)| sent.at <= nanos(mark) && is_owed(**id, sent))?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
         })
     }
 
+    pub(super) fn running(&self, node: u32) -> Option<&Running> {
+        self.applications.as_ref()?.running.get(node as usize - 1)
+    }
+
     /// The default topic of a node's messages: see [`Application::sends_on`].
     pub(super) fn topic_of(&self, node: u32) -> Topic {
-        let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
-        running.map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
+        self.running(node).map(|it| it.behaviour.sends_on.clone()).unwrap_or_default()
     }
 
     /// Whether a node's application sends retained values instead of ordinary messages.
     pub(super) fn retains(&self, node: u32) -> bool {
-        let running = self.applications.as_ref().and_then(|all| all.running.get(node as usize - 1));
-        running.is_some_and(|it| it.behaviour.retains)
+        self.running(node).is_some_and(|it| it.behaviour.retains)
     }
 
     /// Prepares the disk of a member that is about to start. Returns the incarnation saved on it,
@@ -271,7 +294,9 @@ impl Simulation {
         let Some(all) = &mut self.applications else { return };
         all.holders.on_accepted(index, id);
         let running = all.of(index);
-        if running.behaviour.replicas > 0 {
+        let has_room = running.behaviour.load_bytes.is_none()
+            || running.unconfirmed.len() < LOADED_UNCONFIRMED_MAX;
+        if running.behaviour.replicas > 0 && has_room {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
         }
         if let Err(what) = running.subscriber.on_accepted(&self.checker.sent, id) {
@@ -306,21 +331,41 @@ impl Simulation {
 
     /// Lets a member's application read and save after a flush, and checks the results.
     pub(super) fn run_application(&mut self, index: usize) {
-        if let Err(what) = self.try_application(index) {
+        // Taken out, so that the checks can look at the rest of the simulation.
+        let Some(mut all) = self.applications.take() else { return };
+        if let Err(what) = self.try_application(&mut all, index) {
             self.checker.violated(self.at, self.members[index].id, what);
         }
+        self.applications = Some(all);
+    }
+
+    /// Records what a member has stored and given up in a step, and checks its gaps.
+    fn observe_step(&mut self, index: usize) -> Result<(), String> {
+        let Self { members, checker, out, .. } = self;
+        let member = &members[index];
+        let gaps = checker.observed.take_gaps(member, &checker.sent);
+        let storable = checker.sent.iter().filter(|(_, sent)| !sent.is_too_large_for(member));
+        let has_unobserved =
+            checker.observed.on_step(self.at, member, &out.events, storable.map(|(id, _)| *id))?;
+        self.allowances.grant(Allowance::EvictedUnobserved, has_unobserved);
+        if self.checker.checks != Checks::All {
+            return Ok(());
+        }
+        gaps.iter().try_for_each(|gap| self.check_reported(&self.members[index], gap))
     }
 
     /// The body of [`Self::run_application`]. An error describes a violated invariant.
-    fn try_application(&mut self, index: usize) -> Result<(), String> {
-        let Self { applications: Some(all), members, checker, out, trace, at: time, .. } = self
-        else {
-            return Ok(());
-        };
-        let (member, time) = (&members[index], *time);
+    fn try_application(&mut self, all: &mut Applications, index: usize) -> Result<(), String> {
+        let time = self.at;
+        let is_audit = all.of(index).audit_at <= time;
+        if is_audit {
+            all.of(index).audit_at = time + nanos(AUDIT_INTERVAL);
+            self.observe_links(index);
+        }
+        self.observe_step(index)?;
+        let Self { ref members, ref checker, ref out, .. } = *self;
+        let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };
-        let storable = checker.sent.iter().filter(|(_, sent)| !is_too_large(member, sent));
-        checker.observed.on_step(time, member, &out.events, storable.map(|(id, _)| *id))?;
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             Holders::check_replicas(&checker.observed, member, id, count)?;
@@ -332,27 +377,18 @@ impl Simulation {
         if let Some(drain) = all.of(index).drain.take_if(|drain| drain.is_over())
             && self.config.spreading.repair
         {
-            drain.check(
-                &all.holders,
-                &checker.observed,
-                (members, index),
-                &all.running[index].peers_seen,
-            )?;
+            drain.check(self, index, &all.running[index].peers_seen)?;
         }
         // Only a late subscriber uses `has_disks`, so the others skip the scan of all members.
         let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
         let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
-        let Running { behaviour, subscriber, values, disk, audit_at, .. } = all.of(index);
+        let Running { behaviour, subscriber, values, disk, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
         {
             disk.save(node, time);
         }
-        let is_audit = *audit_at <= time;
-        if is_audit {
-            *audit_at = time + nanos(AUDIT_INTERVAL);
-        }
-        let timeout_max = checker.gap_timeout_max(node.options());
+        let timeout_max = self.gap_timeout_max(node.options());
         subscriber.on_step(node, time, timeout_max, &checker.sent, &out.events);
         if checker.has_values {
             values.on_step(node, member.now(time), &checker.sent, is_audit)?;
@@ -364,19 +400,34 @@ impl Simulation {
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
             }
             let Application { filter, keeps_items, .. } = &*behaviour;
-            let log = |item: &Item| {
-                log_event(trace, time, || format!("{} reads {}", member.id, describe(item)));
+            let mut gaps = Vec::new();
+            let on_item = |item: &Item| {
+                if let Item::Gap(gap) = item {
+                    gaps.push(*gap);
+                }
+                log_event(&mut self.trace, time, || {
+                    format!("{} reads {}", member.id, describe(item))
+                });
             };
             let now = (time, member.now(time));
-            subscriber.read(node, now, filter.as_ref(), *keeps_items, &checker.sent, log)?;
-            if subscriber.unnamed_gap_at == Some(time) && !checker.may_be_unnamed(members) {
+            let records = (&checker.sent, &self.allowances);
+            subscriber.read(node, now, filter.as_ref(), *keeps_items, records, on_item)?;
+            gaps.iter().try_for_each(|gap| self.check_read(member, gap))?;
+            if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
                 return Err("read an unnamed gap, although every sender can be named".into());
             }
-            let resumed_at = checker.resumed.get(&member.id).copied().unwrap_or(0);
-            subscriber.check_delay(node, time, resumed_at, is_audit)?;
+            if is_audit {
+                subscriber.check_delay(self, member)?;
+            }
+        } else {
+            subscriber.on_stalled();
         }
         if is_audit && self.config.spreading.repair {
             all.holders.check_unshared(&checker.observed, members, index)?;
+            let evicted = all.holders.take_evicted(&checker.observed, member);
+            if let Some(id) = evicted.iter().find(|id| !self.may_evict_only_copy(member, **id)) {
+                return Err(format!("evicted the only copy of {id} for the messages of others"));
+            }
         }
         Ok(())
     }
@@ -391,7 +442,6 @@ impl Simulation {
         {
             self.checker.violated(self.at, member.id, what);
         }
-        all.holders.on_end(member, self.checker.sent.keys().copied());
         let running = all.of(index);
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
             running.disk.save(node, self.at);

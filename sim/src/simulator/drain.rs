@@ -9,9 +9,8 @@ use std::collections::BTreeSet;
 
 use gossip_protocol::{MessageId, Node, NodeId, PeerState};
 
-use super::holders::Holders;
+use super::Simulation;
 use super::member::{Life, Member};
-use super::observed::Observed;
 
 /// The record of one node's handover.
 #[derive(Debug)]
@@ -59,11 +58,12 @@ impl Drain {
     /// The leaving node is `members[index]`.
     pub(super) fn check(
         &self,
-        holders: &Holders,
-        observed: &Observed,
-        (members, index): (&[Member], usize),
+        simulation: &Simulation,
+        index: usize,
         peers_seen: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
+        let members = &simulation.members;
+        let observed = &simulation.checker.observed;
         let (Some(reported_lost), Some(node)) = (&self.reported_lost, &members[index].node) else {
             return Ok(());
         };
@@ -80,7 +80,8 @@ impl Drain {
         for id in unreported {
             let lacks_message = |peer: NodeId| {
                 observed.holders(id).all(|(_, number)| number != peer)
-                    && !holders.has_seen(members, peer, id)
+                    && !(observed.has_given_up(member(peer), id)
+                        && simulation.may_refuse(member(peer), id))
             };
             let mut running_peers =
                 self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);

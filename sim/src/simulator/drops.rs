@@ -12,6 +12,10 @@ impl Simulation {
     /// Records that a datagram did not arrive intact at a running node.
     pub(super) fn on_drop(&mut self, (from, to): (NodeId, NodeId), bytes: &[u8], cause: Cause) {
         self.queue_drops += u64::from(cause == Cause::Queue);
+        // A fault may begin and end between two audits.
+        if self.checker.observed.linked_at(from, to).is_some() && !self.path_works(from, to) {
+            self.observe_links(from.0 as usize - 1);
+        }
         // A stopped receiver or a cut link takes precedence over `cause`, because the datagram
         // could not have arrived in any case.
         let cause = match () {

@@ -1,13 +1,14 @@
-//! Senders that keep their send window full.
+//! Senders that keep their send window full, or send at a steady rate.
 //!
 //! A *feed* is a queue of messages at one node, which sends each as soon as flow control allows.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{Node, Now};
-use rand::Rng;
+use gossip_protocol::{MessageId, Node, Now, Refused};
+use rand::{Rng, RngExt};
 
-use super::{Life, Simulation};
+use super::{Event, Life, Simulation, nanos};
 
 /// The payload of queued messages that have no given length.
 const TEXT: &str = "one of many";
@@ -19,8 +20,8 @@ const RELAYS: u8 = 1;
 pub(super) struct Feed {
     /// The number of messages left.
     remaining: u32,
-    /// The length of each random payload; `None` for [`TEXT`].
-    bytes: Option<usize>,
+    /// The lengths of the random payloads; `None` for [`TEXT`].
+    bytes: Option<Range<usize>>,
     /// The time at which the node began to wait for its send window.
     waiting_since: u64,
 }
@@ -29,16 +30,17 @@ impl Simulation {
     /// Queues this many short messages at a node, replacing its previous queue. Each is sent as
     /// soon as the send window allows.
     pub fn feed(&mut self, node: u32, messages: u32) {
-        self.start_feed(node, messages, None);
+        let bytes = self.running(node).and_then(|running| running.behaviour.load_bytes.clone());
+        self.start_feed(node, messages, bytes);
     }
 
     /// Like [`Simulation::feed`], but each message has a random payload of `bytes`. If the node
     /// refuses that length, the queue is dropped.
     pub fn feed_bytes(&mut self, node: u32, messages: u32, bytes: usize) {
-        self.start_feed(node, messages, Some(bytes));
+        self.start_feed(node, messages, Some(bytes..bytes.saturating_add(1)));
     }
 
-    fn start_feed(&mut self, node: u32, messages: u32, bytes: Option<usize>) {
+    fn start_feed(&mut self, node: u32, messages: u32, bytes: Option<Range<usize>>) {
         let index = node as usize - 1;
         self.feeds.remove(&index);
         if messages > 0 && self.life(node) == Life::Up {
@@ -82,16 +84,9 @@ impl Simulation {
         let Some(mut feed) = self.feeds.remove(&index) else { return };
         let node = self.members[index].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.waiting_since));
-        let length = feed.bytes.unwrap_or(TEXT.len());
-        while feed.remaining > 0 && self.send_window_for(node, length) > 0 {
-            let sent = match feed.bytes {
-                None => self.send(node, TEXT, RELAYS),
-                Some(bytes) => {
-                    let mut payload = vec![0; bytes];
-                    self.rng.fill_bytes(&mut payload);
-                    self.send_bytes(node, &payload, RELAYS)
-                }
-            };
+        while feed.remaining > 0
+            && let Some(sent) = self.send_if_open(node, feed.bytes.clone())
+        {
             if sent.is_err() {
                 return;
             }
@@ -101,6 +96,50 @@ impl Simulation {
         if feed.remaining > 0 {
             self.feeds.insert(index, feed);
         }
+    }
+
+    /// Sends one message with a length in `bytes`. Returns `None` if the send window is closed.
+    fn send_if_open(
+        &mut self,
+        node: u32,
+        bytes: Option<Range<usize>>,
+    ) -> Option<Result<MessageId, Refused>> {
+        let longest = bytes.as_ref().map_or(TEXT.len(), |bytes| bytes.end - 1);
+        if self.send_window_for(node, longest) == 0 {
+            return None;
+        }
+        let Some(bytes) = bytes else { return Some(self.send(node, TEXT, RELAYS)) };
+        let length = if bytes.len() > 1 { self.rng.random_range(bytes) } else { longest };
+        let mut payload = vec![0; length];
+        self.rng.fill_bytes(&mut payload);
+        Some(self.send_bytes(node, &payload, RELAYS))
+    }
+
+    /// Sends a message now and then at the interval of the node's application, if it has one. A
+    /// message is left out if the node is down or its send window is closed.
+    pub(crate) fn stream(&mut self, node: u32) {
+        let Some(behaviour) = self.running(node).map(|running| &running.behaviour) else { return };
+        let Some(interval) = behaviour.send_interval else { return };
+        self.send_if_open(node, behaviour.load_bytes.clone());
+        self.queue.schedule(self.at + nanos(interval), Some(node - 1), Event::Stream);
+    }
+
+    /// Ends all steady traffic and empties all feeds.
+    pub(crate) fn stop_load(&mut self) {
+        self.feeds.clear();
+        let Some(all) = &mut self.applications else { return };
+        (0..self.members.len()).for_each(|index| all.of(index).behaviour.send_interval = None);
+    }
+
+    /// Whether any node has queued messages.
+    pub(crate) fn is_feeding(&self) -> bool {
+        !self.feeds.is_empty()
+    }
+
+    /// Returns [`Simulation::held_up`], and starts measuring it afresh.
+    pub(crate) fn take_held_up(&mut self) -> Duration {
+        self.feeds.values_mut().for_each(|feed| feed.waiting_since = self.at);
+        std::mem::take(&mut self.held_up)
     }
 
     /// Records that a node has resumed, so that the pause does not count as time spent blocked.

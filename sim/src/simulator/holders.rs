@@ -2,8 +2,6 @@
 //!
 //! - A *holder* is a node that has stored a message.
 //! - A message is *unshared* if its origin is its only holder.
-//! - A node *knows* a message if it has recorded the id, whether it stored the message or refused
-//!   it.
 //! - A member's ID equals the node's number, unless the scenario runs it under another node's
 //!   number.
 
@@ -17,8 +15,6 @@ use super::observed::Observed;
 /// The history needed for these checks, which the running nodes do not keep.
 #[derive(Debug, Default)]
 pub(super) struct Holders {
-    /// The messages that nodes knew when they stopped, each with the node's number.
-    known_at_exit: BTreeSet<(MessageId, NodeId)>,
     /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
 }
@@ -29,16 +25,14 @@ impl Holders {
         self.unshared.entry(index).or_default().push(id);
     }
 
-    /// Records which of the `sent` messages a node knew when it stopped.
-    pub(super) fn on_end(&mut self, member: &Member, sent: impl Iterator<Item = MessageId>) {
-        let known = sent.filter(|id| knows(member, *id));
-        self.known_at_exit.extend(known.map(|id| (id, member.number)));
-    }
-
-    /// Returns whether a node with this number knows a message, or did when it stopped.
-    pub(super) fn has_seen(&self, members: &[Member], number: NodeId, id: MessageId) -> bool {
-        self.known_at_exit.contains(&(id, number))
-            || members.iter().any(|member| member.number == number && knows(member, id))
+    /// Removes and returns the unshared messages that a member has evicted since it accepted them.
+    /// Call it after [`Holders::check_unshared`].
+    pub(super) fn take_evicted(&mut self, observed: &Observed, member: &Member) -> Vec<MessageId> {
+        let Some(ids) = self.unshared.get_mut(&(member.id.0 as usize - 1)) else {
+            return Vec::new();
+        };
+        ids.extract_if(.., |id| !member.holds(*id) && observed.stored_at(member, *id).is_some())
+            .collect()
     }
 
     /// Checks the replica `count` that the member at `index` reported for a message: at least that
@@ -81,8 +75,4 @@ impl Holders {
             None => Ok(()),
         }
     }
-}
-
-fn knows(member: &Member, id: MessageId) -> bool {
-    member.node.as_ref().is_some_and(|node| node.knows(id))
 }

@@ -14,6 +14,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::event_queue::EventQueue;
+use super::invariants::HOST_DATAGRAM_BYTES_MAX;
 use super::{Event, Options, Simulation, nanos};
 use crate::analysis::misses::Cause;
 
@@ -242,6 +243,16 @@ impl Paths {
     /// The latency that a node's host adds without queueing.
     pub(super) fn delay(&self, node: NodeId) -> Duration {
         self.hosts.host_of(node.0).delay
+    }
+
+    /// The probability of losing a datagram of full size, other than in a queue.
+    pub(super) fn loss(&self) -> f64 {
+        let packets = packet_sizes(HOST_DATAGRAM_BYTES_MAX, self.hosts.mtu).len();
+        if packets > 1 && self.hosts.drop_fragments {
+            // Short datagrams still arrive, so the path is not cut.
+            return 1.0 - f64::EPSILON;
+        }
+        1.0 - (1.0 - self.hosts.packet_loss).powi(packets as i32)
     }
 
     /// The largest delay that hosts have added to a path so far, in nanoseconds.

@@ -22,7 +22,7 @@ use crate::analysis::misses::Cause;
 /// A node whose timer fires more often than this is busy-looping.
 const TICKS_PER_SECOND_MAX: u32 = 1_000;
 /// The largest UDP payload that a node may send to another host.
-const HOST_DATAGRAM_BYTES_MAX: usize = 1_200;
+pub(super) const HOST_DATAGRAM_BYTES_MAX: usize = 1_200;
 /// The longest payload that the checker stores in full. Longer ones are stored as a hash.
 const KEPT_BYTES_MAX: usize = 1_200;
 /// The hop count of a message that crossed no link: one at its origin, or one restored from disk.
@@ -134,6 +134,10 @@ impl Receipt {
 }
 
 impl Sent {
+    pub(super) fn is_too_large_for(&self, member: &Member) -> bool {
+        self.bytes > member.message_bytes_max
+    }
+
     /// Whether a member has received the message since its latest start.
     pub(super) fn is_received_by(&self, member: &Member) -> bool {
         let receipt = &self.receipts[member.id.0 as usize - 1];
@@ -179,8 +183,6 @@ pub(super) struct Checker {
     pub(super) nodes_duplicate_or_corrupt: bool,
     /// Whether the current strategy is the flood, whose copies per link are limited.
     pub(super) is_flood: bool,
-    /// The most that any strategy so far may add to the gap timeout.
-    pub(super) pauses_max: Duration,
     /// Whether any retained message has been sent.
     pub(super) has_values: bool,
     /// The longest suspicion timeout of any node.
@@ -211,7 +213,6 @@ impl Checker {
             former_links: BTreeSet::new(),
             nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),
-            pauses_max: super::allowances::pauses_max(strategy),
             has_values: false,
             suspect_after: Timing::default().suspect_after,
             held: 0,
@@ -239,7 +240,6 @@ impl Checker {
     /// Records that all nodes change their strategy.
     pub(super) fn on_strategy(&mut self, strategy: StrategyChoice) {
         self.is_flood = strategy == StrategyChoice::default();
-        self.pauses_max = self.pauses_max.max(super::allowances::pauses_max(strategy));
         for sent in self.sent.values_mut() {
             sent.is_only_flooded &= self.is_flood;
         }
@@ -290,7 +290,7 @@ impl Checker {
         };
         sent.on_arrival(at, member, NO_HOPS);
         self.held += 1;
-        self.observed.senders.insert(id.origin);
+        self.observed.on_accepted(at, id);
         if self.sent.insert(id, sent).is_some() {
             self.violated(at, member.id, format!("assigned the ID {id} to two messages"));
         }
@@ -305,9 +305,11 @@ impl Checker {
     /// Records the messages that a member restored from its disk, and returns their highest stamp.
     pub(super) fn restored(&mut self, at: u64, member: &Member) -> Option<Stamp> {
         let node = member.node.as_ref()?;
-        self.observed.on_restored(member);
+        self.observed.on_restored(at, member);
         let mut latest = None;
-        for (id, sent) in self.sent.iter_mut().filter(|(id, _)| node.knows(**id)) {
+        // The disk may have lost messages, but can have none that the member never stored.
+        let is_restored = |id| self.observed.has_ever_stored(member, id) && node.knows(id);
+        for (id, sent) in self.sent.iter_mut().filter(|(id, _)| is_restored(**id)) {
             sent.on_arrival(at, member, NO_HOPS);
             self.held += 1;
             latest = latest.max(Some((sent.stamp_time, *id)));
@@ -483,7 +485,7 @@ impl Checker {
     /// replies on a broken link look just like replies on a slow link.
     pub(super) fn on_receive(&mut self, at: u64, from: NodeId, to: NodeId, bytes: &[u8]) {
         if self.checks == Checks::All {
-            self.observed.on_receive(at, bytes);
+            self.observed.on_receive(at, to, bytes);
             self.last_received_at.insert((from, to), at);
             let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
             if encrypted.map_or_else(|| inspect::answers(bytes), |contents| contents.answers) {

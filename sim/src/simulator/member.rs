@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use gossip_protocol::{
-    Config, FaultRule, Faults, Incarnation, Monotonic, Node, NodeId, Now, Outputs, Wall,
+    Config, FaultRule, Faults, Incarnation, MessageId, Monotonic, Node, NodeId, Now, Outputs, Wall,
 };
 use rand::Rng;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -185,6 +185,11 @@ impl Member {
         self.timer_at = u64::MAX;
         self.buffer.clear();
         self.buffered_bytes = 0;
+    }
+
+    /// Whether the member has a node that stores this message.
+    pub(super) fn holds(&self, id: MessageId) -> bool {
+        self.node.as_ref().is_some_and(|node| node.holds(id))
     }
 
     /// Whether the member's node is running or paused.

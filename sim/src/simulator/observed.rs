@@ -1,10 +1,12 @@
-//! What the checks have seen from outside the nodes: which messages each has stored, and how long
-//! datagrams took. Unlike a node, this record forgets nothing.
+//! What the checks have seen from outside the nodes: which messages each has stored or given up,
+//! which links work, and how long datagrams took. Unlike a node, this record forgets no message.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use gossip_protocol::{Event, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, Which};
+use gossip_protocol::{
+    Event, Gap, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, PeerState, Which,
+};
 
 use super::member::Member;
 
@@ -12,6 +14,10 @@ use super::member::Member;
 pub(super) struct Observed {
     /// Every sender so far.
     pub(super) senders: BTreeSet<Origin>,
+    /// When any member last restored its disk.
+    pub(super) restored_at: Option<u64>,
+    /// When the latest message was sent.
+    last_sent_at: u64,
     /// The longest time from a node's flush until a peer read the datagram.
     pub(super) transit_max: Duration,
     /// When each datagram in transit was flushed, by the end of its tag.
@@ -20,7 +26,7 @@ pub(super) struct Observed {
     members: BTreeMap<NodeId, Storage>,
 }
 
-/// The messages that one member has stored.
+/// The messages that one member has stored, and its chances to get the others.
 #[derive(Debug, Default)]
 struct Storage {
     /// The senders that the scenario lets it remember: the lowest limit of any start.
@@ -34,6 +40,15 @@ struct Storage {
     holes_max: usize,
     /// The index in the node's store of the first message that has not been observed.
     next: u64,
+    /// The messages that it has reported as gaps, in any start.
+    given_up: BTreeSet<MessageId>,
+    /// The number of gaps since its latest start.
+    gaps: u64,
+    started_at: u64,
+    /// When it received its first datagram after each send, in ascending order.
+    received_at: Vec<u64>,
+    /// Since when each of its links has worked at this end.
+    links: BTreeMap<NodeId, u64>,
 }
 
 impl Observed {
@@ -42,35 +57,89 @@ impl Observed {
         self.flushed_at.extend(tags.map(|tag| (*tag, at)));
     }
 
-    pub(super) fn on_receive(&mut self, at: u64, bytes: &[u8]) {
+    pub(super) fn on_accepted(&mut self, at: u64, id: MessageId) {
+        self.senders.insert(id.origin);
+        self.last_sent_at = at;
+    }
+
+    pub(super) fn on_receive(&mut self, at: u64, to: NodeId, bytes: &[u8]) {
+        if let Some(storage) = self.members.get_mut(&to)
+            && storage.received_at.last() < Some(&self.last_sent_at)
+        {
+            storage.received_at.push(at);
+        }
         if let Some(flushed_at) = bytes.last_chunk().and_then(|tag| self.flushed_at.remove(tag)) {
             self.transit_max = self.transit_max.max(Duration::from_nanos(at - flushed_at));
         }
     }
 
-    pub(super) fn on_start(&mut self, member: NodeId, limits: &Limits) {
+    pub(super) fn on_start(&mut self, at: u64, member: NodeId, limits: &Limits) {
         let storage = self.members.entry(member).or_default();
         let limit = limits.id_ranges_max.max(limits.messages_max);
         storage.limit = Some(storage.limit.map_or(limit, |before| before.min(limit)));
         (storage.since_start, storage.next) = (BTreeMap::new(), 0);
+        storage.started_at = at;
+        storage.gaps = 0;
+        storage.links.clear();
+    }
+
+    /// Records the peers of a member to which the scenario leaves a working path.
+    pub(super) fn on_links(&mut self, at: u64, member: NodeId, peers: &[(NodeId, PeerState)]) {
+        let links = &mut self.members.entry(member).or_default().links;
+        links.retain(|linked, _| peers.iter().any(|(peer, _)| peer == linked));
+        for (peer, _) in peers.iter().filter(|(_, state)| *state == PeerState::Alive) {
+            links.entry(*peer).or_insert(at);
+        }
+    }
+
+    pub(super) fn linked_at(&self, member: NodeId, peer: NodeId) -> Option<u64> {
+        self.members.get(&member)?.links.get(&peer).copied()
+    }
+
+    /// Records and returns the gaps that a member has reported since the last call.
+    pub(super) fn take_gaps<T>(
+        &mut self,
+        member: &Member,
+        sent: &BTreeMap<MessageId, T>,
+    ) -> Vec<Gap> {
+        let Some(node) = &member.node else { return Vec::new() };
+        let storage = self.members.entry(member.id).or_default();
+        let (count, gaps) = node.gaps_after(storage.gaps);
+        storage.gaps = count;
+        let messages = gaps.iter().flat_map(|gap| sent.range(gap.first..=gap.last));
+        storage.given_up.extend(messages.map(|(id, _)| *id));
+        gaps
+    }
+
+    pub(super) fn has_given_up(&self, member: &Member, id: MessageId) -> bool {
+        self.members.get(&member.id).is_some_and(|storage| storage.given_up.contains(&id))
+    }
+
+    /// The earliest time at which a member's node can have known of a message sent at `sent_at`.
+    pub(super) fn could_know_at(&self, member: &Member, sent_at: u64) -> Option<u64> {
+        let Storage { received_at, started_at, .. } = self.members.get(&member.id)?;
+        let first = received_at.get(received_at.partition_point(|at| *at < sent_at))?;
+        Some(*first.max(started_at))
     }
 
     /// Skips the messages that a member has restored from its disk.
-    pub(super) fn on_restored(&mut self, member: &Member) {
+    pub(super) fn on_restored(&mut self, at: u64, member: &Member) {
+        self.restored_at = Some(at);
         let next = member.node.as_ref().map_or(0, |node| node.stored().end);
         self.members.entry(member.id).or_default().next = next;
     }
 
     /// Records the messages that a member has stored in a step. Fails if one came twice.
-    /// `storable` are the messages so far that are not too large for it.
+    /// `storable` are the messages so far that are not too large for it. Returns whether some were
+    /// already evicted, and so not observed.
     pub(super) fn on_step(
         &mut self,
         at: u64,
         member: &Member,
         events: &[Event],
         storable: impl Iterator<Item = MessageId>,
-    ) -> Result<(), String> {
-        let Some(node) = &member.node else { return Ok(()) };
+    ) -> Result<bool, String> {
+        let Some(node) = &member.node else { return Ok(false) };
         let (storage, stored) = (self.members.entry(member.id).or_default(), node.stored());
         let first = std::mem::replace(&mut storage.next, stored.end);
         let reported = events.iter().filter_map(|event| match event {
@@ -87,10 +156,16 @@ impl Observed {
             after = page.next;
         }
         // Only their ids are left of those that it stored and evicted within this step.
-        if is_short(&ids) {
-            ids.extend(
-                storable.filter(|id| node.knows(*id) && !storage.since_start.contains_key(id)),
-            );
+        let unobserved = stored.end.saturating_sub(first + ids.len() as u64) as usize;
+        if unobserved > 0 {
+            let is_new =
+                |id: &MessageId| !ids.contains(id) && !storage.since_start.contains_key(id);
+            let mut known: Vec<_> = storable.filter(|id| node.knows(*id) && is_new(id)).collect();
+            // A node also knows the messages that it has restored or refused.
+            known.sort_by_key(|id| {
+                (storage.ever.contains(&(*id, member.number)), storage.given_up.contains(id))
+            });
+            ids.extend(known.into_iter().take(unobserved));
         }
         for id in ids {
             let has_any = |first, last| {
@@ -107,7 +182,7 @@ impl Observed {
                 return Err(format!("stored {id} twice"));
             }
         }
-        Ok(())
+        Ok(unobserved > 0)
     }
 
     /// Returns when a member stored a message, if it has since its latest start.

@@ -1,10 +1,10 @@
 //! Checks that a network has converged after faults have ended.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_protocol::{Node, NodeId, PeerState};
 
-use super::allowances::is_too_large;
 use super::member::{Life, Member};
 use super::virtual_network::node_at;
 use super::{Simulation, Violation};
@@ -45,25 +45,28 @@ impl Simulation {
     /// without evictions, `None` means that every node has every message.
     #[must_use]
     pub fn lacking(&self) -> Option<String> {
-        let (checker, age_max) = (&self.checker, self.node_options.retention_age);
-        let expired_before = age_max.map_or(0, |age| self.at.saturating_sub(super::nanos(age)));
-        checker.sent.iter().find_map(|(id, sent)| {
-            let holds = |node: &u32| self.node(*node).is_some_and(|node| node.holds(*id));
-            self.alive().filter(|member| !sent.is_received_by(member)).find_map(|member| {
-                if checker.observed.stored_at(member, *id).is_some() || holds(&member.id.0) {
-                    return None;
-                }
-                let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
-                // `undelivered` checks that the subscriber gets a gap instead.
-                if is_too_large(member, sent)
-                    || checker.may_be_closed(member, *id)
-                    || checker.may_be_forgotten(member, sent, expired_before)
-                {
-                    return None;
-                }
-                Some(format!("node {} lacks {id}, which node {holder} holds", member.id))
-            })
-        })
+        self.lacking_up_to(self.elapsed())
+    }
+
+    /// Like [`Simulation::lacking`], for the messages sent up to the time `mark`.
+    pub(crate) fn lacking_up_to(&self, mark: Duration) -> Option<String> {
+        let checker = &self.checker;
+        checker.sent.iter().filter(|(_, sent)| sent.at <= super::nanos(mark)).find_map(
+            |(id, sent)| {
+                let holds = |node: &u32| self.node(*node).is_some_and(|node| node.holds(*id));
+                self.alive().filter(|member| !sent.is_received_by(member)).find_map(|member| {
+                    if checker.observed.stored_at(member, *id).is_some() || holds(&member.id.0) {
+                        return None;
+                    }
+                    let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
+                    // `undelivered` checks that the subscriber gets a gap instead.
+                    if self.may_refuse(member, *id) {
+                        return None;
+                    }
+                    Some(format!("node {} lacks {id}, which node {holder} holds", member.id))
+                })
+            },
+        )
     }
 
     /// Describes the first node whose recorded state for a neighbour, such as alive or dead, does
@@ -123,7 +126,7 @@ impl Simulation {
         [(a, b), (b, a)].iter().any(|link| self.network.broken.contains(link))
     }
 
-    fn member(&self, node: NodeId) -> Option<&Member> {
+    pub(super) fn member(&self, node: NodeId) -> Option<&Member> {
         self.members.get(node.0 as usize - 1)
     }
 
@@ -139,6 +142,17 @@ impl Simulation {
         let Some(member) = self.member(NodeId(node)) else { return Vec::new() };
         let alive = links(member).into_iter().filter(|(_, state)| *state == PeerState::Alive);
         alive.map(|(peer, _)| peer.0).collect()
+    }
+
+    /// The nodes that a node reaches over live links, including itself.
+    pub(super) fn component(&self, node: u32) -> BTreeSet<u32> {
+        let mut reached = BTreeSet::from([node]);
+        let mut unvisited = vec![node];
+        while let Some(next) = unvisited.pop() {
+            unvisited
+                .extend(self.neighbours(next).into_iter().filter(|peer| reached.insert(*peer)));
+        }
+        reached
     }
 
     /// The number of peers that a node still contacts: all except those that left.

@@ -3,7 +3,7 @@
 //! A subscriber must read each value exactly as it was sent, and neither the subscriber nor its
 //! node may ever go back to an older value. Once the network has converged,
 //! [`Simulation::diverging_value`] checks that all nodes have the same values, or know that they
-//! lack them.
+//! lack one which another node really has.
 //!
 //! A gap must never occur among values.
 
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use gossip_protocol::{Item, MessageId, Node, Now, RetainError, StartAt, Subscription, Topic};
 
-use super::allowances::is_too_large;
+use super::allowances::Allowance;
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::{Life, Simulation};
 
@@ -24,7 +24,7 @@ const TOPICS: u8 = 5;
 pub(super) struct Values {
     subscription: Option<Subscription>,
     /// The stamp of the latest value read on each topic.
-    read: BTreeMap<Topic, Stamp>,
+    pub(super) read: BTreeMap<Topic, Stamp>,
 }
 
 impl Values {
@@ -134,6 +134,13 @@ impl Simulation {
         let _ = self.send_retained(node, &topic, if action % 4 == 0 { &[] } else { payload });
     }
 
+    /// Whether a node that `node` can reach has a newer value than the last one that it served.
+    fn has_newer_value(&self, node: u32, topic: &Topic) -> bool {
+        let served = self.running(node).and_then(|running| running.values.read.get(topic));
+        let mut others = self.component(node).into_iter().filter_map(|other| self.node(other));
+        others.any(|other| current(other, &self.checker.sent).get(topic) > served)
+    }
+
     /// Describes the first retained value that a node lacks, although it has no newer one and a
     /// neighbour has it. In a connected network, `None` means that all nodes have the same values.
     #[doc(hidden)]
@@ -148,10 +155,18 @@ impl Simulation {
             if let Some(topic) = unknown.find(|it| !own.contains_key(it) && !is_unknown(node, it)) {
                 return Some(format!("node {} has not heard of a value on {topic}", member.id));
             }
+            let mut named = node.unknown_retained("").filter(|topic| !topic.as_str().is_empty());
+            if let Some(topic) = named.find(|topic| !self.has_newer_value(member.id.0, topic)) {
+                return Some(format!(
+                    "node {} reports {topic} as unknown, but no node has a newer value",
+                    member.id
+                ));
+            }
             let mut their_values = neighbour_nodes.flat_map(|neighbour| current(neighbour, sent));
             let (topic, (_, id)) = their_values.find(|(topic, stamp @ (_, id))| {
-                let is_allowed = is_too_large(member, &sent[id]) && is_unknown(node, topic);
-                own.get(topic) < Some(stamp) && !is_allowed
+                let is_refused = || sent[id].is_too_large_for(member) && is_unknown(node, topic);
+                own.get(topic) < Some(stamp)
+                    && !self.allowances.grant(Allowance::TooLarge, is_refused())
             })?;
             Some(format!("node {} lacks the value {id} on {topic}", member.id))
         })

@@ -15,8 +15,12 @@ use gossip_protocol::{
     Subscription, Topic, Wall,
 };
 
-use super::allowances::{self, CATCH_UP, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS};
+use super::Simulation;
+use super::allowances::{
+    self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
+};
 use super::invariants::{Sent, Stamp, ValueEffect};
+use super::member::Member;
 
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
 /// that is up to 100 ms ahead of the wall clock waits for it to catch up, and 1 ms covers rounding.
@@ -89,8 +93,9 @@ impl LateSubscription {
     }
 
     /// Whether the subscription may skip this message without reporting a gap.
-    fn may_skip(&self, sent: &Sent) -> bool {
-        sent.at <= self.since || (self.has_disks && !self.looks_new(sent))
+    fn may_skip(&self, sent: &Sent, tally: &Tally) -> bool {
+        sent.at <= self.since
+            || tally.grant(Allowance::NewSkippedAsOld, self.has_disks && !self.looks_new(sent))
     }
 }
 
@@ -98,13 +103,19 @@ impl LateSubscription {
 #[derive(Debug)]
 struct Delay {
     since: u64,
-    /// When the node was last seen extending its gap timeout. The usual wait counts from then.
+    /// When the node was last seen able to get the message. The usual wait counts from then.
     extended_at: u64,
+    had_neighbour: bool,
 }
 
 impl Subscriber {
     pub(super) fn unsubscribe(&mut self) {
         self.subscription = None;
+        self.delayed.clear();
+    }
+
+    /// Stops timing the waits of a subscriber that does not read.
+    pub(super) fn on_stalled(&mut self) {
         self.delayed.clear();
     }
 
@@ -147,7 +158,7 @@ impl Subscriber {
     }
 
     /// Checks that a late subscription does not yield an item from before it began.
-    fn check_new(&self, item: &Item, sent: &AllSent) -> Result<(), String> {
+    fn check_new(&self, item: &Item, sent: &AllSent, tally: &Tally) -> Result<(), String> {
         let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
         // For a gap, look at its last message and at all later messages of the same sender.
         let last = match item {
@@ -157,6 +168,8 @@ impl Subscriber {
         if sent.range(id..=last).all(|(_, sent)| late.must_skip(sent)) {
             return Err(format!("read {}, which was sent before it subscribed", describe(item)));
         }
+        let is_old = sent.get(&id).is_some_and(|sent| sent.at < late.since);
+        tally.grant(Allowance::OldShownAsNew, late.is_strict && is_old);
         Ok(())
     }
 
@@ -186,9 +199,6 @@ impl Subscriber {
         events: &[Event],
     ) {
         self.timeout = self.timeout.max(node.gap_timeout().min(timeout_max));
-        if !self.delayed.is_empty() && node.extends_gap_timeout() {
-            self.delayed.values_mut().for_each(|delay| delay.extended_at = at);
-        }
         for event in events {
             if let Event::Delivered { id, .. } = event {
                 self.note_stamp(sent, *id);
@@ -225,7 +235,7 @@ impl Subscriber {
         (at, now): (u64, Now),
         filter: Option<&Topic>,
         keeps_items: bool,
-        sent: &AllSent,
+        (sent, tally): (&AllSent, &Tally),
         mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
         loop {
@@ -259,8 +269,8 @@ impl Subscriber {
                     }
                     Item::Gap(gap) => check_gap(gap, node, sent).map(|()| gap.first)?,
                 };
-                self.check_new(item, sent)?;
-                self.advance(first, Position::after(item), filter, sent)?;
+                self.check_new(item, sent, tally)?;
+                self.advance(first, Position::after(item), filter, sent, tally)?;
             }
             for position in batch.skipped {
                 // Sequence number 0 means that the node has forgotten this sender.
@@ -273,7 +283,7 @@ impl Subscriber {
                 }
                 // Nothing was read, so every id up to and including this one was skipped.
                 let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
-                self.advance(next, position, filter, sent)?;
+                self.advance(next, position, filter, sent, tally)?;
             }
             if keeps_items {
                 self.items.extend(batch.items);
@@ -292,6 +302,7 @@ impl Subscriber {
         position: Position,
         filter: Option<&Topic>,
         sent: &AllSent,
+        tally: &Tally,
     ) -> Result<(), String> {
         if self.has_passed(first.min(position.id)) {
             return Err(format!("read {} twice or out of order", first.min(position.id)));
@@ -307,7 +318,7 @@ impl Subscriber {
         let skipped = skipped.map(|sequence| MessageId { origin, sequence });
         // If a message predates a late subscription, so do all earlier ones from its sender.
         let is_old = |id: &MessageId| {
-            self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent))
+            self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent, tally))
         };
         if let Some(id) = skipped.rev().take_while(|id| !is_old(id)).find(|id| !is_filtered(id)) {
             return Err(format!("skipped {id} without a gap"));
@@ -318,30 +329,46 @@ impl Subscriber {
     }
 
     /// Checks that no missing message delays its sender's later ones for too long. Call it after
-    /// [`Subscriber::read`]. New delays are detected only if `is_audit` is set.
-    ///
-    /// The time before `resumed_at`, when the node last resumed from a pause, does not count.
+    /// [`Subscriber::read`]. The time before the node last resumed from a pause does not count.
     pub(super) fn check_delay(
         &mut self,
-        node: &Node,
-        at: u64,
-        resumed_at: u64,
-        is_audit: bool,
+        simulation: &Simulation,
+        member: &Member,
     ) -> Result<(), String> {
-        if is_audit {
-            for id in node.last_known() {
-                if !self.has_passed(id) {
-                    self.delayed.entry(id.origin).or_insert(Delay { since: at, extended_at: at });
-                }
+        let at = simulation.at;
+        for id in member.node.iter().flat_map(|node| node.last_known()) {
+            if !self.has_passed(id) {
+                self.delayed.entry(id.origin).or_insert(Delay {
+                    since: at,
+                    extended_at: at,
+                    had_neighbour: false,
+                });
             }
         }
+        let resumed_at = simulation.checker.resumed.get(&member.id).copied().unwrap_or(0);
         let since = |then: u64| Duration::from_nanos(at - then.max(resumed_at));
-        for (origin, delay) in &self.delayed {
-            if since(delay.extended_at) > self.timeout * GAP_TIMEOUTS
-                || since(delay.since) > self.timeout * EXTENDED_GAP_TIMEOUTS + CATCH_UP
+        let usual = self.timeout * GAP_TIMEOUTS;
+        for (&origin, delay) in &mut self.delayed {
+            let last = self.positions.get(&origin).map_or(0, |position| position.id.sequence);
+            let id = MessageId { origin, sequence: last + 1 };
+            let waited = since(delay.since);
+            if simulation.may_arrive(member, id) {
+                delay.extended_at = at;
+            }
+            if since(delay.extended_at) > usual + GRACE {
+                let needless = since(delay.extended_at);
+                return Err(format!("has waited for {id} for {needless:?} without a holder"));
+            }
+            delay.had_neighbour |= !simulation.neighbours(member.id.0).is_empty();
+            let stall = if delay.had_neighbour { STALL_MIN + usual } else { Duration::ZERO };
+            if waited > stall.max(self.timeout * EXTENDED_GAP_TIMEOUTS) + GRACE {
+                return Err(format!("has waited for {id} for {waited:?}"));
+            }
+            // A gap would be a violation, so this time cannot count towards the bound.
+            if simulation.allowances.grant(Allowance::ExtendedWait, waited > usual)
+                && simulation.supplier(member, id).is_ok()
             {
-                let waited = since(delay.since);
-                return Err(format!("has delayed the messages of {origin:?} for {waited:?}"));
+                delay.since = at;
             }
         }
         Ok(())

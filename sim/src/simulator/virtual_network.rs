@@ -199,7 +199,7 @@ impl Network {
         link.and_then(|it| it.latency).or_else(|| self.regions.as_ref()?.latency(from.0, to.0))
     }
 
-    fn link(&self, a: NodeId, b: NodeId) -> Option<&LinkTraits> {
+    pub(super) fn link(&self, a: NodeId, b: NodeId) -> Option<&LinkTraits> {
         self.links.get(&(a.0.min(b.0), a.0.max(b.0)))
     }
 

@@ -21,6 +21,7 @@ use crate::simulator::Action;
 use crate::topology::Bounds;
 
 mod applications;
+mod busy;
 mod clocks;
 pub mod encryption;
 mod handover;
@@ -37,7 +38,7 @@ pub struct Hazard {
     draw: fn(&mut PlanBuilder),
 }
 
-/// All hazards. Append new ones, because a hazard's RNG depends on its index.
+/// All hazards other than the [`BUSY`] ones.
 pub const ALL: [Hazard; 21] = [
     Hazard { name: "broken-links", one_in: 3, draw: break_links },
     Hazard { name: "links-made", one_in: 3, draw: make_links },
@@ -62,10 +63,22 @@ pub const ALL: [Hazard; 21] = [
     Hazard { name: "member-tables", one_in: 3, draw: keep_member_tables },
 ];
 
+/// The hazards of a cluster in use, whose scenarios take longer to run. They follow [`ALL`]. Append
+/// new ones here, because a hazard's RNG depends on its index.
+pub const BUSY: &[Hazard] = &[
+    Hazard { name: "join", one_in: 3, draw: busy::join },
+    Hazard { name: "min-members", one_in: 6, draw: busy::require_members },
+    Hazard { name: "mass-joins", one_in: 5, draw: busy::join_at_once },
+    Hazard { name: "full-retention", one_in: 5, draw: busy::fill_retention },
+    Hazard { name: "crashing-writer", one_in: 8, draw: busy::crash_writer },
+    Hazard { name: "bursts", one_in: 5, draw: busy::burst },
+    Hazard { name: "steady-traffic", one_in: 3, draw: busy::stream },
+];
+
 impl Hazard {
     /// Adds the hazard to a plan, with its probability.
     pub(super) fn draw(&self, seed: u64, builder: &mut PlanBuilder) {
-        let index = ALL.iter().position(|hazard| hazard.name == self.name);
+        let index = ALL.iter().chain(BUSY).position(|hazard| hazard.name == self.name);
         let index = 1 + index.expect("a hazard of the list") as u64;
         // The index goes into the top byte, so that the result is not another small seed.
         builder.rng = Xoshiro256PlusPlus::seed_from_u64(seed ^ (index << 56));

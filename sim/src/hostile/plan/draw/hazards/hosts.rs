@@ -5,14 +5,15 @@
 
 use std::time::Duration;
 
+use gossip_protocol::ClusterOptions;
 use rand::RngExt;
 
 use crate::hostile::plan::Plan;
 use crate::hostile::plan::draw::PlanBuilder;
-use crate::simulator::{Action, Host, Hosts, Shaper};
+use crate::simulator::{Action, Host, Hosts, Options, Shaper};
 
 /// The headers, id and path that accompany a short payload, and its acknowledgement.
-const MESSAGE_OVERHEAD_BYTES: usize = 150;
+pub(super) const MESSAGE_OVERHEAD_BYTES: usize = 150;
 /// The links that a node may gain during a plan.
 const LINKS_GAINED: usize = 2;
 /// The RTTs allowed for handshakes, failure detection and new links, on top of message delivery.
@@ -66,6 +67,19 @@ fn host(builder: &mut PlanBuilder, rates: [u64; 3]) -> Host {
     host
 }
 
+/// The rate of the slowest link, in bits per second.
+pub(super) fn slowest_rate(hosts: Option<&Hosts>) -> u64 {
+    let all = hosts.into_iter().flat_map(|hosts| hosts.exceptions.values().chain([&hosts.host]));
+    let shapers = all.flat_map(|host| [host.uplink, host.downlink]).flatten();
+    shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX)
+}
+
+/// The most neighbours that a node is expected to have. One that is given none joins.
+pub(super) fn degree(options: &Options) -> usize {
+    let given = options.neighbours.iter().map(Vec::len).max().filter(|degree| *degree > 0);
+    given.unwrap_or(ClusterOptions::LINKS_DEFAULT) + LINKS_GAINED
+}
+
 /// How much longer than on loopback a plan may take: the time for all its messages to cross the
 /// slowest link, and for a message to be fetched hop by hop over the longest path.
 pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
@@ -75,14 +89,15 @@ pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
         Action::Send { text, relays, .. } => {
             text.len() + MESSAGE_OVERHEAD_BYTES * usize::from(*relays)
         }
-        Action::Feed { texts, .. } => *texts as usize * MESSAGE_OVERHEAD_BYTES,
+        Action::Feed { node, texts } => {
+            let sizes = plan.applications[*node as usize - 1].load_bytes.as_ref();
+            *texts as usize * (sizes.map_or(0, |sizes| sizes.end) + MESSAGE_OVERHEAD_BYTES)
+        }
         _ => 0,
     });
     // A host sends a message once to each neighbour.
-    let degree = plan.options.neighbours.iter().map(Vec::len).max().unwrap_or(0) + LINKS_GAINED;
-    let bits = bytes.sum::<usize>() * degree * 8;
-    let shapers = all_hosts().flat_map(|host| [host.uplink, host.downlink]).flatten();
-    let slowest_rate = shapers.map(|shaper| shaper.bits_per_second).min().unwrap_or(u64::MAX);
+    let bits = bytes.sum::<usize>() * degree(&plan.options) * 8;
+    let slowest_rate = slowest_rate(Some(hosts));
     let delay = all_hosts().map(|host| host.delay).max().unwrap_or_default();
     // Each direction has the network's latency and the delays of both hosts.
     let rtt = (plan.options.latency + delay * 2) * 2;
