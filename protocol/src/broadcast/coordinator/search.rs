@@ -23,8 +23,8 @@ use crate::time::Monotonic;
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
 const ROUNDS: u32 = 16;
-/// A node floods the same news once per round, or once in this time if that is shorter. The nodes
-/// behind it may have shorter timeouts.
+/// A node floods the same news once per round. The nodes behind it may have shorter timeouts, so it
+/// waits no longer than this, or half an RTT.
 const REPEAT_AFTER_MAX: Duration = Duration::from_millis(250);
 /// A node without a live neighbour waits this many gap timeouts for one.
 const TIMEOUTS_MAX: u32 = 60;
@@ -94,17 +94,11 @@ fn one_packet(lists: impl Iterator<Item: Iterator<Item = IdRange>>) -> Vec<IdRan
 }
 
 impl Broadcast {
-    /// Returns when the next round is due, or a gap timer expires.
+    /// Returns when the next round is due. The strategy gets its own time to deliver a message first.
     pub(super) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
-        let since = self.store.ledger.waiting_since()?;
-        let timeout = self.gap_timeout(fx);
-        Some(self.next_round(since, timeout).min(since + timeout))
-    }
-
-    /// The strategy gets its own time to deliver a message first.
-    fn next_round(&self, waiting_since: Monotonic, timeout: Duration) -> Monotonic {
+        let first = self.store.ledger.waiting_since()? + self.strategy.max_delay();
         let searched_at = self.search.as_ref().map_or(Monotonic(0), |search| search.searched_at);
-        searched_at.max(waiting_since + self.strategy.max_delay()) + self.round(timeout)
+        Some(searched_at.max(first) + self.round(self.gap_timeout(fx)))
     }
 
     fn round(&self, timeout: Duration) -> Duration {
@@ -112,34 +106,29 @@ impl Broadcast {
     }
 
     fn repeat_after(&self, fx: &Effects) -> Duration {
-        self.round(self.gap_timeout(fx)).min(REPEAT_AFTER_MAX)
+        let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
+        self.round(self.gap_timeout(fx)).min(REPEAT_AFTER_MAX.max(rtt / 2))
     }
 
-    /// Searches for the awaited messages, and gives up on those that have timed out.
+    /// Runs a round if it is due, and gives up on the messages that have timed out.
     pub(super) fn tick_gaps(&mut self, fx: &mut Effects) {
-        let Some(since) = self.store.ledger.waiting_since() else { return };
+        let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
-        let (due, round) = (self.next_round(since, timeout), self.round(timeout));
-        if due <= fx.now {
-            let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
-            let awaits_neighbour = self.links.alive().next().is_none() && {
-                let since =
-                    self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
-                fx.now.since(*since).saturating_add(timeout) < wait_max
-            };
-            self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
-        }
+        let round = self.round(timeout);
+        let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
+        let awaits_neighbour = self.links.alive().next().is_none() && {
+            let since = self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
+            fx.now.since(*since).saturating_add(timeout) < wait_max
+        };
+        self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
         self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
     }
 
-    /// Runs one round. Unless the node `could_ask`, it presumes that everything can still be had.
+    /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
     fn search_awaited(&mut self, fx: &mut Effects, round: Duration, could_ask: bool) {
         let mut timed = self.store.ledger.timed_ranges(fx.now - round - self.strategy.max_delay());
-        if timed.is_empty() {
-            return;
-        }
         self.search.get_or_insert_default().searched_at = fx.now;
         timed.retain(|range| {
             let offered =

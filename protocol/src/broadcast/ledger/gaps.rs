@@ -5,7 +5,8 @@
 //!
 //! **The timeout runs only while nobody can supply the message.** Each sender with awaited messages
 //! has one timer. When it expires, the messages that were awaited at its start are given up, as far
-//! as the first one that was *supplied* meanwhile: some node showed that it can still be had.
+//! as the first one that was *supplied* meanwhile: some node showed that it can still be had. If
+//! that leaves nothing to give up, the timer starts again at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -45,6 +46,12 @@ pub(super) struct Timer {
     stalled_since: Monotonic,
 }
 
+impl Timer {
+    fn ids(&self) -> IdRange {
+        IdRange { origin: self.origin, first: self.first, more: self.up_to - self.first }
+    }
+}
+
 impl Gaps {
     pub(super) fn report(&mut self, ids: IdRange) {
         let gap = Gap::new(ids.origin, ids.first, ids.first + ids.more);
@@ -69,28 +76,10 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
-    /// Stops the timers that have nothing left to wait for. Returns the ids that the others cover,
-    /// if they started by `latest`.
-    pub(crate) fn timed_ranges(&mut self, latest: Monotonic) -> Vec<IdRange> {
-        let Some(Gaps { timers, supplied, .. }) = self.gaps.as_deref_mut() else {
-            return Vec::new();
-        };
-        timers.retain(|timer| {
-            let Some(entry) = self.entries.get_mut(timer.origin) else { return false };
-            entry.has_timer = entry.awaits_any();
-            if !entry.has_timer {
-                supplied.remove(&timer.origin);
-            }
-            entry.has_timer
-        });
-        let started = timers.iter().take_while(|timer| timer.started <= latest);
-        started
-            .map(|&Timer { origin, first, up_to, .. }| IdRange {
-                origin,
-                first,
-                more: up_to - first,
-            })
-            .collect()
+    /// Returns the ids that the timers cover, if they started by `latest`.
+    pub(crate) fn timed_ranges(&self, latest: Monotonic) -> Vec<IdRange> {
+        let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
+        timers.take_while(|timer| timer.started <= latest).map(Timer::ids).collect()
     }
 
     /// Returns the awaited ids in `range` that precede the first supplied one.
@@ -108,7 +97,10 @@ impl Ledger {
         }
     }
 
-    /// Gives up on the messages that have timed out. Being supplied stops counting if a sender's
+    /// Gives up on the messages that have timed out, and restarts the timers of supplied ones. This
+    /// scans all timers.
+    ///
+    /// Being supplied stops counting if a sender's
     /// first awaited message makes no progress for `stall_max`. `progress_at` returns when a part of
     /// a message last arrived.
     pub(crate) fn tick(
@@ -118,20 +110,28 @@ impl Ledger {
         stall_max: Duration,
         progress_at: impl Fn(MessageId) -> Option<Monotonic>,
     ) {
-        while self.waiting_since().is_some_and(|since| since + timeout <= now)
-            && let Some(gaps) = &mut self.gaps
-            && let Some(Timer { origin, up_to, first, stalled_since, .. }) = gaps.timers.pop_front()
-        {
-            let supplied = gaps.supplied.remove(&origin);
-            let id = MessageId { origin, sequence: first };
-            let stalled_since = stalled_since.max(progress_at(id).unwrap_or_default());
-            let is_stalled = now.since(stalled_since) >= stall_max && !self.known().contains(id);
-            let supplied = supplied.filter(|sequence| *sequence != first || !is_stalled);
+        let Some(gaps) = &mut self.gaps else { return };
+        let mut timers = std::mem::take(&mut gaps.timers);
+        timers.retain(|timer| {
+            let Timer { origin, first, up_to, .. } = *timer;
+            let id = timer.ids().first_id();
+            let stalled_since = timer.stalled_since.max(progress_at(id).unwrap_or_default());
+            if now.since(stalled_since) >= stall_max && !self.known().contains(id) {
+                self.gaps.get_or_insert_default().supplied.remove(&origin);
+            }
+            if now < timer.started + timeout && self.unsupplied(timer.ids()).next().is_some() {
+                return true;
+            }
+            let supplied = self.gaps.get_or_insert_default().supplied.remove(&origin);
             self.give_up(origin, supplied.map_or(up_to, |sequence| up_to.min(sequence - 1)));
             if let Some(next) = self.start_timer(now, origin).filter(|next| next.first == first) {
                 next.stalled_since = stalled_since;
             }
-        }
+            false
+        });
+        let gaps = self.gaps.get_or_insert_default();
+        timers.append(&mut gaps.timers);
+        gaps.timers = timers;
     }
 
     /// Starts a sender's timer, if any of its messages is awaited.
