@@ -180,8 +180,7 @@ impl Plan {
         simulation.allowances.grant(Allowance::SlowPath, is_slow && self.hosts.is_some());
         let rest_after =
             everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
-        let datagrams = Self::datagrams_at_rest(simulation)?;
-        self.check_quiet(simulation, datagrams)?;
+        self.check_idle(simulation, allowance)?;
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
         if simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
@@ -282,6 +281,31 @@ impl Plan {
                     return Err(format!("at rest, and then {unrest}").into());
                 }
                 Some(_) => {}
+            }
+        }
+    }
+
+    /// Checks the idle traffic. A node may still learn of a lost message from a shuffle partner, so a
+    /// busy period is measured again if a gap ends it.
+    fn check_idle(
+        &self,
+        simulation: &mut Simulation,
+        allowance: Duration,
+    ) -> Result<(), Box<dyn Error>> {
+        let gaps = |s: &Simulation| -> u64 {
+            let nodes = s.living().into_iter().filter_map(|node| s.node(node));
+            nodes.map(|node| node.delivery_status().gaps).sum()
+        };
+        let deadline = simulation.elapsed() + QUIESCENCE_TIMEOUT + allowance;
+        loop {
+            let before = gaps(simulation);
+            let datagrams = Self::datagrams_at_rest(simulation)?;
+            let Err(error) = self.check_quiet(simulation, datagrams) else { return Ok(()) };
+            let gap = simulation
+                .run_until(simulation.search_time_max(), CHECK_INTERVAL, |s| gaps(s) > before)?;
+            let was_searching = gap.is_some() && simulation.elapsed() < deadline;
+            if !simulation.allowances.grant(Allowance::SearchBeforeGap, was_searching) {
+                return Err(error.into());
             }
         }
     }

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Wall};
+use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Topic, Wall};
 
 use super::invariants::Sent;
 use super::member::Member;
@@ -50,6 +50,11 @@ allowances! {
     /// delivery.md: "A message within both bounds may have been delivered, so it is refused and
     /// reported as a gap".
     ForgottenSender,
+    /// delivery.md: "What it still awaited from them becomes a gap at once."
+    ForgottenWhileAwaited,
+    /// retained.md: "A value that some node has refused for its size stays unknown until it is set
+    /// again."
+    RefusedValue,
     /// delivery.md: "It also keeps that many holes in their ids open, and closes the oldest."
     ClosedHole,
     /// delivery.md: "It lists the newer half of a full ledger to its peers".
@@ -76,6 +81,8 @@ allowances! {
     ///
     /// protocol.md: "The node has no live neighbour | Up to 60 more gap timeouts".
     ExtendedWait,
+    /// protocol.md, of a missing message: the node "searches for it, up to 16 times per gap timeout".
+    SearchBeforeGap,
     /// protocol.md: "A slow peer reads from its neighbours' stores at its own pace and delays
     /// nobody, until it lags by a quarter of their retention."
     SlowPeer,
@@ -154,6 +161,11 @@ impl Simulation {
         options.gap_timeout.max(rtt * 8) + pauses
     }
 
+    /// The bound of [`Allowance::SearchBeforeGap`].
+    pub(crate) fn search_time_max(&self) -> Duration {
+        self.gap_timeout_max(&self.node_options) * GAP_TIMEOUTS
+    }
+
     /// Whether a member may report a gap for a message that it can get.
     pub(super) fn may_refuse(&self, member: &Member, id: MessageId) -> bool {
         self.refusal(member, id).is_some_and(|allowance| self.allowances.grant(allowance, true))
@@ -180,6 +192,24 @@ impl Simulation {
         let mut all = self.checker.sent.iter();
         observed.senders.len() > observed.limit(member)
             && all.any(|(id, other)| other.stamp_time >= sent.stamp_time && is_gone(*id, other))
+    }
+
+    /// Whether a member may have had to forget the sender of a message that it awaited.
+    pub(super) fn may_stop_awaiting(&self, member: &Member, id: MessageId) -> bool {
+        let observed = &self.checker.observed;
+        let mut of_sender =
+            self.checker.sent.range(MessageId { sequence: 0, ..id }..=last_to_date(id));
+        let applies = observed.senders.len() > observed.limit(member)
+            && !of_sender.any(|(id, _)| member.holds(*id));
+        self.allowances.grant(Allowance::ForgottenWhileAwaited, applies)
+    }
+
+    /// Whether a topic may stay unknown although no node has a newer value.
+    pub(super) fn may_have_refused_value(&self, topic: &Topic) -> bool {
+        let mut values = self.checker.sent.values().filter(|sent| sent.topic == *topic);
+        let applies =
+            values.any(|sent| self.members.iter().any(|member| sent.is_too_large_for(member)));
+        self.allowances.grant(Allowance::RefusedValue, applies)
     }
 
     fn may_be_closed(&self, member: &Member, id: MessageId) -> bool {

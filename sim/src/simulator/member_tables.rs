@@ -109,7 +109,8 @@ impl Simulation {
     /// - Its entry for each connected node must equal that node's entry for itself.
     /// - It must show no stopped node as alive.
     /// - The events that it emitted must add up to its contents, by number and by address.
-    /// - It must call itself complete if every live node keeps a table and several are connected.
+    /// - It must call itself complete if every live node keeps a table and several are connected,
+    ///   at least `min_members`.
     #[doc(hidden)]
     #[must_use]
     pub fn inaccurate_table(&self) -> Option<String> {
@@ -148,7 +149,8 @@ impl Simulation {
             if self.table_readers.get(node).is_some_and(|reader| !reader.alive().eq(entries)) {
                 return Some(format!("the events of node {node} differ from its member table"));
             }
-            let must_be_complete = own_entries.len() > 1 && tables.len() == self.alive().count();
+            let must_be_complete = own_entries.len() >= self.node_options.min_members.max(2)
+                && tables.len() == self.alive().count();
             (must_be_complete && !is_complete)
                 .then(|| format!("the table of node {node} is incomplete"))
         })

@@ -156,7 +156,9 @@ impl Simulation {
                 return Some(format!("node {} has not heard of a value on {topic}", member.id));
             }
             let mut named = node.unknown_retained("").filter(|topic| !topic.as_str().is_empty());
-            if let Some(topic) = named.find(|topic| !self.has_newer_value(member.id.0, topic)) {
+            if let Some(topic) = named.find(|topic| {
+                !self.has_newer_value(member.id.0, topic) && !self.may_have_refused_value(topic)
+            }) {
                 return Some(format!(
                     "node {} reports {topic} as unknown, but no node has a newer value",
                     member.id

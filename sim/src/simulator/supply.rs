@@ -35,7 +35,11 @@ impl Simulation {
                 }
             }
         };
-        if self.may_refuse(member, id) { Ok(()) } else { Err(error) }
+        if self.may_refuse(member, id) || self.may_stop_awaiting(member, id) {
+            Ok(())
+        } else {
+            Err(error)
+        }
     }
 
     /// Checks that a subscriber's gap has only messages that its node has given up or evicted.
