@@ -4,7 +4,7 @@
 //! An allowance rests on the scenario and on what was [observed](super::observed), not on a node's
 //! own reasons. If a check fails, change the node.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::cell::Cell;
 use std::time::Duration;
 
 use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Topic, Wall};
@@ -91,19 +91,19 @@ allowances! {
     SlowPath,
 }
 
-/// How often each allowance has applied. Checks only borrow the simulation, which is `Sync`.
+/// How often each allowance has applied. Checks only borrow the simulation.
 #[derive(Debug, Default)]
-pub(crate) struct Tally([AtomicU64; NAMES.len()]);
+pub(crate) struct Tally([Cell<u64>; NAMES.len()]);
 
 impl Tally {
     /// Counts an allowance if it `applies`, and returns whether it does.
     pub(crate) fn grant(&self, allowance: Allowance, applies: bool) -> bool {
-        self.0[allowance as usize].fetch_add(applies.into(), Ordering::Relaxed);
+        self.0[allowance as usize].update(|count| count + u64::from(applies));
         applies
     }
 
     pub(crate) fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        NAMES.iter().zip(&self.0).map(|(name, count)| (*name, count.load(Ordering::Relaxed)))
+        NAMES.iter().zip(&self.0).map(|(name, count)| (*name, count.get()))
     }
 }
 
