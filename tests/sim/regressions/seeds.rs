@@ -3,7 +3,7 @@
 //! Each runs with the hazards that existed when it was found, because later ones would change its
 //! scenario. Changes to the protocol still make a seed drift, so prefer an explicit scenario.
 
-use gossip_sim::hostile::plan::draw::hazards::ALL;
+use gossip_sim::hostile::plan::draw::hazards::{ALL, BUSY};
 
 use crate::hazards::Hazard;
 use crate::run;
@@ -169,4 +169,11 @@ fn back_pressure_leaves_room_on_a_narrow_uplink() {
 #[test]
 fn announcement_of_a_lost_message_dies_out() {
     run(1_798_618_313_681, &ALL[..21]);
+}
+
+/// A request outlived its holder while the download waited for a silent source. It still counted as
+/// an offer, which delayed the gap on every node that searched.
+#[test]
+fn request_of_a_stalled_download_is_no_offer() {
+    run(2_245, &[&ALL, &BUSY[..7]].concat());
 }

@@ -155,7 +155,7 @@ impl Broadcast {
         };
         let downloads = self.downloads.as_ref();
         let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_live));
-        let offered = self.recovery.repair.first_offered(range, is_live);
+        let offered = self.recovery.repair.first_offered(&self.store, range, is_live);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 

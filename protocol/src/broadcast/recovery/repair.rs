@@ -111,11 +111,13 @@ impl Repair {
     /// Returns the first ids in `range` that a live peer has offered, requested or not.
     pub(in crate::broadcast) fn first_offered(
         &self,
+        store: &Store,
         range: IdRange,
         is_live: impl Fn(NodeId) -> bool,
     ) -> Option<IdRange> {
         let mut wanted = self.wanted.range(range.first_id()..=range.last_id()?);
-        let wanted = wanted.find(|(_, wanted)| is_live(wanted.asked));
+        // A request is not repeated during the download, so it no longer shows who has the message.
+        let wanted = wanted.find(|(id, wanted)| is_live(wanted.asked) && !store.is_arriving(**id));
         let sources = self
             .sources
             .iter()
