@@ -114,16 +114,16 @@ impl Downloads {
         range: IdRange,
         is_live: impl Fn(NodeId) -> bool,
     ) -> Option<MessageId> {
-        // An incomplete source is trusted only if it cannot be asked whether it has a holder.
-        let can_ask =
-            |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
-        let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
-        let supplied =
-            self.by_id.range(range.first_id()..=range.last_id()?).find(|(id, download)| {
-                let mut live = download.sources.iter().filter(|source| is_live(source.node));
-                live.any(|source| source.is_complete || !can_ask(source.node))
-                    || self.progress_at(**id).is_some_and(is_recent)
-            });
+        // An incomplete source is trusted only if it cannot be asked whether it has a holder. Its
+        // chunks prove nothing, because a part keeps spreading after the last holder has gone.
+        let can_ask = |node| {
+            fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) != Some(false)
+        };
+        let mut downloads = self.by_id.range(range.first_id()..=range.last_id()?);
+        let supplied = downloads.find(|(_, download)| {
+            let mut live = download.sources.iter().filter(|source| is_live(source.node));
+            live.any(|source| source.is_complete || !can_ask(source.node))
+        });
         supplied.map(|(id, _)| *id)
     }
 

@@ -177,3 +177,9 @@ fn announcement_of_a_lost_message_dies_out() {
 fn request_of_a_stalled_download_is_no_offer() {
     run(2_245, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// A part of a lost message kept spreading, and each node that fetched it delayed the gap everywhere.
+#[test]
+fn chunks_without_a_holder_delay_no_gap() {
+    run(1_798_682_501_174, &[&ALL, &BUSY[..7]].concat());
+}
