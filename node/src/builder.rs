@@ -257,7 +257,7 @@ impl Builder {
     }
 
     /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout`,
-    /// `retention_age` and `min_members` have set.
+    /// `retention_age`, `min_members` and `discovery_time` have set.
     pub fn options(self, options: NodeOptions) -> Self {
         Self { options, ..self }
     }
@@ -289,6 +289,12 @@ impl Builder {
     /// Sets [`NodeOptions::min_members`], up to [`members::MEMBERS_MAX`]. It needs the member table.
     pub fn min_members(mut self, count: usize) -> Self {
         self.options.min_members = count;
+        self
+    }
+
+    /// Sets [`NodeOptions::discovery_time`]. A node on port 0 without seeds or peers does not wait.
+    pub fn discovery_time(mut self, time: Duration) -> Self {
+        self.options.discovery_time = time;
         self
     }
 

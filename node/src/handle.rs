@@ -16,7 +16,7 @@ use gossip_protocol::{
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
 use crate::runtime::admission::{Submission, WaitPolicy};
-use crate::runtime::catch_up::Goal;
+use crate::runtime::catch_up::{self, Goal, Outcome};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
@@ -168,13 +168,25 @@ impl Runtime {
 impl Handle {
     /// Waits until the node has [caught up](crate::Connectivity::CaughtUp): it has the messages,
     /// retained values and members of its cluster, except for values that it lists as
-    /// [unknown](Handle::unknown_retained). A new cluster takes about eight seconds.
+    /// [unknown](Handle::unknown_retained). A new cluster first waits for the
+    /// [discovery time](crate::Builder::discovery_time).
     ///
     /// # Errors
     ///
     /// Fails with [`Error::NotCaughtUp`] at the timeout, or if the node has stopped.
     pub fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
         self.0.queue.block(|it| it.wait_for(Goal::CaughtUp, timeout))
+    }
+
+    /// Waits as a retained send does, and returns whether the node knows the cluster's highest stamp.
+    /// If the value `must_win`, this fails instead of returning `false`. Not a stable API.
+    #[doc(hidden)]
+    pub fn wait_for_stamp(&self, must_win: bool, timeout: Duration) -> Result<bool, Error> {
+        let goal = if must_win { Goal::KnowsStamps } else { Goal::MayRetain };
+        match self.0.queue.block(|caller| catch_up::wait(caller, goal, timeout))? {
+            Outcome::TimedOut if must_win => Err(Error::NotCaughtUp),
+            outcome => Ok(outcome == Outcome::Reached),
+        }
     }
 
     /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.
@@ -283,13 +295,15 @@ impl Handle {
     /// Like [`Handle::send`], and makes the payload the retained value of its topic. Every node
     /// keeps the value with the highest stamp, whatever else it evicts.
     ///
-    /// After its start, the node must first learn the cluster's highest stamp, or the value could
-    /// lose to an older one. This waits up to 40 s for that, and delays no other send.
+    /// After its start, the node waits up to the [discovery time](crate::Builder::discovery_time) for
+    /// the cluster's highest stamp, which delays no other send. Without it, the value is sent with a
+    /// warning in the log, because one that was set elsewhere may win. To rule that out, call
+    /// [`Handle::wait_caught_up`] first.
     ///
     /// # Errors
     ///
     /// The same as [`Handle::send`], and [`Error::Retain`] if the topic is empty, or the values
-    /// would exceed 10,000 topics (by default) or 16 MiB. [`Error::NotCaughtUp`] ends the wait.
+    /// would exceed 10,000 topics (by default) or 16 MiB.
     pub fn send_retained(
         &self,
         topic: &str,

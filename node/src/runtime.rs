@@ -76,9 +76,9 @@ mod tasks;
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
 use admission::Admission;
-#[doc(hidden)]
-pub use catch_up::CATCH_UP_TIMEOUT;
 use catch_up::CatchUpWaits;
+#[doc(hidden)]
+pub use catch_up::{CATCH_UP_TIMEOUT, UNORDERED_WRITE};
 use clock::{Clock, SleepDetector};
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
@@ -269,10 +269,14 @@ impl Runtime {
         let now = clock.now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
+        let mut node = node(now);
+        if options.listen.port() == 0 {
+            node.set_ephemeral_port();
+        }
         Ok(Self {
             socket,
             number: options.config.node,
-            node: node(now),
+            node,
             faults,
             queue,
             commands,

@@ -6,6 +6,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | [`coordinator`] | Owns all the others as [`Broadcast`], and routes each input to them |
+//! | [`catch_up`] | Decides whether the node has caught up |
 //! | [`holders`] | Knows which peers hold a message, for replicas and the handover |
 //! | [`anti_entropy`] | Compares ids and retained values with peers to find what is missing |
 //! | [`recovery`] | Acknowledges copies, probes for lost ones, and repairs them |
@@ -20,6 +21,7 @@
 //! | [`stamp_clock`] | Stamps new messages |
 
 mod anti_entropy;
+pub(crate) mod catch_up;
 mod coordinator;
 pub(crate) mod copies;
 pub(crate) mod downloads;
@@ -33,5 +35,5 @@ pub(crate) mod store;
 pub mod strategy;
 mod transport;
 
-pub(crate) use coordinator::{Broadcast, RUN_MAX, Run, Surroundings};
+pub(crate) use coordinator::{Broadcast, Members, RUN_MAX, Run, describe_discovery};
 pub(crate) use flow_control::send_window::window_max;

@@ -54,6 +54,8 @@ pub(crate) struct Effects {
     pub(crate) socket_wait: Duration,
     /// When the node began to read datagrams.
     pub(crate) running_since: Monotonic,
+    /// See [`NodeOptions::discovery_time`](crate::NodeOptions::discovery_time).
+    pub(crate) discovery_time: Duration,
     /// The wall-clock time of the current call, for timestamps.
     pub(crate) wall: Wall,
     /// The configuration, without the initial peers, which are needed only at startup.
@@ -104,6 +106,7 @@ impl Effects {
             now: now.monotonic,
             socket_wait: Duration::ZERO,
             running_since: now.monotonic,
+            discovery_time: crate::NodeOptions::DEFAULT.discovery_time,
             wall: now.wall,
             rng: Xoshiro256PlusPlus::seed_from_u64(config.seed),
             config: Config { neighbours: Vec::new(), sample: Vec::new(), ..config.clone() },

@@ -196,7 +196,12 @@ impl MemberTable {
         self.records.live
     }
 
+    pub(crate) fn has_failed_members(&self) -> bool {
+        self.records.failed > 0
+    }
+
     pub(crate) fn set_caught_up(&mut self, is_caught_up: bool) {
+        self.needs_flush |= self.is_caught_up != is_caught_up;
         self.is_caught_up = is_caught_up;
         // Members may be missing beyond a border, or if the table is full.
         let is_whole = !self.records.has_border() && self.records.len() < MEMBERS_MAX;

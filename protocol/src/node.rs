@@ -80,6 +80,8 @@ pub struct Node {
     pub(crate) member_table: Option<Box<MemberTable>>,
     report_once: ReportOnce,
     last_was_in_session: bool,
+    /// Whether running members may know the node's address from before its start.
+    may_be_known: bool,
 }
 
 /// Why summaries are sent. Only periodic ones are exempt from the limit on control bytes per flush.
@@ -113,6 +115,7 @@ impl Node {
             member_table: None,
             report_once: ReportOnce::default(),
             last_was_in_session: false,
+            may_be_known: true,
         };
         node.sync_layers();
         node.update_catch_up();
@@ -396,12 +399,19 @@ impl Node {
     /// Reports link changes to broadcast, and signs of missing messages to membership.
     fn sync_layers(&mut self) {
         let changes = std::mem::take(&mut self.membership.changes);
-        changes.iter().for_each(|change| self.broadcast.on_link_change(&self.fx, *change));
+        let mut was_isolated = false;
+        for change in &changes {
+            was_isolated |= self.broadcast.check_isolation(*change);
+            self.broadcast.on_link_change(&self.fx, *change);
+        }
         for change in changes {
             self.report_link_to_table(change);
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
                 self.compare_clock_with(node);
             }
+        }
+        if was_isolated {
+            self.on_isolated();
         }
         if std::mem::take(&mut self.broadcast.anti_entropy.found_difference) {
             self.membership.reset_trickle(&mut self.fx);
@@ -466,6 +476,7 @@ impl Node {
             surveys,
             self.member_table.as_ref().and_then(|table| table.deadline()),
             self.fx.batch_deadline(),
+            self.discovery_deadline(),
         ])
     }
 

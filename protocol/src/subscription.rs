@@ -114,6 +114,8 @@ pub struct Subscription {
     reports_connectivity: bool,
     /// The connectivity that was reported last.
     reported: Option<Connectivity>,
+    /// The last ids that were awaited when the node was found to have caught up, until that is reported.
+    awaited: Option<Vec<MessageId>>,
     /// The unknown values that were reported last, and the version of the values at the last check.
     reported_unknown: UnknownValues,
     checked_version: u64,
@@ -203,7 +205,8 @@ impl Subscription {
                 let mut cursor = Cursor::default();
                 let entries = store.ledger.entries();
                 let known = entries.map(|(origin, it)| MessageId { origin, sequence: it.highest });
-                for id in known.chain(broadcast.recovery.repair.last_fetching()) {
+                let fetching = broadcast.recovery.repair.fetching().filter_map(|ids| ids.last_id());
+                for id in known.chain(fetching) {
                     if cursor.get(id.origin).is_none_or(|position| position.id < id) {
                         let stamp_time = store.get(id).map(|record| record.first_copy().stamp());
                         cursor.extend([Position::new(id, stamp_time)]);
@@ -237,12 +240,19 @@ impl Subscription {
         state: impl FnOnce() -> Connectivity,
     ) -> Option<Connectivity> {
         let store = &broadcast.store;
+        let awaited = self.awaited.take();
         let state = || if self.lacks_value(store) { Connectivity::CutOff } else { state() };
         let state =
             self.reports_connectivity.then(state).filter(|it| Some(*it) != self.reported)?;
-        let awaits_gaps = || self.next_value_slot.is_none() && store.ledger.awaits_any();
-        if state == Connectivity::CaughtUp && (!self.is_drained || awaits_gaps()) {
-            return None;
+        if state == Connectivity::CaughtUp {
+            let mut awaited = awaited.unwrap_or_else(|| store.ledger.last_awaited());
+            let is_awaited =
+                |id: &MessageId| self.next_value_slot.is_none() && store.ledger.awaits_up_to(*id);
+            awaited.truncate(awaited.iter().rposition(is_awaited).map_or(0, |index| index + 1));
+            if !self.is_drained || !awaited.is_empty() {
+                self.awaited = Some(awaited);
+                return None;
+            }
         }
         self.reported = Some(state);
         self.reported
@@ -566,7 +576,7 @@ impl Subscription {
     /// Whether a message is history instead of live: it was stored before the subscription began,
     /// or was fetched by repair while the node caught up.
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
-        slot.0 < self.live_from || (record.repaired && broadcast.catch_up.is_history(slot))
+        slot.0 < self.live_from || (record.repaired && broadcast.history.contains(slot))
     }
 }
 

@@ -51,6 +51,7 @@ mod member_tables;
 mod observed;
 mod pcapng;
 mod quiescence;
+mod readiness;
 mod regions;
 mod retained;
 mod secrecy;

@@ -16,6 +16,9 @@ pub(crate) struct MessageSent {
     /// The number of other nodes known to hold the message; absent without `--replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) replicas: Option<u64>,
+    /// Present if a retained value was accepted although one that was set elsewhere may win.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<&'static str>,
 }
 
 /// The lines from stdin that a node accepted as messages.
@@ -41,6 +44,9 @@ pub(crate) struct LinesSent {
     /// the node went away; absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unknown_lines: Vec<[u64; 2]>,
+    /// Present if a retained value was accepted although one that was set elsewhere may win.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<&'static str>,
 }
 
 /// The messages that a node retains.

@@ -249,13 +249,15 @@ pub(crate) enum Health {
         /// The active faults.
         faults: Vec<Fault>,
         /// The coverage of the latest message; null if there is none or it is unknown.
-        last_message: Option<Reach>,
+        last_message: Option<Box<Reach>>,
         /// The slow peers that senders are held for.
         slow_peers: Box<SlowPeerReport>,
         /// Each node's gaps and storage.
         delivery: Box<DeliveryReport>,
         /// The wrong clocks.
         clocks: Box<ClockReport>,
+        /// The nodes that say that they have not caught up.
+        not_caught_up: Box<[NotCaughtUp]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -267,6 +269,17 @@ pub(crate) enum Health {
         /// Why the network's record cannot be read.
         broken: String,
     },
+}
+
+/// A node that is cut off or catching up.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NotCaughtUp {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// What it is waiting for, in words; null if that is unknown.
+    pub(crate) reason: Option<String>,
 }
 
 /// The clocks of a network's nodes.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{ConfigError, Limits, PartnerChoice, Timing};
+use gossip_protocol::{ConfigError, Limits, NodeOptions, PartnerChoice, Timing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -11,7 +11,7 @@ use crate::cli::args::strategy_options;
 use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
 use crate::compat::settings as compat;
-use crate::experiment::overrides::{self, LimitsError, fields};
+use crate::experiment::overrides::{self, LimitsError, Timings, fields};
 use crate::experiment::value::ValueError;
 use crate::network::Settings;
 
@@ -55,7 +55,7 @@ const LIMITS: [&str; 18] = [
 ];
 
 /// One entry per timing: its field and its description.
-const TIMING: [&str; 20] = [
+const TIMING: [&str; 21] = [
     "summary_interval_min minimum interval between heartbeats",
     "summary_interval_max maximum interval between heartbeats, reached when idle",
     "recent_window how long heartbeats list a message by its ID",
@@ -76,6 +76,7 @@ const TIMING: [&str; 20] = [
     "dead_probe_interval_max maximum interval between probes of a dead peer",
     "shuffle_interval interval between address exchanges with a random node",
     "probes unanswered probes after which a suspected neighbour is declared dead",
+    "discovery_time how long a new cluster waits for running members to find it",
 ];
 
 impl Changes {
@@ -86,17 +87,25 @@ impl Changes {
     }
 
     fn limits(&self, nodes: u32) -> Result<Limits, Error> {
-        let limits: Limits = changed("limit", Limits::default(), &self.limits)?;
+        let limits: Limits = changed("limit", Limits::default(), &self.limits, output::warn)?;
         let limits = compat::raise_limits(limits, nodes, output::warn);
         overrides::check_limits(&limits, nodes)?;
         Ok(limits)
     }
 
     fn timing(&self) -> Result<Timing, Error> {
-        let timing: Timing = changed("timing", Timing::default(), &self.timing)?;
-        let timing = compat::raise_intervals(timing, output::warn);
-        timing.validate().map_err(|error| contradiction(&error))?;
-        Ok(timing)
+        let mut timings = changed("timing", Timings::default(), &self.timing, output::warn)?;
+        timings.timing = compat::raise_intervals(timings.timing, output::warn);
+        timings.validate().map_err(|error| contradiction(&error))?;
+        Ok(timings.timing)
+    }
+
+    /// Adds the timings that are node options. [`Changes::settings`] has given any warnings.
+    pub(crate) fn node_options(&self, flags: &NodeOptions) -> Result<NodeOptions, Error> {
+        let mut options = flags.clone();
+        options.discovery_time =
+            changed("timing", Timings::default(), &self.timing, |_| ())?.discovery_time;
+        Ok(options)
     }
 }
 
@@ -153,7 +162,7 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
 
 /// The text of `gossip help limits`: each name with its default and description.
 pub(crate) fn listing() -> String {
-    let (limits, timing) = (fields(&Limits::default()), fields(&Timing::default()));
+    let (limits, timing) = (fields(&Limits::default()), fields(&Timings::default()));
     let row = |name: &str, value: &Value, counter: &str, words: &str| {
         let line = format!("  {:<26}  {:<10}  {counter}", kebab_case(name), shown(value));
         format!("{}\n      {words}\n", line.trim_end())
@@ -188,8 +197,9 @@ fn changed<T: Serialize + DeserializeOwned>(
     option: &str,
     defaults: T,
     changes: &[String],
+    warn: fn(&str),
 ) -> Result<T, Error> {
-    compat::rename(option, changes, output::warn).iter().try_fold(defaults, |settings, change| {
+    compat::rename(option, changes, warn).iter().try_fold(defaults, |settings, change| {
         overrides::apply(&settings, change).map_err(|why| {
             let what = format!("invalid value '{change}' for '--{option}'");
             let next = match why {
@@ -297,7 +307,7 @@ mod tests {
         }
         assert!(timing("summary-interval-min=1250ms").is_ok());
         // Fails if a new min/max pair is not covered above.
-        let names = fields(&Timing::default());
+        let names = fields(&Timings::default());
         let pairs = names.keys().filter(|name| {
             name.strip_suffix("_min").is_some_and(|stem| names.contains_key(&format!("{stem}_max")))
         });
@@ -351,7 +361,7 @@ mod tests {
         ] {
             assert!(listing.contains(line), "{listing}");
         }
-        let timing: Vec<String> = fields(&Timing::default()).into_iter().map(|(n, _)| n).collect();
+        let timing: Vec<String> = fields(&Timings::default()).into_iter().map(|(n, _)| n).collect();
         let listed: Vec<&str> = TIMING.iter().map(|line| line.split(' ').next().unwrap()).collect();
         assert_eq!(timing, listed);
     }

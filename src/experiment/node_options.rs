@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn every_option_has_a_key() {
         let fields = fields(&NodeOptions::default());
-        // `--non-relaying` selects the nodes for which that one is false.
-        let names = fields.keys().filter(|name| *name != "relaying");
+        // `--non-relaying` selects the nodes for which the first is false, and `--timing` sets the second.
+        let names = fields.keys().filter(|name| *name != "relaying" && *name != "discovery_time");
         let names: Vec<_> = names.map(|name| name.replace('_', "-")).collect();
         assert_eq!(names, KEYS.iter().map(|key| key.name).collect::<Vec<_>>());
     }

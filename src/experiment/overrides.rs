@@ -1,11 +1,13 @@
-//! `NAME=VALUE`: an override of one field of [`Limits`] or [`Timing`](gossip_protocol::Timing).
+//! `NAME=VALUE`: an override of one field of [`Limits`] or [`Timings`].
 //!
 //! The names are those of the fields, with hyphens. They are set through serde, so a new field
 //! becomes an option automatically.
 
-use gossip_protocol::{ConfigError, Limits, parse_duration};
-use serde::Serialize;
+use std::time::Duration;
+
+use gossip_protocol::{ConfigError, Limits, NodeOptions, Timing, parse_duration};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::value::ValueError;
@@ -19,6 +21,34 @@ pub(crate) enum LimitsError {
         ranges: usize,
         nodes: u32,
     },
+}
+
+/// All that `--timing` sets. The released [`Timing`] cannot gain a field.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Timings {
+    #[serde(flatten)]
+    pub(crate) timing: Timing,
+    pub(crate) discovery_time: Duration,
+}
+
+impl Default for Timings {
+    fn default() -> Self {
+        Self { timing: Timing::default(), discovery_time: NodeOptions::default().discovery_time }
+    }
+}
+
+impl Timings {
+    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
+        let most = NodeOptions::DISCOVERY_TIME_MAX;
+        if self.discovery_time > most {
+            return Err(ConfigError::TooLong {
+                interval: "discovery_time",
+                value: self.discovery_time,
+                most,
+            });
+        }
+        self.timing.validate()
+    }
 }
 
 /// Returns `settings` with one `NAME=VALUE` applied.

@@ -122,7 +122,11 @@ impl WorkloadSpec {
                 self.non_relaying = (nodes != Chosen::Share(0.0)).then_some(nodes);
             }
             "limit" => self.limits = overrides::apply(&self.limits, text)?,
-            "timing" => self.timing = overrides::apply(&self.timing, text)?,
+            "timing" => {
+                let timings = overrides::apply(&self.timings(), text)?;
+                self.timing = timings.timing;
+                self.node_options.discovery_time = timings.discovery_time;
+            }
             _ => {
                 let option = node_options::KEYS.iter().find(|option| option.name == key);
                 let option = option.ok_or_else(|| ValueError::Keyword(KEYS.clone()))?;
@@ -130,6 +134,13 @@ impl WorkloadSpec {
             }
         }
         Ok(())
+    }
+
+    fn timings(&self) -> overrides::Timings {
+        overrides::Timings {
+            timing: self.timing.clone(),
+            discovery_time: self.node_options.discovery_time,
+        }
     }
 
     /// The path of the latency matrix, if it has yet to be read.
@@ -216,7 +227,7 @@ impl WorkloadSpec {
             return Err(WorkloadError::MinMembersWithoutTable);
         }
         script::check(&self.script, nodes, experiment.within).map_err(WorkloadError::Script)?;
-        self.timing.validate().map_err(WorkloadError::Timing)?;
+        self.timings().validate().map_err(WorkloadError::Timing)?;
         let bytes_max = self.limits.message_bytes_max();
         if let Some(bytes) = self.size.filter(|bytes| *bytes > bytes_max) {
             return Err(WorkloadError::Size { bytes, bytes_max });

@@ -13,6 +13,8 @@ use rand::{RngExt, SeedableRng};
 use super::cluster::unstarted_cluster;
 use super::harness::{RING, millis, on_all_links, secs, started};
 
+pub(crate) mod busy;
+
 type Values = BTreeMap<Topic, Stamp>;
 
 fn is_caught_up(simulation: &Simulation, node: u32) -> bool {

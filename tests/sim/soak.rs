@@ -1,6 +1,7 @@
 //! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
 //!
-//! Each seed generates three random scenarios: with faults, with churn, and with mass joins.
+//! Each seed generates four random scenarios: with faults, with churn, with mass joins, and with a
+//! start under traffic.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -85,8 +86,9 @@ impl Soak {
         let outcome =
             std::panic::catch_unwind(|| plan::random(seed, &self.hazards).run_counted(on_count).1);
         let outcome = outcome.unwrap_or_else(|_| Err("panicked".into()));
-        let churn =
-            std::panic::catch_unwind(|| churn::run(seed).and_then(|()| caught_up::run(seed)));
+        let churn = std::panic::catch_unwind(|| {
+            [churn::run, caught_up::run, caught_up::busy::run].iter().try_for_each(|run| run(seed))
+        });
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
         let outcome = outcome.map_err(|what| Failure::new(seed, &self.hazards, &what).to_string());
         match churn.and(outcome) {

@@ -42,8 +42,13 @@ pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 pub(super) const UNSAVED: &str = "unsaved";
 
 /// The named request that makes the next send on the same connection set a retained value. Its
-/// argument is `true` if the client limits its own wait for [`KNOWS_STAMPS`].
+/// argument is `true` if the value must win, in which case the client limits its own wait for
+/// [`KNOWS_STAMPS`]. Otherwise it is a [`StampWait`].
 pub(super) const RETAIN: &str = "retain";
+/// The named request for whether this connection has set a value without the cluster's stamp.
+pub(super) const WAS_UNORDERED: &str = "was-unordered";
+/// The named request for what the node is waiting for, if it has not caught up.
+pub(crate) const CATCH_UP_WAIT: &str = "catch-up-wait";
 /// The named request for [`Node::knows_stamps`](gossip_protocol::Node::knows_stamps).
 pub(crate) const KNOWS_STAMPS: &str = "knows-stamps";
 /// The named request for one page of retained values. Its arguments are a topic prefix, and the
@@ -64,6 +69,12 @@ pub const CURSOR_SENDERS_MAX: usize = 1_000_000;
 
 /// The name of the request that sets the [`FollowOptions`] of a connection.
 pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
+
+/// How long a retained send waits for the cluster's stamp, if less than the discovery time.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct StampWait {
+    pub(super) timeout: Option<Duration>,
+}
 
 /// What a client asks of the subscription that it is about to begin. Not a stable API.
 #[doc(hidden)]

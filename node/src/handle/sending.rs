@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, Monotonic, Refused, RetainError, Topic};
+use gossip_protocol::{MessageId, Monotonic, NodeOptions, Refused, RetainError, Topic};
 
 use super::{Error, RELAYS};
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
 use crate::runtime::caller::Caller;
-use crate::runtime::catch_up::{self, CATCH_UP_TIMEOUT, Goal};
+use crate::runtime::catch_up::{self, Goal, Outcome, UNORDERED_WRITE};
 use crate::runtime::{clock, replicas};
 
 impl Caller<'_> {
     pub(super) async fn wait_for(self, goal: Goal, timeout: Duration) -> Result<(), Error> {
-        catch_up::wait(self, goal, timeout).await?.then_some(()).ok_or(Error::NotCaughtUp)
+        let outcome = catch_up::wait(self, goal, timeout).await?;
+        (outcome == Outcome::Reached).then_some(()).ok_or(Error::NotCaughtUp)
     }
 
     pub(super) async fn send(
@@ -40,8 +41,13 @@ impl Caller<'_> {
             return Err(RetainError::NoTopic.into());
         }
         let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), true);
-        self.wait_for(Goal::MayRetain, timeout.unwrap_or(CATCH_UP_TIMEOUT)).await?;
-        self.submit(topic, value.unwrap_or_default(), retains, until).await
+        let timeout = timeout.unwrap_or(NodeOptions::DISCOVERY_TIME_MAX);
+        let outcome = catch_up::wait(self, Goal::MayRetain, timeout).await?;
+        let id = self.submit(topic, value.unwrap_or_default(), retains, until).await?;
+        if outcome != Outcome::Reached {
+            tracing::warn!(%id, "{UNORDERED_WRITE}");
+        }
+        Ok(id)
     }
 
     /// Retries while the send window is closed, because one request waits only briefly.

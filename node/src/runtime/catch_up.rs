@@ -14,28 +14,51 @@ use crate::control::Unanswered;
 /// for running members, if many of its seeds are silent. Not a stable API.
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
 
-#[derive(Clone, Copy, Debug)]
+/// The warning for a retained value that was accepted without the cluster's stamp. Not a stable API.
+pub const UNORDERED_WRITE: &str =
+    "the node has not caught up with its cluster, so a value that was set elsewhere may win";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Reached,
+    TimedOut,
+    /// The node no longer holds retained sends for [`Goal::MayRetain`].
+    Waived,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Goal {
     CaughtUp,
     /// A retained send would win over all earlier values, or be refused because the node stops.
+    KnowsStamps,
+    /// The same, but for at most the discovery time after the node's first such wait. The value is
+    /// sent in either case.
     MayRetain,
 }
 
-/// Returns whether the node reaches `goal` within `timeout`.
+/// Waits up to `timeout` for the node to reach `goal`.
 pub(crate) async fn wait(
     caller: Caller<'_>,
     goal: Goal,
     timeout: Duration,
-) -> Result<bool, Unanswered> {
+) -> Result<Outcome, Unanswered> {
     let waiting = Arc::new(());
     let waiter = Arc::downgrade(&waiting);
     let answer = caller.ask(timeout.saturating_add(ANSWER_TIMEOUT), move |runtime, reply| {
-        let until = runtime.clock.now().monotonic + timeout;
-        runtime.catch_up_waits.0.push(Wait { goal, until, reply, waiter });
+        let (now, waits) = (runtime.clock.now().monotonic, &mut runtime.catch_up_waits);
+        let mut wait = Wait { goal, until: now + timeout, then: Outcome::TimedOut, reply, waiter };
+        if goal == Goal::MayRetain {
+            let waived_at =
+                *waits.waived_at.get_or_insert(now + runtime.node.options().discovery_time);
+            if waived_at <= wait.until {
+                wait = Wait { until: waived_at, then: Outcome::Waived, ..wait };
+            }
+        }
+        waits.waits.push(wait);
     });
     match (goal, answer.await) {
         // The send itself reports this, which ends its client's retries.
-        (Goal::MayRetain, Err(Unanswered::Closed)) => Ok(true),
+        (Goal::KnowsStamps | Goal::MayRetain, Err(Unanswered::Closed)) => Ok(Outcome::Reached),
         (_, result) => result,
     }
 }
@@ -44,31 +67,36 @@ pub(crate) async fn wait(
 struct Wait {
     goal: Goal,
     until: Monotonic,
-    reply: Sender<bool>,
+    /// The outcome at `until`.
+    then: Outcome,
+    reply: Sender<Outcome>,
     /// Gone if a task has cancelled the wait.
     waiter: Weak<()>,
 }
 
-/// One entry per waiting caller.
 #[derive(Debug, Default)]
-pub(super) struct CatchUpWaits(Vec<Wait>);
+pub(super) struct CatchUpWaits {
+    /// One entry per waiting caller.
+    waits: Vec<Wait>,
+    waived_at: Option<Monotonic>,
+}
 
 impl CatchUpWaits {
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.0.iter().map(|wait| wait.until).min()
+        self.waits.iter().map(|wait| wait.until).min()
     }
 
     /// Answers and removes the waits that are over. Call this after a flush.
     pub(super) fn serve(&mut self, now: Monotonic, node: &Node, is_leaving: bool) {
-        self.0.retain(|wait| {
+        self.waits.retain(|wait| {
             let is_reached = match wait.goal {
                 Goal::CaughtUp => node.connectivity() == Connectivity::CaughtUp,
-                Goal::MayRetain => node.knows_stamps() || is_leaving,
+                Goal::KnowsStamps | Goal::MayRetain => node.knows_stamps() || is_leaving,
             };
             let is_over = is_reached || wait.until <= now;
             if is_over {
                 // The caller may have given up.
-                let _ = wait.reply.try_send(is_reached);
+                let _ = wait.reply.try_send(if is_reached { Outcome::Reached } else { wait.then });
             }
             !is_over && wait.waiter.strong_count() > 0
         });

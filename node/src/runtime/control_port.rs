@@ -21,8 +21,8 @@ use gossip_protocol::{
 };
 
 use super::activity::Recorder;
-use super::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
-use super::catch_up::{self, Goal};
+use super::admission::{Submission, WaitPolicy};
+use super::catch_up::{self, Goal, Outcome};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
@@ -32,8 +32,8 @@ use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
-    CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse, Permit, Permits,
-    READ_WAIT, RETAINED, UNKNOWN_RETAINED,
+    CATCH_UP_WAIT, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse, Permit,
+    Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -142,6 +142,7 @@ impl Runtime {
             }
             FORGET_MEMBER => Fields::of(&Some(self.forget_member(NodeId(fields.decode()?)))),
             CONNECTIVITY => Fields::of(&Some(self.node.connectivity())),
+            CATCH_UP_WAIT => Fields::of(&self.node.catch_up_wait()),
             KNOWS_STAMPS => Fields::of(&self.node.knows_stamps()),
             RETAINED => {
                 let (prefix, after): (String, Option<Topic>) = fields.decode()?;
@@ -341,8 +342,8 @@ impl PayloadService for ControlPort {
         self.exit_guard.upgrade()
     }
 
-    fn may_retain(&self) -> bool {
-        self.queue.block(|it| catch_up::wait(it, Goal::MayRetain, ADMISSION_TIMEOUT)) == Ok(true)
+    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<Outcome, Unanswered> {
+        self.queue.block(|caller| catch_up::wait(caller, goal, timeout))
     }
 
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {

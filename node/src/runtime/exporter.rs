@@ -8,7 +8,6 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use gossip_protocol::Connectivity;
 
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
@@ -86,9 +85,11 @@ impl Exporter {
                 let read = self.queue.call(|runtime| (runtime.number, runtime.node.statistics()));
                 read.map(|(node, statistics)| (OK, metrics::text(node, &statistics)))
             }
-            "/caught-up" => self.queue.call(|runtime| match runtime.node.connectivity() {
-                Connectivity::CaughtUp => (OK, "ok\n".into()),
-                _ => (UNAVAILABLE, "the node is cut off or catching up\n".into()),
+            "/caught-up" => self.queue.call(|runtime| match runtime.node.catch_up_wait() {
+                None => (OK, "ok\n".into()),
+                Some(wait) => {
+                    (UNAVAILABLE, format!("the node is cut off or catching up: {wait}\n"))
+                }
             }),
             // `/health` requires only that the socket loop answers.
             _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {

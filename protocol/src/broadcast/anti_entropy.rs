@@ -58,6 +58,8 @@ const BATCHED_HOPS: u32 = 8;
 const DETOUR_HOPS: u32 = 64;
 /// The most time allowed for those hops. It delays repair between the parts of a split overlay.
 const DETOUR_TIME_MAX: Duration = Duration::from_secs(30);
+/// The most ranges that a listing collects, unless the ledger holds more.
+const COLLECTED_MAX: usize = 1 << 17;
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -83,6 +85,8 @@ struct Comparison {
     listing: Option<Listing>,
     /// Whether messages that a listing found may still be on their way.
     is_fetching: bool,
+    /// The offers of the current listing, if [`AntiEntropy::list_all`] has asked for them.
+    collected: Option<IdSet>,
 }
 
 /// A listing that this node is sending, whose current page awaits its answer.
@@ -97,6 +101,12 @@ struct Listing {
     /// was compared. `None` until then, or if the agreement was withdrawn.
     difference: Option<Checksum>,
     began: Monotonic,
+}
+
+impl Listing {
+    fn new(now: Monotonic) -> Self {
+        Self { first: START, resend_after: now, difference: None, began: now }
+    }
 }
 
 /// What anti-entropy borrows from the coordinator to handle one input.
@@ -177,20 +187,27 @@ impl AntiEntropy {
         self.heads.on_link_down(node);
     }
 
-    /// Returns whether a listing to `node` awaits its answer.
-    pub(super) fn is_listing(&self, node: NodeId) -> bool {
-        self.comparisons.get(&node).is_some_and(|it| it.listing.is_some())
-    }
-
-    /// If `offer` answers the last page of a listing, returns when that listing began.
-    pub(super) fn listing_ended_by(&self, from: NodeId, offer: &Offer) -> Option<Monotonic> {
-        let listing = self.comparisons.get(&from)?.listing?;
-        (listing.first == offer.page.first && offer.page.end.is_none()).then_some(listing.began)
+    /// Starts or continues a listing that begins no earlier than `from`, and collects its offers.
+    /// Unlike others, it does not wait until earlier offers are fetched, which a stream can prevent.
+    pub(super) fn list_all(&mut self, cx: &mut Context<'_>, to: NodeId, from: Monotonic) {
+        let comparison = self.comparisons.entry(to).or_default();
+        let is_whole = |listing: &Listing| comparison.collected.is_some() || listing.first == START;
+        let listing =
+            comparison.listing.filter(|listing| listing.began >= from && is_whole(listing));
+        let listing = listing.unwrap_or(Listing::new(cx.fx.now));
+        if listing.first == START {
+            comparison.collected = Some(IdSet::default());
+        }
+        if listing.resend_after <= cx.fx.now {
+            self.list_ranges(cx, to, listing);
+        }
     }
 
     /// Compares all ids with all peers again, until nothing is left to fetch.
     pub(super) fn forget_agreements(&mut self) {
-        self.comparisons.clear();
+        self.comparisons.retain(|_, comparison| comparison.collected.is_some());
+        self.comparisons.values_mut().for_each(|comparison| comparison.is_fetching = true);
+        self.on_abandoned();
         self.found_difference = true;
     }
 
@@ -307,9 +324,7 @@ impl AntiEntropy {
                 self.list_ranges(cx, from, listing);
             }
         } else if difference != agreed && difference.plus(cx.forgotten_recent(summary)) != agreed {
-            let now = cx.fx.now;
-            let listing = Listing { first: START, resend_after: now, difference: None, began: now };
-            self.list_ranges(cx, from, listing);
+            self.list_ranges(cx, from, Listing::new(cx.fx.now));
         }
         None
     }
@@ -376,8 +391,15 @@ impl AntiEntropy {
         }
     }
 
-    /// Handles the answer to a listing.
-    pub(super) fn on_offer(&mut self, cx: &mut Context<'_>, from: NodeId, offer: &Offer) {
+    /// Handles the answer to a listing. If that ends one of [`AntiEntropy::list_all`], returns when it
+    /// began and all that the peer offered.
+    pub(super) fn on_offer(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        offer: &Offer,
+    ) -> Option<(Monotonic, IdSet)> {
+        let mut result = None;
         let Offered { lacks_any, has_missed_any, postponed } = cx.add_offers(from, &offer.held);
         if lacks_any || offer.wanting {
             self.on_difference(cx, from, has_missed_any);
@@ -391,17 +413,22 @@ impl AntiEntropy {
         {
             listing.difference = first_difference.or(listing.difference);
             comparison.is_fetching |= lacks_any;
+            let ranges_max = cx.fx.config.limits.ledger_max().max(COLLECTED_MAX);
+            comparison.collected.iter_mut().for_each(|ids| ids.extend(offer.held.iter().copied()));
+            comparison.collected.take_if(|ids| ids.ranges() > ranges_max);
             if let Some(first) = postponed {
                 // The listing goes on with the first summary after the offers have been fetched.
                 comparison.listing = Some(Listing { first, resend_after: cx.fx.now, ..listing });
             } else if let Some(first) = offer.page.end.filter(|next| *next > listing.first) {
                 // A page must advance, or the same page would be listed for ever.
                 self.list_ranges(cx, from, Listing { first, ..listing });
-            } else if let Some(difference) = listing.difference {
-                comparison.agreed = difference;
+            } else {
+                comparison.agreed = listing.difference.unwrap_or(comparison.agreed);
+                result = comparison.collected.take().map(|ids| (listing.began, ids));
             }
         }
         cx.request(from);
+        result
     }
 
     /// Makes the next heartbeats come sooner, so that their summaries check the result of a repair.

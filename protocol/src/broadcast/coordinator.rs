@@ -12,12 +12,14 @@
 //! - To *expect* an id is to note that its message exists, so that a gap is reported if it never
 //!   arrives.
 
-use catch_up::CatchUp;
+use catch_up::{Mark, Owed};
 use delivery::Delivery;
+use history::History;
 use search::Search;
 use signals::Signals;
 
 use super::anti_entropy::{AntiEntropy, Context, heads};
+use super::catch_up::CatchUp;
 use super::downloads::Downloads;
 use super::flow_control::FlowControl;
 use super::holders::{self, Holders};
@@ -38,6 +40,7 @@ use crate::time::Monotonic;
 
 mod catch_up;
 mod delivery;
+mod history;
 mod relay;
 mod search;
 mod signals;
@@ -45,7 +48,7 @@ mod strategy_driver;
 mod transfer;
 mod transmit;
 
-pub(crate) use catch_up::Surroundings;
+pub(crate) use catch_up::{Members, describe_discovery};
 pub(crate) use relay::run::{RUN_MAX, Run};
 
 /// The broadcast state machine of one node.
@@ -67,7 +70,10 @@ pub(crate) struct Broadcast {
     pub(crate) sequence: u64,
     pub(crate) stamps: StampClock,
     pub(crate) holders: Holders,
-    pub(crate) catch_up: CatchUp,
+    pub(crate) catch_up: CatchUp<Mark>,
+    /// Allocated while the node is catching up.
+    owed: Option<Box<Owed>>,
+    pub(crate) history: History,
     /// Allocated on first use.
     pub(crate) delivery: Option<Box<Delivery>>,
     /// Allocated on first use.
@@ -105,7 +111,6 @@ impl Broadcast {
     pub(crate) fn on_link_change(&mut self, fx: &Effects, change: LinkChange) {
         let now = fx.now;
         self.holders.on_link_change(fx, &self.links, change);
-        self.check_isolation(change);
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
@@ -136,7 +141,7 @@ impl Broadcast {
                 self.transport.on_peer_gone(node);
                 if let Some(downloads) = &mut self.downloads {
                     downloads.on_peer_gone(now, node);
-                    self.release_orphans(fx);
+                    self.release_orphans();
                 }
             }
         }
@@ -173,7 +178,7 @@ impl Broadcast {
         self.transport.tick(fx.now);
         if let Some(downloads) = &mut self.downloads {
             downloads.tick(fx, &self.links);
-            self.release_orphans(fx);
+            self.release_orphans();
         }
         self.tick_gaps(fx);
         if membership_ticked {
@@ -191,7 +196,7 @@ impl Broadcast {
         Monotonic::earliest([
             self.recovery.deadline(),
             self.flow.deadline(),
-            self.catch_up.deadline(fx.now),
+            self.owed.as_ref().and_then(|owed| owed.compares_at).filter(|at| fx.now < *at),
             self.strategy.deadline(),
             self.transport.deadline(),
             self.downloads.as_ref().and_then(|downloads| downloads.deadline()),
@@ -214,7 +219,6 @@ impl Broadcast {
         if !abandoned.is_empty() {
             self.store.ledger.expect(fx.now, &abandoned);
             self.anti_entropy.on_abandoned();
-            self.catch_up.compare_again(fx.now);
         }
         let forgotten = self.store.ledger.make_room(fx.config.limits.ledger_max(), fx.me());
         fx.counters.senders_forgotten += forgotten as u64;
@@ -258,7 +262,7 @@ impl Broadcast {
 
     /// Sends a summary to each of `to`; see [`AntiEntropy::send_summaries`].
     pub(crate) fn send_summaries(&mut self, fx: &mut Effects, to: &[NodeId], is_periodic: bool) {
-        to.iter().for_each(|node| self.catch_up.ask(fx, *node));
+        to.iter().for_each(|node| self.ask_for_voucher(fx, *node));
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.send_summaries(&mut cx, to, is_periodic);
     }
@@ -338,14 +342,15 @@ impl Broadcast {
     ) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         // If the summary matches, the peer knows all messages that arrived here before this time.
-        if let Some(known_before) = anti_entropy.on_summary(&mut cx, from.node, summary) {
+        let known_before = anti_entropy.on_summary(&mut cx, from.node, summary);
+        if let Some(known_before) = known_before {
             self.holders.on_equal_summary(fx, &self.store, &mut self.links, from, known_before);
         }
         // A shuffle partner lists ids as recent for longer, so its summary does not show what this
         // node has missed. The partner may also be a neighbour that has dropped its end of the
         // link.
-        if !is_from_shuffle && !self.recovery.repair.is_fetching_from(from.node) {
-            self.on_compared(fx, from.node, summary, fx.now);
+        if !is_from_shuffle {
+            self.on_neighbour_summary(fx, from.node, known_before.map(|_| &summary.recent[..]));
         }
     }
 
@@ -357,11 +362,9 @@ impl Broadcast {
 
     /// Handles the answer to one page of this node's listing.
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
-        let listing_began = self.anti_entropy.listing_ended_by(from.node, offer);
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-        anti_entropy.on_offer(&mut cx, from.node, offer);
-        if let Some(began) = listing_began {
-            self.on_compared(fx, from.node, &offer.summary, began);
+        if let Some((began, offered)) = anti_entropy.on_offer(&mut cx, from.node, offer) {
+            self.on_compared(from.node, began, offered);
         }
     }
 

@@ -54,6 +54,10 @@ pub struct NodeOptions {
     /// members than this, itself included. With more than half of the cluster, at most one side of a
     /// partition stays caught up. Without a member table, only neighbours count. The default is 1.
     pub min_members: usize,
+    /// How long a node that finds no running cluster waits to be found by one, before it counts as
+    /// caught up. Running members poll their seeds often enough for that, so all nodes of a network
+    /// should have the same time. The default is 7.5 s, and times above an hour are capped.
+    pub discovery_time: Duration,
 }
 
 impl NodeOptions {
@@ -65,7 +69,12 @@ impl NodeOptions {
         relaying: true,
         member_table: None,
         min_members: 1,
+        discovery_time: Duration::from_millis(7_500),
     };
+
+    /// The longest [`NodeOptions::discovery_time`]. Not a stable API.
+    #[doc(hidden)]
+    pub const DISCOVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
 
     pub(crate) fn delivery(&self) -> DeliveryOptions {
         DeliveryOptions { gap_timeout: self.gap_timeout, retention_age: self.retention_age }

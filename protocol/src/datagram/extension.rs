@@ -39,7 +39,7 @@ pub(crate) const MEMBERS: u16 = 64;
 /// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
 /// and for acknowledgement delays, padding, run frames and long back-pressure.
 pub(crate) const HEADS: u16 = 128;
-/// The feature bit for [`Extension::Search`].
+/// The feature bit for [`Extension::Search`] and [`Extension::Fetching`].
 pub(crate) const SEARCHES: u16 = 256;
 /// All features of this release.
 pub(crate) const SUPPORTED: u16 =
@@ -57,6 +57,8 @@ pub const SIGNAL_DATA_BYTES_MAX: usize = 1_024;
 
 /// The most dates in one frame, which then fits in one packet.
 pub(crate) const DATES_MAX: usize = 24;
+/// The most entries of [`Extension::Fetching`], which then fits in one packet.
+pub(crate) const FETCHING_MAX: usize = 24;
 
 /// The first bytes of the BLAKE3 hash of a strategy's name.
 pub(crate) type StrategyTag = [u8; 4];
@@ -86,6 +88,7 @@ const SOUGHT: u32 = 33;
 const HELD: u32 = 34;
 const COMING: u32 = 35;
 const OVERDUE: u32 = 36;
+const FETCHING: u32 = 37;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,6 +130,8 @@ pub(crate) enum Extension {
     /// 33 to 36: a step in the search for a node that can supply missing messages. A node forwards
     /// a frame with the same token only once.
     Search { token: u64, step: SearchStep },
+    /// 37: what the sender, which is catching up without a voucher, still lacks.
+    Fetching(Vec<Fetching>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,7 +150,7 @@ pub(crate) enum SearchStep {
 pub(crate) struct CatchingUp {
     /// When the sender began to catch up, by its monotonic clock.
     pub(crate) began: Monotonic,
-    /// How long ago a node of its group last had a sign that there is more to fetch.
+    /// How long ago a node of its group last heard from one that has caught up.
     pub(crate) lead_age_ms: Option<u64>,
 }
 
@@ -156,6 +161,20 @@ pub(crate) struct CaughtUp {
     /// The sender has seen no higher stamp.
     pub(crate) stamp: u64,
     pub(crate) store: StoreSummary,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fetching {
+    /// How long ago a node of the sender's group was known to be fetching it.
+    pub(crate) age_ms: u64,
+    pub(crate) item: Lacked,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Lacked {
+    /// A record of the member table.
+    Member(NodeId),
+    Messages(IdRange),
 }
 
 /// What the ids of a node's messages do not show.
@@ -343,6 +362,7 @@ impl Extension {
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
             Self::CatchingUp(frame) => (CATCHING_UP, codec::encode(frame)),
             Self::CaughtUp(frame) => (CAUGHT_UP, codec::encode(frame)),
+            Self::Fetching(frame) => (FETCHING, codec::encode(frame)),
             Self::AckDelay(micros) => (ACK_DELAY, codec::encode(micros)),
             Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
             Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
@@ -378,6 +398,7 @@ impl Extension {
             STORE_ACK => Self::StoreAck(prefix(body)?),
             CATCHING_UP => Self::CatchingUp(prefix(body)?),
             CAUGHT_UP => Self::CaughtUp(prefix(body)?),
+            FETCHING => Self::Fetching(prefix(body)?),
             ACK_DELAY => Self::AckDelay(prefix(body)?),
             WANT_HEADS => Self::WantHeads(prefix(body)?),
             HEADS_PAGE => Self::Heads(prefix(body)?),
@@ -409,6 +430,10 @@ impl Extension {
             } => ids.iter().all(|range| range.last().is_some()),
             Self::Signal(CustomSignal { about, data, .. }) => {
                 about.len() <= ABOUT_MAX && data.len() <= SIGNAL_DATA_BYTES_MAX
+            }
+            Self::Fetching(report) => {
+                let is_invalid = |entry: &Fetching| matches!(entry.item, Lacked::Messages(ids) if ids.last().is_none());
+                report.len() <= FETCHING_MAX && !report.iter().any(is_invalid)
             }
             Self::Dates(dates) => dates.len() <= DATES_MAX,
             Self::Request(Request { envelope, query, .. }) => {

@@ -11,7 +11,7 @@ use crate::ids::numbers::Numbers;
 use crate::ids::{MessageId, NodeId, Origin};
 
 /// The ids `first` to `first + more` of one origin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct IdRange {
     pub(crate) origin: Origin,
     pub(crate) first: u64,
@@ -185,6 +185,16 @@ impl IdSet {
         let is_origin_empty = self.change(id.origin, |numbers| numbers.remove(id.sequence));
         if is_origin_empty {
             self.origins.remove(id.origin);
+        }
+    }
+
+    /// Removes the leading ranges for which `is_removed` is true.
+    pub(crate) fn remove_while(&mut self, is_removed: impl Fn(IdRange) -> bool) {
+        let ranges: Vec<_> = self.ids().iter().take_while(|ids| is_removed(*ids)).collect();
+        for IdRange { origin, first, more } in ranges.into_iter().rev() {
+            if self.change(origin, |numbers| numbers.remove_range(first, first + more)) {
+                self.origins.remove(origin);
+            }
         }
     }
 

@@ -216,10 +216,14 @@ impl MemberTable {
         self.records.len() >= MEMBERS_MAX || self.peers.get(&node).is_some_and(has_matched)
     }
 
-    /// Whether `node` keeps a table, but its own record has not arrived.
-    pub(crate) fn lacks_peer(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|it| it.has_table == Some(true))
-            && self.records.get(node).is_none()
+    /// Whether a peer is known to keep a table.
+    pub(crate) fn is_kept_by(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.has_table == Some(true))
+    }
+
+    /// Whether the record of `node` has not arrived, although there is room for it.
+    pub(crate) fn lacks(&self, node: NodeId) -> bool {
+        self.records.len() < MEMBERS_MAX && self.records.get(node).is_none()
     }
 
     /// Whether the table has equalled that of at least one peer, and of every neighbour that may

@@ -39,8 +39,6 @@ const WALK_FINAL_STEPS: u8 = 4;
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait before requesting a link again from a node that refused or dropped one.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
-/// The time between probes of a fixed peer that is not linked.
-const FIXED_PROBE_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a random neighbour is remembered after it died or left. A node with a randomly drawn
 /// number never returns under that number, and after a longer partition the seeds reconnect the
 /// cluster.
@@ -83,9 +81,29 @@ impl Membership {
 
     /// How long running members may need to find this node: by polling the seeds, or else by probing
     /// their fixed peers.
-    pub(crate) fn discovery_time(&self) -> Duration {
-        let cluster = self.cluster.as_ref().filter(|_| self.has_seeds());
-        cluster.map_or(FIXED_PROBE_INTERVAL * 5 / 4, |cluster| cluster.seeds.polling_time())
+    pub(crate) fn discovery_time(&self, fx: &Effects) -> Duration {
+        match &self.cluster {
+            Some(cluster) if self.has_seeds() => cluster.seeds.polling_time(fx),
+            _ if self.overlay.configured_degree > 0 => fx.discovery_time / 2,
+            // It names nobody, but may be the seed of others.
+            _ => fx.discovery_time,
+        }
+    }
+
+    pub(crate) fn has_unresolved_seeds(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.unresolved)
+    }
+
+    /// Like [`Membership::silent_seeds`], however briefly they have been silent.
+    pub(crate) fn unanswered_seeds(&self) -> Vec<SocketAddr> {
+        let mut addrs = Vec::from_iter(self.needed_seeds().into_iter().flat_map(Seeds::unanswered));
+        addrs.sort_unstable();
+        addrs
+    }
+
+    fn needed_seeds(&self) -> Option<&Seeds> {
+        Some(&self.cluster.as_ref()?.seeds)
+            .filter(|seeds| self.is_isolated() || seeds.are_unreached())
     }
 
     /// Whether the node has a live neighbour, or has no reason to expect one.
@@ -110,8 +128,7 @@ impl Membership {
         if self.is_ready(fx) {
             // A node that is itself a seed is ready without neighbours. If it has just started and
             // has never had one, a running cluster may exist that has not polled it yet.
-            let age = fx.running_time();
-            states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(age))
+            states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(fx))
         } else {
             // The node has yet to join, or has lost neighbours that did not announce leaving.
             seeds.is_some_and(Seeds::has_others) || states().any(|it| it != PeerState::Removed)
@@ -120,9 +137,7 @@ impl Membership {
 
     /// The seeds that do not answer. Empty unless the node is isolated or has never reached a seed.
     pub(crate) fn silent_seeds(&self, now: Monotonic) -> Vec<SocketAddr> {
-        let cluster =
-            self.cluster.as_ref().filter(|it| self.is_isolated() || it.seeds.are_unreached());
-        cluster.map(|cluster| cluster.seeds.silent(now).collect()).unwrap_or_default()
+        self.needed_seeds().map(|seeds| seeds.silent(now).collect()).unwrap_or_default()
     }
 
     /// Whether the node has no established link. Pending link requests do not count.
@@ -420,7 +435,8 @@ impl Membership {
             return;
         }
         if cluster.next_fixed_probe <= fx.now {
-            cluster.next_fixed_probe = fx.now + FIXED_PROBE_INTERVAL;
+            // This finds a peer within half of the discovery time.
+            cluster.next_fixed_probe = fx.now + seeds::interval(fx) * 3 / 5;
             for peer in missing {
                 fx.send_to(peer, &Frame::Probe { on_behalf_of: None });
                 fx.counters.probes_sent += 1;

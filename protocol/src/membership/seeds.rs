@@ -17,13 +17,8 @@ use crate::time::{Monotonic, timers};
 
 /// The maximum number of seed addresses. A random subset of a longer list is used.
 const SEEDS_MAX: usize = 256;
-/// The mean time between the rounds of a node with neighbours. A round polls one address after
-/// another until one answers. That keeps an idle cluster below two datagrams per link and second.
-const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a round waits for an answer before it polls the next address.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
-/// The time within which each running member ends a round: the interval, its jitter and the round.
-pub(crate) const POLLING_TIME: Duration = Duration::from_millis(7_500);
 /// An isolated node polls several addresses, at an interval that doubles up to the maximum.
 const ISOLATED_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -38,7 +33,7 @@ pub(super) struct Seeds {
     /// The seeds, in the order in which they will be polled.
     list: Vec<Seed>,
     /// Whether some seed name has no address yet.
-    unresolved: bool,
+    pub(super) unresolved: bool,
     next_round: Monotonic,
     /// The polls left in the current round, and when the next is due.
     polls_left: usize,
@@ -89,9 +84,9 @@ impl Seeds {
     }
 
     /// Whether this node is a seed that started too recently for a running cluster to have polled
-    /// it. `age` is the node's uptime.
-    pub(super) fn may_be_unpolled(&self, age: Duration) -> bool {
-        self.list.iter().any(|seed| seed.is_self) && age < self.polling_time()
+    /// it.
+    pub(super) fn may_be_unpolled(&self, fx: &Effects) -> bool {
+        self.list.iter().any(|seed| seed.is_self) && fx.running_time() < self.polling_time(fx)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -100,9 +95,9 @@ impl Seeds {
 
     /// How long a running member with these seeds may take to poll a live one. Members poll in
     /// different orders, so a few rounds are enough for some member.
-    pub(super) fn polling_time(&self) -> Duration {
+    pub(super) fn polling_time(&self, fx: &Effects) -> Duration {
         let silent = self.list.iter().filter(|seed| seed.pending.is_some()).count();
-        POLLING_TIME * (1 + silent / POLLS_PER_ROUND).min(4) as u32
+        fx.discovery_time * (1 + silent / POLLS_PER_ROUND).min(4) as u32
     }
 
     /// Whether there are seeds, and none has ever answered.
@@ -132,7 +127,9 @@ impl Seeds {
         if self.next_round <= fx.now || has_lost_seed || (is_isolated && self.isolated_polls == 0) {
             // The exponent is capped only to prevent overflow.
             let backoff = ISOLATED_INTERVAL_MIN * (1 << self.isolated_polls.min(8));
-            let mean = if is_isolated { backoff.min(ISOLATED_INTERVAL_MAX) } else { INTERVAL };
+            let slowest = interval(fx);
+            let mean =
+                if is_isolated { backoff.min(ISOLATED_INTERVAL_MAX).min(slowest) } else { slowest };
             self.isolated_polls = self.isolated_polls.saturating_add(is_isolated.into());
             self.next_round = fx.now + timers::between(&mut fx.rng, mean * 3 / 4, mean * 5 / 4);
             (self.polls_left, self.next_poll) = (unlinked.min(POLLS_PER_ROUND), fx.now);
@@ -173,12 +170,27 @@ impl Seeds {
         Some(seed.addr)
     }
 
+    /// The addresses of other nodes that have not answered their last poll.
+    pub(super) fn unanswered(&self) -> impl Iterator<Item = SocketAddr> {
+        self.list
+            .iter()
+            .filter(|seed| seed.pending.is_some() && !seed.is_self)
+            .map(|seed| seed.addr)
+    }
+
     /// The addresses that have not answered for a while.
     pub(super) fn silent(&self, now: Monotonic) -> impl Iterator<Item = SocketAddr> {
         let is_silent =
             move |seed: &&Seed| seed.pending.is_some_and(|(_, at)| now.since(at) >= REPORT_AFTER);
         self.list.iter().filter(is_silent).map(|seed| seed.addr)
     }
+}
+
+/// The mean time between the rounds of a node with neighbours. The rest of the discovery time is for
+/// the jitter and the round, which polls one address after another until one answers. The default
+/// keeps an idle cluster below two datagrams per link and second.
+pub(super) fn interval(fx: &Effects) -> Duration {
+    (fx.discovery_time * 2 / 3).max(ISOLATED_INTERVAL_MIN)
 }
 
 /// Returns an id for this run of the node, by which it recognises an answer from itself.

@@ -1,13 +1,17 @@
 //! Tells broadcast's catch-up what membership and the member table know, and reports its result.
 
-use std::time::Duration;
-
 use super::{Node, SummaryCause};
-use crate::Now;
-use crate::broadcast::Surroundings;
-use crate::membership::seeds::POLLING_TIME;
+use crate::broadcast::catch_up::{CatchUp, Reach, Times};
+use crate::broadcast::{Members, describe_discovery};
+use crate::member_table::MemberTable;
 use crate::report::PeerState;
 use crate::report::delivery::Connectivity;
+use crate::{Monotonic, NodeId, Now};
+
+/// Leads and hearsay come with each heartbeat, and last for at least this many.
+const MEMORY_HEARTBEATS: u32 = 3;
+/// The most silent seeds that are named.
+const NAMED_SEEDS_MAX: usize = 4;
 
 impl Node {
     /// Starts the wait for running members at `now`, for a node that has read no datagram since its
@@ -16,6 +20,13 @@ impl Node {
     pub fn start_running(&mut self, now: Now) {
         self.fx.set_time(now);
         self.fx.running_since = now.monotonic;
+    }
+
+    /// Says that the system chose the node's port, so no running member is looking for it. Not a
+    /// stable API.
+    #[doc(hidden)]
+    pub fn set_ephemeral_port(&mut self) {
+        self.may_be_known = false;
     }
 
     /// Returns whether the node was up to date at its last flush, as far as it can tell.
@@ -32,41 +43,116 @@ impl Node {
     /// then, a [retained value](Node::send_retained) that it sets may lose to an older one.
     #[must_use]
     pub fn knows_stamps(&self) -> bool {
-        self.broadcast.catch_up.knows_stamps
+        self.broadcast.history.knows_stamps
     }
 
-    /// Whether the node knows of fewer live members than it should, itself included.
-    fn lacks_members(&self) -> bool {
+    /// Says what the node is waiting for, as a phrase that follows "it is", or returns `None` if it
+    /// has caught up. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn catch_up_wait(&self) -> Option<String> {
+        let name = |node| match self.membership.addr_of(node) {
+            Some(addr) => format!("node {node} at {addr}"),
+            None => format!("node {node}"),
+        };
+        let describe = || self.broadcast.describe_wait(self.fx.now, name);
+        (!self.broadcast.catch_up.is_done())
+            .then(|| describe().unwrap_or_else(|| self.describe_isolation()))
+    }
+
+    fn describe_isolation(&self) -> String {
+        let silent = self.membership.unanswered_seeds();
+        if !silent.is_empty() {
+            let named =
+                Vec::from_iter(silent.iter().take(NAMED_SEEDS_MAX).map(ToString::to_string));
+            let rest = if silent.len() > named.len() { " and others" } else { "" };
+            format!("waiting for a seed to answer: {}{rest}", named.join(", "))
+        } else if self.lacks_members() {
+            let wanted = self.options().min_members;
+            format!("waiting for {wanted} live members, and knows of {}", self.live_members())
+        } else if self.membership.has_unresolved_seeds() {
+            "waiting for a seed's name to resolve".into()
+        } else if let Some(until) = self.discovery_deadline().filter(|_| self.is_only_member()) {
+            describe_discovery(until.since(self.fx.now))
+        } else {
+            "waiting for a live neighbour".into()
+        }
+    }
+
+    /// Whether there may be members to which the node has no path.
+    pub(super) fn is_cut_off(&self) -> bool {
+        !self.broadcast.catch_up.is_done() && self.membership.is_cut_off(&self.fx)
+    }
+
+    /// Handles the loss of the last live neighbour. **Being left is not being cut off.**
+    pub(super) fn on_isolated(&mut self) {
+        let has_failed = self.member_table.as_ref().is_some_and(|table| table.has_failed_members());
+        if has_failed || !self.is_only_member() || !self.broadcast.catch_up.is_done() {
+            self.broadcast.catch_up.restart();
+        }
+    }
+
+    /// Whether any peers have announced their leave, and no other member is listed as alive.
+    fn is_only_member(&self) -> bool {
+        let mut states = self.membership.peers.iter().filter_map(|peer| peer.state());
+        states.all(|state| state == PeerState::Removed) && self.live_members() <= 1
+    }
+
+    /// The live members that the node knows of, itself included.
+    fn live_members(&self) -> usize {
         let neighbours = || 1 + self.broadcast.links.alive().count();
-        let live = || self.member_table.as_ref().map_or_else(neighbours, |it| it.live_members());
-        self.options().min_members > 1 && live() < self.options().min_members
+        self.member_table.as_ref().map_or_else(neighbours, |table| table.live_members())
+    }
+
+    fn lacks_members(&self) -> bool {
+        self.options().min_members > 1 && self.live_members() < self.options().min_members
+    }
+
+    /// Whether the whole network was launched together.
+    fn is_launched(&self) -> bool {
+        self.fx.config.launch.is_some() && !self.membership.has_seeds()
+    }
+
+    /// Returns when running members will have found a new node without neighbours, if that is ahead.
+    pub(super) fn discovery_deadline(&self) -> Option<Monotonic> {
+        let is_waiting = matches!(self.broadcast.catch_up, CatchUp::CutOff)
+            && self.may_be_known
+            && !self.is_launched()
+            && !self.knows_stamps();
+        let until = is_waiting.then(|| self.fx.running_since + self.fx.discovery_time);
+        until.filter(|until| self.fx.now < *until)
+    }
+
+    fn reach(&self) -> Reach {
+        let Self { fx, membership, broadcast, .. } = self;
+        if self.lacks_members() || membership.is_cut_off(fx) {
+            return Reach::CutOff;
+        }
+        if broadcast.links.alive().next().is_none() {
+            let is_whole_cluster = self.is_only_member() && self.discovery_deadline().is_none();
+            return if is_whole_cluster { Reach::Complete } else { Reach::CutOff };
+        }
+        let timing = &fx.config.timing;
+        let is_launching =
+            self.is_launched() && !self.knows_stamps() && fx.running_time() < timing.suspect_after;
+        // There is nothing to fetch, or no way to fetch it.
+        if is_launching || !fx.config.spreading.repair {
+            return Reach::Complete;
+        }
+        let discovery = membership.discovery_time(fx);
+        let memory = discovery.max(timing.summary_interval_max * MEMORY_HEARTBEATS);
+        Reach::Linked(Times { discovery, memory })
     }
 
     pub(super) fn update_catch_up(&mut self) {
-        let lacks_members = self.lacks_members();
-        if self.broadcast.catch_up.is_linked_and_done() && !lacks_members {
+        if self.lacks_members() {
+            self.broadcast.catch_up.restart();
+        } else if self.broadcast.catch_up.is_done() {
             return;
         }
+        let reach = self.reach();
         let Self { fx, membership, broadcast, member_table, .. } = self;
-        let mut states = membership.peers.iter().filter_map(|peer| peer.state());
-        let age = fx.running_time();
-        let is_launched = fx.config.launch.is_some() && !membership.has_seeds();
-        let surroundings = Surroundings {
-            is_cut_off: lacks_members || membership.is_cut_off(fx),
-            is_alone: states.all(|state| state == PeerState::Removed),
-            is_launching: is_launched
-                && !broadcast.catch_up.knows_stamps
-                && age < fx.config.timing.suspect_after,
-            discovery_time: membership.discovery_time(),
-            polled_by: fx.now
-                + if is_launched { Duration::ZERO } else { POLLING_TIME.saturating_sub(age) },
-            has_members_of: &|node, at| {
-                member_table.as_ref().is_none_or(|it| it.has_matched(node, at))
-            },
-            lacks_member: &|node| member_table.as_ref().is_some_and(|it| it.lacks_peer(node)),
-        };
-        drop(states);
-        let vouched_for = broadcast.update_catch_up(fx, &surroundings);
+        let vouched_for = broadcast.update_catch_up(fx, reach, member_table);
         let is_done = broadcast.catch_up.is_done();
         fx.counters.is_caught_up = is_done.into();
         member_table.iter_mut().for_each(|table| table.set_caught_up(is_done));
@@ -77,15 +163,30 @@ impl Node {
     }
 }
 
+impl Members for Option<Box<MemberTable>> {
+    fn has_matched(&self, node: NodeId, since: Monotonic) -> bool {
+        self.as_ref().is_none_or(|table| table.has_matched(node, since))
+    }
+
+    fn lacks(&self, node: NodeId) -> bool {
+        self.as_ref().is_some_and(|table| table.lacks(node))
+    }
+
+    fn is_kept_by(&self, node: NodeId) -> bool {
+        self.as_ref().is_some_and(|table| table.is_kept_by(node))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::start;
-    use crate::{Config, Key, Monotonic, NodeId, Outputs, Wall};
+    use crate::{Config, Key, NodeOptions, Outputs, Wall};
 
     #[test]
     fn slow_start_does_not_shorten_the_wait_for_members() {
-        let at = |polls| Now { monotonic: Monotonic(0) + POLLING_TIME * polls, wall: Wall(0) };
+        let wait = NodeOptions::DEFAULT.discovery_time;
+        let at = |polls| Now { monotonic: Monotonic(0) + wait * polls, wall: Wall(0) };
         let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), at(0));
         node.start_running(at(2));
         for (polls, expected) in [(2, Connectivity::CutOff), (3, Connectivity::CaughtUp)] {

@@ -43,7 +43,8 @@ impl Node {
         self.membership.set_seeds(&mut self.fx, addrs, unresolved);
         if !had_seeds && self.membership.has_seeds() {
             // What the node took for the whole cluster may not be.
-            self.broadcast.catch_up = Default::default();
+            self.broadcast.catch_up.restart();
+            self.broadcast.history = Default::default();
         }
     }
 
@@ -69,7 +70,7 @@ impl Node {
             ready: self.is_ready(),
             peers: self.peers(),
             peer_incarnations: listed.map(|peer| peer.incarnation).collect(),
-            cut_off: self.membership.is_cut_off(&self.fx),
+            cut_off: self.is_cut_off(),
         }
     }
 
@@ -109,6 +110,7 @@ impl Node {
             Query::Security => QueryResult::Security(self.security_status()),
             Query::Statistics => QueryResult::Statistics(self.statistics()),
             Query::PeerNames => QueryResult::PeerNames(self.membership.peer_names()),
+            Query::CatchUp => QueryResult::CatchUp(self.catch_up_wait()),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }
@@ -197,7 +199,7 @@ impl Node {
         let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
         self.fx.sessions.set_features(from, features);
         if was_unknown {
-            self.broadcast.catch_up.ask(&mut self.fx, from);
+            self.broadcast.ask_for_voucher(&mut self.fx, from);
             self.compare_clock_with(from);
             if let Some(table) = &mut self.member_table {
                 table.compare_with(&mut self.fx, from);
@@ -242,6 +244,9 @@ impl Node {
             | Extension::WantHeads(_)
             | Extension::Heads(_) => {
                 self.broadcast.on_extension(&mut self.fx, from.node, &extension)
+            }
+            Extension::Fetching(frame) => {
+                self.broadcast.on_fetching(&self.fx, from.node, &frame, &self.member_table)
             }
             Extension::CatchingUp(frame) => {
                 if self.broadcast.on_catching_up(&mut self.fx, from.node, frame) {

@@ -149,7 +149,7 @@ impl Node {
             self.membership.forget_dead(node);
         }
         self.sync_layers();
-        let linkage = if self.membership.is_cut_off(&self.fx) {
+        let linkage = if self.is_cut_off() {
             Linkage::CutOff
         } else if self.membership.peers.linked().next().is_some() {
             Linkage::Linked

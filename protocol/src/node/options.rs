@@ -24,6 +24,8 @@ impl Node {
             self.broadcast.set_delivery(&mut self.fx, options.delivery());
         }
         self.broadcast.flow.slow_peers = options.slow_peers;
+        options.discovery_time = options.discovery_time.min(NodeOptions::DISCOVERY_TIME_MAX);
+        self.fx.discovery_time = options.discovery_time;
         self.fx.is_relaying = options.relaying;
         // `None` leaves the table on or off, as it is.
         options.member_table.inspect(|is_on| self.keep_member_table(*is_on));

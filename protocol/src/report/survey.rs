@@ -53,6 +53,8 @@ pub enum Query {
     /// The names of a member's current and former neighbours, including dead ones. Only members
     /// that have a name collect them. A member of release 0.1.1 is unsupported.
     PeerNames,
+    /// What a member that has not caught up is waiting for. It is unsupported before release 0.1.4.
+    CatchUp,
 }
 
 impl Query {
@@ -85,6 +87,8 @@ pub enum QueryResult {
     Statistics(Statistics),
     /// For [`Query::PeerNames`].
     PeerNames(Vec<(NodeId, String)>),
+    /// For [`Query::CatchUp`]: a phrase for people, or `None` if the member has caught up.
+    CatchUp(Option<String>),
 }
 
 /// A node's description of itself.

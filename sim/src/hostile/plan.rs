@@ -203,7 +203,8 @@ impl Plan {
     }
 
     /// Lets the bursts run for up to `within`, and checks that all messages up to then reach all
-    /// nodes and subscribers while the traffic continues. Then stops the traffic.
+    /// nodes and subscribers, and that all nodes catch up, while the traffic continues. Then
+    /// stops the traffic.
     fn check_under_load(
         simulation: &mut Simulation,
         within: Duration,
@@ -212,7 +213,10 @@ impl Plan {
         simulation.run_until(within, CHECK_INTERVAL, |s| !s.is_feeding())?;
         let mark = simulation.elapsed();
         let problem = |s: &Simulation| {
-            s.apart().or_else(|| s.lacking_up_to(mark)).or_else(|| s.undelivered_up_to(mark))
+            s.apart()
+                .or_else(|| s.lacking_up_to(mark))
+                .or_else(|| s.undelivered_up_to(mark))
+                .or_else(|| s.wrong_connectivity())
         };
         simulation.run_until(within, LOADED_CHECK_INTERVAL, |s| problem(s).is_none())?;
         simulation.stop_load();

@@ -13,9 +13,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use gossip_protocol::{
-    Connectivity, Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic,
-};
+use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic};
 
 use super::allowances::Allowance;
 use super::disk::Disk;
@@ -101,6 +99,8 @@ pub(super) struct Running {
     peers_seen: BTreeSet<NodeId>,
     /// When the next audit is due.
     audit_at: u64,
+    /// Since when the node has not been caught up.
+    behind_since: Option<u64>,
 }
 
 /// The applications of all members, and what they share.
@@ -197,17 +197,7 @@ impl Simulation {
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         self.applications.as_ref()?;
-        let wrong_connectivity = self.living().into_iter().find_map(|me| {
-            let node = self.node(me).filter(|_| !self.neighbours(me).is_empty())?;
-            let members_min = node.options().min_members;
-            let has_members = members_min <= 1 || self.component(me).len() >= members_min;
-            match (node.connectivity() == Connectivity::CaughtUp, has_members) {
-                (false, true) => Some(format!("node {me} has not caught up")),
-                (true, false) => Some(format!("node {me} is caught up with too few members")),
-                _ => None,
-            }
-        });
-        wrong_connectivity.or_else(|| self.undelivered_up_to(self.elapsed()))
+        self.wrong_connectivity().or_else(|| self.undelivered_up_to(self.elapsed()))
     }
 
     /// Like [`Simulation::undelivered`], for the messages sent up to the time `mark`, and whether or
@@ -279,6 +269,7 @@ impl Simulation {
         let (now, has_own_number) = (member.now(self.at), member.number == member.id);
         let (running, Some(node)) = (all.of(index), &mut member.node) else { return };
         running.values = Values::default();
+        running.behind_since = None;
         running.subscriber.on_start(running.behaviour.forgets_cursor);
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
@@ -366,6 +357,7 @@ impl Simulation {
         let Self { ref members, ref checker, ref out, .. } = *self;
         let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };
+        self.check_caught_up(member, &mut all.of(index).behind_since)?;
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             Holders::check_replicas(&checker.observed, member, id, count)?;

@@ -81,12 +81,13 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
 }
 
 fn check_caught_up(record: &Record, node: NodeId) -> Result<(), Error> {
-    let connectivity = record.client(node)?.verified_connectivity();
-    match connectivity.map_err(|error| Error::no_answer(node, &error))? {
+    let mut client = record.client(node)?;
+    let wait = client.catch_up_wait().map_err(|error| Error::no_answer(node, &error))?;
+    match client.verified_connectivity().map_err(|error| Error::no_answer(node, &error))? {
         Some(Connectivity::CaughtUp) => Ok(()),
         Some(_) => Err(Error::failed(
             format!("node {node} has not caught up"),
-            "it is still joining or fetching, is cut off, or sees fewer than --min-members",
+            format!("it is {}", wait.as_deref().unwrap_or("cut off, or still joining or fetching")),
             "wait for it with --timeout; `gossip status` shows its neighbours",
         )),
         None => Err(Error::failed(

@@ -263,7 +263,13 @@ fn live(
     stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
     let _ = printer.map(JoinHandle::join);
-    ended.map_err(|error| error::stopped(&error, explained.try_recv().unwrap_or(error.to_string())))
+    ended.map_err(|error| {
+        error::stopped(
+            &error,
+            explained.try_recv().unwrap_or(error.to_string()),
+            args.data_dir.as_deref(),
+        )
+    })
 }
 
 fn json_variable() -> Result<bool, Error> {
@@ -326,7 +332,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .limits(settings.limits)
         .timing(settings.timing)
         .spreading(settings.spreading)
-        .options(args.options.0.clone())
+        .options(args.changes.node_options(&args.options.0)?)
         .offload(args.offload == OnOff::On)
         .control_port();
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());

@@ -55,7 +55,8 @@ message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
 
 With --retain, every node keeps the latest such message on the topic, whatever else it evicts, and
 `get-retained` lists it. There is room for 10,000 topics, including cleared ones, and 16 MiB. A node
-that has just started first waits to hear from its cluster, so that no older value wins.
+that has just started first waits to hear from its cluster, so that no older value wins. After the
+discovery time or --timeout, the value is sent with a warning; with --replicas, it wins or fails.
 
 While senders are held for a slow peer, the command says so on stderr and waits until that peer
 has caught up or is declared dead, or for --timeout, which is checked every two seconds.
@@ -137,6 +138,7 @@ fn send(
         }
         Err(_) => Err(Limit::of(&mut client, node)?.refusal(WHAT, payload.len() as u64)),
     }?;
+    let warning = options.warn_if_unordered(&mut client);
     let mut confirmation = None;
     if options.replicas.is_some() {
         // The id is printed even after Ctrl-C.
@@ -144,7 +146,7 @@ fn send(
         confirmation = wait.confirm(&mut client, &[id], began);
     }
     let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
-    let document = api::MessageSent { id: id.to_string(), replicas };
+    let document = api::MessageSent { id: id.to_string(), replicas, warning };
     let printed = output::answer(global, &document, &format!("{id}\n"));
     let printed = printed.map_err(|error| error.after_sending(&[id]));
     confirmation.map_or(Ok(()), |confirmation| confirmation.result).and(printed)

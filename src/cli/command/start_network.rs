@@ -251,7 +251,7 @@ fn started(
     let may_move = args.ports_origin.is_none();
     let key_file = args.key_file.as_ref().and_then(|path| std::path::absolute(path).ok());
     let options = LaunchOptions {
-        node: args.options.0.clone(),
+        node: args.changes.node_options(&args.options.0)?,
         non_relaying: Vec::new(),
         security: args.security.security(),
         // The options are stored as JSON.

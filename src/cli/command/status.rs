@@ -16,6 +16,8 @@ use crate::network::cluster::Cluster;
 use crate::network::trace::{self, Gathered};
 use crate::network::{self, Record, StateDir};
 
+mod catch_up;
+
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip status
@@ -25,6 +27,7 @@ Summarises each of your networks, or the one given with --network: how many node
 the overlay has split into components, the active faults, and the coverage of the newest message.
 If senders are held for a slow peer, it names that peer. It also names the nodes that have had
 gaps, those that keep their messages on disk, and those whose disk is failing or clock is wrong.
+For a node that has not caught up, it says what that is waiting for.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
@@ -74,6 +77,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         let deliveries = network::delivery::survey(record, &cluster, options.timeout);
         (deliveries, spawned.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(survey))
     });
+    let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
     let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &cluster.names());
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
@@ -84,12 +88,13 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     // The first line already shows if no node responds.
     let last = trace::last(record, options.timeout).ok().flatten();
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
         ports_text(record),
         cluster_text(&cluster),
+        catch_up::text(&not_caught_up),
         slow_peers::text(&slow, &transports),
         delivery::text(&delivery, &deliveries),
         clocks::text(&clocks),
@@ -104,10 +109,11 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         faults: faults::json(&record.faults),
         last_message: last
             .as_ref()
-            .map(|last| api::Reach::of(last.trace.id, last.trace.figures.coverage)),
+            .map(|last| api::Reach::of(last.trace.id, last.trace.figures.coverage).into()),
         slow_peers: Box::new(slow),
         delivery: Box::new(delivery),
         clocks: Box::new(clocks),
+        not_caught_up: not_caught_up.into(),
         cluster: cluster::json(&cluster),
     };
     (text, document)

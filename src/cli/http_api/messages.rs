@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_node::Reader;
 use gossip_node::http::Request;
-use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
+use gossip_node::runtime::{CATCH_UP_TIMEOUT, UNORDERED_WRITE, clock};
 use gossip_protocol::{Cursor, MessageId, StartAt, Topic};
 use schemars::JsonSchema;
 
@@ -34,32 +34,32 @@ pub(super) struct Read {
 pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     let (node, topic, payload) = (&api.node, query.topic(), body(request, api.message_bytes_max)?);
     match query.retain {
-        true => confirmed(api, query, CATCH_UP_TIMEOUT, |time| {
+        true => confirmed(api, query, !payload.is_empty(), |time| {
             node.send_retained_timeout(topic, payload, time)
         }),
-        false => {
-            confirmed(api, query, DEFAULT_TIMEOUT, |time| node.send_timeout(topic, payload, time))
-        }
+        false => confirmed(api, query, false, |time| node.send_timeout(topic, payload, time)),
     }
 }
 
 pub(super) fn clear(api: &Api, query: &Query, _: &mut Request) -> Result<Reply, Refusal> {
-    confirmed(api, query, CATCH_UP_TIMEOUT, |time| {
-        api.node.clear_retained_timeout(query.topic(), time)
-    })
+    confirmed(api, query, true, |time| api.node.clear_retained_timeout(query.topic(), time))
 }
 
 /// Sends, and waits for any replicas within the same timeout.
 fn confirmed(
     api: &Api,
     query: &Query,
-    default_timeout: Duration,
+    sets_value: bool,
     send: impl FnOnce(Duration) -> Result<MessageId, gossip_node::Error>,
 ) -> Result<Reply, Refusal> {
-    let timeout = query.timeout.unwrap_or(default_timeout);
+    let timeout =
+        query.timeout.unwrap_or(if sets_value { CATCH_UP_TIMEOUT } else { DEFAULT_TIMEOUT });
     let deadline = clock::monotonic() + timeout;
+    let needs_stamp = sets_value && !query.topic().is_empty();
+    let is_unordered =
+        needs_stamp && !api.node.wait_for_stamp(query.replicas.is_some(), timeout)?;
     let was_running = !api.node.is_stopped();
-    let id = send(timeout).map_err(|error| match error {
+    let id = send(deadline.since(clock::monotonic())).map_err(|error| match error {
         gossip_node::Error::Stopped if was_running => {
             Status::UNCERTAIN.refuse("the node did not answer", error)
         }
@@ -67,7 +67,11 @@ fn confirmed(
     })?;
     let confirm = |wanted| api.node.confirm(id, wanted, deadline.since(clock::monotonic()));
     let replicas = query.replicas.map(confirm).transpose()?.map(|count| count as u64);
-    Ok(Reply::of(&api::MessageSent { id: id.to_string(), replicas }))
+    Ok(Reply::of(&api::MessageSent {
+        id: id.to_string(),
+        replicas,
+        warning: is_unordered.then_some(UNORDERED_WRITE),
+    }))
 }
 
 fn reader(api: &Api, topics: &Topics, start: StartAt) -> Result<Reader, gossip_node::Error> {

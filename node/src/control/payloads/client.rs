@@ -27,9 +27,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions, Follower,
-    KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED,
-    UNKNOWN_RETAINED, UNSAVED, VERSION,
+    CATCH_UP_WAIT, CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
+    Follower, KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED,
+    StampWait, UNKNOWN_RETAINED, UNSAVED, VERSION, WAS_UNORDERED,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, classify};
@@ -68,6 +68,9 @@ pub struct PayloadClient {
     topic: Topic,
     /// Whether messages are sent as retained ones.
     retains: bool,
+    /// See [`PayloadClient::set_stamp_wait`].
+    must_win: bool,
+    stamp_timeout: Option<Duration>,
 }
 
 /// Why [`PayloadClient::send`] failed.
@@ -115,6 +118,8 @@ impl PayloadClient {
             is_release_0_1_0,
             topic,
             retains: false,
+            must_win: false,
+            stamp_timeout: None,
         })
     }
 
@@ -153,11 +158,43 @@ impl PayloadClient {
     #[doc(hidden)]
     pub fn retain(&mut self) -> Result<bool, Error> {
         self.retains = true;
-        Ok(self.ask_named::<()>(RETAIN, &true)?.is_some())
+        let answer: Option<()> = match self.must_win {
+            true => self.ask_named(RETAIN, &true)?,
+            false => self.ask_named(RETAIN, &StampWait { timeout: self.stamp_timeout })?,
+        };
+        Ok(answer.is_some())
+    }
+
+    /// Sets how retained sends wait for the cluster's highest stamp. If they `must_win`, the caller
+    /// must limit that wait. Otherwise they go ahead after `timeout` or the discovery time, unless
+    /// the node runs release 0.1.3. Not a stable API.
+    #[doc(hidden)]
+    pub fn set_stamp_wait(
+        &mut self,
+        must_win: bool,
+        timeout: Option<Duration>,
+    ) -> Result<(), Error> {
+        self.must_win = must_win || self.was_unordered()?.is_none();
+        self.stamp_timeout = timeout;
+        Ok(())
+    }
+
+    /// Returns whether this connection has set a value without the cluster's highest stamp, or
+    /// `None` before release 0.1.4. Not a stable API.
+    #[doc(hidden)]
+    pub fn was_unordered(&mut self) -> Result<Option<bool>, Error> {
+        self.ask_named(WAS_UNORDERED, &())
+    }
+
+    /// Returns what the node is waiting for, if it has not caught up and its release says so. Not a
+    /// stable API.
+    #[doc(hidden)]
+    pub fn catch_up_wait(&mut self) -> Result<Option<String>, Error> {
+        Ok(self.ask_named::<Option<String>>(CATCH_UP_WAIT, &())?.flatten())
     }
 
     /// Returns whether the node holds retained sends, because it has yet to learn the cluster's
-    /// highest stamp. The caller must limit that wait. Not a stable API.
+    /// highest stamp. Not a stable API.
     #[doc(hidden)]
     pub fn holds_retained(&mut self) -> Result<bool, Error> {
         Ok(self.ask_named(KNOWS_STAMPS, &())? == Some(false))

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Cursor, Holding, MessageId, Node, Refused, RetainError, StartAt, Topic, codec,
+    Cursor, Holding, MessageId, Monotonic, Node, Refused, RetainError, StartAt, Topic, codec,
 };
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
@@ -19,16 +19,20 @@ use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::payloads::{
     BATCH, CURSOR_SENDERS_MAX, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
-    PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, RETAIN, UNSAVED,
+    PayloadRequest, PayloadResponse, Permit, Permits, REPLICAS_WAIT_MAX, RETAIN, StampWait,
+    UNSAVED, WAS_UNORDERED,
 };
-use crate::control::{RESPONSE_BYTES_MAX, Request, Response, StorageFailure, Unanswered, frame};
+use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
 use crate::listener::timed;
 use crate::runtime::admission::Admitted;
+use crate::runtime::catch_up::{Goal, Outcome};
+use crate::runtime::clock;
 use crate::runtime::readers::RawBatch;
-use crate::runtime::{CATCH_UP_TIMEOUT, clock};
 
 /// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a retained send waits for the cluster's stamp before the client is asked to retry.
+const STAMP_STEP: Duration = Duration::from_secs(1);
 /// The permit timeout for a client whose protocol has no `Wait`. It gets [`Response::Busy`].
 const OLD_CLIENT_PERMIT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the consumer of a subscription may stall before it is disconnected.
@@ -79,8 +83,8 @@ pub(crate) trait PayloadService: Service {
     /// Returns a guard for which a stopping node waits briefly, or `None` if it is too late.
     fn exit_guard(&self) -> Option<Arc<crossbeam_channel::Sender<()>>>;
 
-    /// Waits briefly until the node may set retained values, and returns whether it may.
-    fn may_retain(&self) -> bool;
+    /// Waits up to `timeout` for the node to reach `goal`.
+    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<Outcome, Unanswered>;
 
     /// Submits a message. [`Refused::Full`] means that a slow peer is causing back-pressure.
     fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered>;
@@ -121,8 +125,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
     let mut unsaved: Vec<MessageId> = Vec::new();
     // Set by `RETAIN`, and applied only to the request that follows it.
     let mut retains_next = false;
-    // When to end the retries of a client that would wait for ever to set a retained value.
-    let (mut has_own_deadline, mut held_until) = (false, None);
+    let mut stamp = StampGate::default();
     // Held from the first send on, because the next one may already be on its way.
     let mut exit_guard = None;
     loop {
@@ -135,12 +138,11 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
         }
         let answered = match request {
             // This wait holds neither a permit nor a place in the queue, so it delays no other send.
-            request @ (PayloadRequest::SendTexts { .. } | PayloadRequest::Send { .. })
-                if retains && !service.may_retain() =>
-            {
-                let now = clock::monotonic();
-                let is_overdue = *held_until.get_or_insert(now + CATCH_UP_TIMEOUT) <= now;
-                Ok(not_caught_up(&request, is_overdue && !has_own_deadline))
+            PayloadRequest::Send { .. } if retains && !stamp.admits(service) => {
+                Ok(PayloadResponse::Wait)
+            }
+            PayloadRequest::SendTexts { .. } if retains && !stamp.admits(service) => {
+                Ok(PayloadResponse::SentTexts { ids: Vec::new(), refused: Some(Refused::Full) })
             }
             PayloadRequest::Seek(positions) if cursor.positions().len() < CURSOR_SENDERS_MAX => {
                 cursor.extend(positions);
@@ -178,8 +180,13 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
             }
             PayloadRequest::Named { name, fields } if name == RETAIN => {
-                (retains_next, has_own_deadline) = (true, fields.decode() == Some(true));
+                retains_next = true;
+                stamp.must_win = fields.decode() == Some(true);
+                stamp.wait = fields.decode().unwrap_or_default();
                 Ok(PayloadResponse::Named(Some(Fields::of(&()))))
+            }
+            PayloadRequest::Named { name, .. } if name == WAS_UNORDERED => {
+                Ok(PayloadResponse::Named(Some(Fields::of(&stamp.was_waived))))
             }
             PayloadRequest::Named { name, .. } if name == UNSAVED => {
                 Ok(PayloadResponse::Named(Some(Fields::of(&unsaved))))
@@ -227,16 +234,32 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
     }
 }
 
-/// The answer to a retained send that has to wait. The client repeats it, unless `is_final`.
-fn not_caught_up(request: &PayloadRequest, is_final: bool) -> PayloadResponse {
-    match request {
-        // This is the only refusal whose text a client of release 0.1.2 shows.
-        _ if is_final => {
-            let reason = "the node has not caught up with its cluster (this is not a disk error)";
-            PayloadResponse::StorageFailed(StorageFailure::new(reason.into(), Vec::new()))
+/// Holds a connection's retained sends until the node knows the cluster's highest stamp.
+#[derive(Default)]
+struct StampGate {
+    must_win: bool,
+    wait: StampWait,
+    first_offered: Option<Monotonic>,
+    was_waived: bool,
+}
+
+impl StampGate {
+    /// Waits briefly, and returns whether the send may go ahead. If not, the client repeats it.
+    fn admits(&mut self, service: &dyn PayloadService) -> bool {
+        let now = clock::monotonic();
+        let waited = now.since(*self.first_offered.get_or_insert(now));
+        let left = self.wait.timeout.map(|timeout| timeout.saturating_sub(waited));
+        // No retry is due near the end, where the client would time out instead.
+        let last_step = left.filter(|left| *left <= STAMP_STEP * 2);
+        let goal = if self.must_win { Goal::KnowsStamps } else { Goal::MayRetain };
+        match service.wait_for(goal, last_step.unwrap_or(STAMP_STEP)) {
+            Ok(Outcome::Reached) => true,
+            Ok(outcome) if outcome == Outcome::Waived || last_step.is_some() => {
+                self.was_waived = true;
+                true
+            }
+            _ => false,
         }
-        PayloadRequest::Send { .. } => PayloadResponse::Wait,
-        _ => PayloadResponse::SentTexts { ids: Vec::new(), refused: Some(Refused::Full) },
     }
 }
 

@@ -19,12 +19,15 @@ use crate::datagram::extension::{Extension, HEADS, Head, HeadsPage, StoreSummary
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
+use crate::report::delivery::Stamp;
 use crate::time::Monotonic;
 
 /// The most bytes of heads in a page, which then fits in one packet.
 const PAGE_BYTES_MAX: usize = 1_000;
 /// The most bytes of a head, without its topic.
 const HEAD_BYTES_MAX: usize = 41;
+/// A pass ends after this many heads, because topics may change faster than their pages arrive.
+const PASS_HEADS_MAX: usize = 4_096;
 
 /// The state of the comparison with each neighbour, once either side has values.
 #[derive(Debug, Default)]
@@ -43,6 +46,20 @@ struct Peer {
     latest: u64,
     /// The summary of this node that the neighbour has dealt with.
     acknowledged: StoreSummary,
+    /// The node's values are at least as new as the neighbour's were at this version.
+    reached: u64,
+    pass: Pass,
+}
+
+/// One reading of all unsettled pages. It is a fixed mark for `reached`: while a topic keeps
+/// changing, every new reading finds that its latest value is still on its way.
+#[derive(Debug, Default)]
+struct Pass {
+    lacking: BTreeMap<String, Stamp>,
+    heads_read: usize,
+    /// The version up to which it has read, and whether that is its end.
+    up_to: u64,
+    is_complete: bool,
 }
 
 impl Heads {
@@ -50,10 +67,14 @@ impl Heads {
         self.0.remove(&node);
     }
 
-    /// Returns whether the node has dealt with the heads of `node` up to `version`, or else up to
-    /// the latest that it knows of.
-    pub(in crate::broadcast) fn is_settled(&self, node: NodeId, version: Option<u64>) -> bool {
-        self.0.get(&node).is_none_or(|peer| peer.settled >= version.unwrap_or(peer.latest))
+    /// Returns the latest version of a neighbour's heads that the node knows of.
+    pub(in crate::broadcast) fn latest(&self, node: NodeId) -> u64 {
+        self.0.get(&node).map_or(0, |peer| peer.latest)
+    }
+
+    /// Returns whether the node has dealt with the heads that a neighbour had at `version`.
+    pub(in crate::broadcast) fn has_reached(&self, node: NodeId, version: u64) -> bool {
+        self.0.get(&node).is_none_or(|peer| peer.reached >= version)
     }
 
     /// Sends a neighbour the summary of the store, unless it has that.
@@ -81,13 +102,16 @@ impl Heads {
             cx.store.ledger.on_peer_overflow();
         }
         let peer = self.0.entry(from).or_default();
-        peer.latest = theirs.version;
+        peer.latest = peer.latest.max(theirs.version);
+        peer.end_pass(cx.store);
         if theirs.fingerprint == cx.store.summary().fingerprint {
             (peer.settled, peer.lacking) = (theirs.version, None);
         }
         let (after, due) = peer.requested.unwrap_or((peer.settled, cx.fx.now));
         if peer.settled >= theirs.version {
             peer.requested = None;
+            peer.reached = peer.settled;
+            peer.pass = Pass::default();
             cx.fx.send_repair(from, &Extension::StoreAck(theirs));
         } else if due <= cx.fx.now {
             peer.request(cx.fx, from, after);
@@ -108,11 +132,22 @@ impl Heads {
             return overdue;
         }
         let (mut is_lacking, now, limits) = (false, cx.fx.now, &cx.fx.config.limits);
+        let is_in_pass = !peer.pass.is_complete && page.after <= peer.pass.up_to.max(peer.settled);
+        if is_in_pass {
+            peer.pass.heads_read += page.heads.len();
+            peer.pass.up_to = page.up_to;
+            peer.pass.is_complete = !page.has_more || peer.pass.heads_read >= PASS_HEADS_MAX;
+        }
         for head @ Head { topic, stamp, .. } in &page.heads {
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
             }
             let can_fetch = cx.store.can_fetch(head, limits);
+            if !can_fetch {
+                peer.pass.lacking.remove(topic);
+            } else if is_in_pass {
+                peer.pass.lacking.entry(topic.clone()).or_insert(*stamp);
+            }
             let is_first = can_fetch && !is_lacking && page.after == peer.settled;
             if is_first && peer.lacking.is_none_or(|(id, _)| id != stamp.id) {
                 peer.lacking = Some((stamp.id, now));
@@ -142,11 +177,26 @@ impl Heads {
         if page.has_more && page.up_to > page.after {
             peer.request(cx.fx, from, page.up_to);
         }
+        peer.end_pass(cx.store);
         overdue
     }
 }
 
 impl Peer {
+    /// Ends the pass if all its values, or newer ones, have arrived.
+    fn end_pass(&mut self, store: &Store) {
+        let is_lacking = |(topic, stamp): (&String, &Stamp)| store.lacks_value(topic, *stamp);
+        if self.pass.is_complete && !self.pass.lacking.iter().any(is_lacking) {
+            self.reached = self.reached.max(std::mem::take(&mut self.pass).up_to);
+            if self.settled < self.reached {
+                self.settled = self.reached;
+                self.lacking = None;
+            }
+            // The next pass has to begin with the first unsettled page.
+            self.requested.take_if(|(after, _)| *after != self.settled);
+        }
+    }
+
     fn request(&mut self, fx: &mut Effects, to: NodeId, after: u64) {
         self.requested = Some((after, fx.now + fx.config.timing.listing_timeout));
         fx.send_repair(to, &Extension::WantHeads(after));

@@ -74,7 +74,7 @@ impl Broadcast {
             }
             TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
-        self.release_orphans(fx);
+        self.release_orphans();
     }
 
     /// Handles a manifest that came with a `copy`, or alone as an announcement.
@@ -108,7 +108,7 @@ impl Broadcast {
         let is_accepted =
             downloads.on_manifest(fx, &self.links, from, (id, manifest), copy, is_requested);
         if is_accepted && copy.is_some() {
-            self.release_orphans(fx);
+            self.release_orphans();
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
@@ -209,13 +209,12 @@ impl Broadcast {
     }
 
     /// Ends the downloads that have no source left, so that repair and anti-entropy find new ones.
-    pub(super) fn release_orphans(&mut self, fx: &Effects) {
+    pub(super) fn release_orphans(&mut self) {
         let Some(downloads) = &mut self.downloads else { return };
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
             self.anti_entropy.forget_agreements();
-            self.catch_up.compare_again(fx.now);
         }
     }
 

@@ -65,10 +65,17 @@ impl Gaps {
 }
 
 impl Ledger {
-    /// Returns whether a missing message has neither arrived nor become a gap yet.
-    pub(crate) fn awaits_any(&self) -> bool {
-        let mut timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
-        timers.any(|timer| self.entry(timer.origin).is_some_and(|entry| entry.awaits_any()))
+    /// Returns the highest id of each sender that may have awaited messages.
+    pub(crate) fn last_awaited(&self) -> Vec<MessageId> {
+        let origins = self.gaps.iter().flat_map(|gaps| &gaps.timers).map(|timer| timer.origin);
+        origins
+            .filter_map(|origin| Some(MessageId { origin, sequence: self.entry(origin)?.highest }))
+            .collect()
+    }
+
+    /// Returns whether this message or an earlier one of its sender is awaited.
+    pub(crate) fn awaits_up_to(&self, id: MessageId) -> bool {
+        self.awaited(id.origin, 1, id.sequence).next().is_some()
     }
 
     /// Returns when the oldest running gap timer started.

@@ -127,10 +127,15 @@ impl Repair {
         offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
     }
 
-    /// Returns the last id of each range that is requested or on offer.
-    pub(crate) fn last_fetching(&self) -> impl Iterator<Item = MessageId> {
+    /// Returns the ids that are on offer or requested.
+    pub(crate) fn fetching(&self) -> impl Iterator<Item = IdRange> {
         let offers = self.sources.values().flat_map(|peer| peer.offers.ids().iter());
-        offers.filter_map(|range| range.last_id()).chain(self.wanted.keys().copied())
+        offers.chain(self.wanted.keys().rev().copied().map(IdRange::one))
+    }
+
+    pub(in crate::broadcast) fn is_fetching(&self, id: MessageId) -> bool {
+        self.wanted.contains_key(&id)
+            || self.sources.values().any(|peer| peer.offers.ids().contains(id))
     }
 
     /// Forgets a source. Returns whether `node` was one.

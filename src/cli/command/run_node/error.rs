@@ -1,5 +1,7 @@
 //! Explains why a node cannot start, or did not stop cleanly.
 
+use std::path::Path;
+
 use gossip_node::{ShutdownError, SpawnError, StorageError, runtime};
 use gossip_protocol::NodeId;
 
@@ -47,7 +49,19 @@ fn unusable_directory(error: &StorageError) -> Error {
     Error::usage(CANNOT_RUN, why, next)
 }
 
-pub(super) fn stopped(error: &ShutdownError, why: String) -> Error {
+pub(super) fn stopped(error: &ShutdownError, why: String, data_dir: Option<&Path>) -> Error {
+    if let (ShutdownError::NumberTaken(addr), Some(path)) = (error, data_dir) {
+        return Error::failed(
+            "the node stopped",
+            format!(
+                "{}; the number is saved in data directory {}",
+                runtime::Error::NumberTaken(*addr),
+                path.display()
+            ),
+            "start with an empty directory, and no node number or another one; a copied directory \
+             works only after the other node has stopped",
+        );
+    }
     match error {
         ShutdownError::NumberTaken(addr) => runtime::Error::NumberTaken(*addr).into(),
         ShutdownError::Undelivered(_) => Error::failed(

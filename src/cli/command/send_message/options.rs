@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use gossip_node::runtime::UNORDERED_WRITE;
 use gossip_protocol::{NodeId, Topic};
 
-use crate::cli::Error;
 use crate::cli::args::{self, timeout};
+use crate::cli::{Error, output};
 use crate::network::{Client, Record};
 
 #[derive(Debug, clap::Args)]
@@ -23,7 +24,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
     /// Fail unless accepted and confirmed in this time [default: 10s to confirm, 40s for the node
-    /// to catch up with --retain, otherwise none]
+    /// to catch up with --retain --replicas, otherwise none]
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     pub(super) timeout: Option<Duration>,
 }
@@ -38,6 +39,12 @@ impl Options {
         Ok(())
     }
 
+    /// Prints and returns a warning if the client has set a value without the cluster's stamp.
+    pub(super) fn warn_if_unordered(&self, client: &mut Client) -> Option<&'static str> {
+        let is_unordered = self.retain && matches!(client.was_unordered(), Ok(Some(true)));
+        is_unordered.then_some(UNORDERED_WRITE).inspect(|warning| output::warn(warning))
+    }
+
     /// Connects to a node, and fails if its release lacks one of the options.
     pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<Client, Error> {
         let mut client = record.client(node)?;
@@ -47,7 +54,11 @@ impl Options {
         if client.supports_any_payload() {
             used.clear();
         }
-        if self.retain && !client.retain().map_err(|error| Error::no_answer(node, &error))? {
+        let mut retain = || {
+            client.set_stamp_wait(self.replicas.is_some(), self.timeout)?;
+            client.retain()
+        };
+        if self.retain && !retain().map_err(|error| Error::no_answer(node, &error))? {
             used.push("--retain");
         }
         if !used.is_empty() {

@@ -69,6 +69,7 @@ struct Sending<'a> {
     node: NodeId,
     limit: Limit,
     wait_note: WaitNote,
+    warning: Option<&'static str>,
     options: &'a Options,
     interrupt: &'a Interrupt,
     progress: Progress,
@@ -102,6 +103,7 @@ pub(super) fn run(
         node,
         limit,
         wait_note: WaitNote::default(),
+        warning: None,
         options,
         interrupt: &interrupt,
         progress: Progress::of_messages(),
@@ -113,7 +115,8 @@ pub(super) fn run(
         replicas: None,
     };
     let result = sending.send_all(&mut client, &batches);
-    let Sending { node, progress, count, first, last, replicas, unknown_lines, .. } = sending;
+    let Sending { node, progress, count, first, last, replicas, unknown_lines, warning, .. } =
+        sending;
     let took = progress.time();
     drop(progress);
     let seconds = took.as_secs_f64();
@@ -130,6 +133,7 @@ pub(super) fn run(
             last: last.map(|id| id.to_string()),
             elapsed_us: time::micros(took),
             rate,
+            warning,
             replicas,
             unknown_lines: unknown_lines.clone(),
         })?;
@@ -340,6 +344,9 @@ impl Sending<'_> {
         began: Monotonic,
     ) -> Result<(), Error> {
         let Self { ref record, node, options, interrupt, .. } = *self;
+        if !ids.is_empty() {
+            self.warning = self.warning.or_else(|| options.warn_if_unordered(client));
+        }
         let wait = replicas::Wait { record, node, options, interrupt };
         let confirmation = wait.confirm(client, ids, began);
         let printed = self.note(ids);

@@ -12,7 +12,7 @@ use crate::network::Record;
 #[derive(Debug, Default)]
 pub(super) struct WaitNote {
     last: String,
-    /// Whether a retained message waits because the node has not caught up.
+    /// Whether a retained message waits for as long as the node has not caught up.
     is_catching_up: bool,
 }
 
@@ -25,7 +25,7 @@ impl WaitNote {
         options: &Options,
         began: Monotonic,
     ) -> bool {
-        self.show(record, node, options.retain);
+        self.show(record, node, options);
         let timeout = options.timeout.or(self.is_catching_up.then_some(CATCH_UP_TIMEOUT));
         timeout.is_none_or(|timeout| clock::monotonic().since(began) < timeout)
     }
@@ -35,13 +35,15 @@ impl WaitNote {
         if self.is_catching_up { error::not_caught_up(node, what) } else { error::held(node, what) }
     }
 
-    fn show(&mut self, record: &Record, node: NodeId, retains: bool) {
+    fn show(&mut self, record: &Record, node: NodeId, options: &Options) {
         // The sending connection is in the middle of a request.
         let Ok(mut client) = record.client(node) else { return };
-        self.is_catching_up = retains && client.holds_retained().unwrap_or(false);
+        let lacks_stamp = options.retain && client.holds_retained().unwrap_or(false);
+        self.is_catching_up = lacks_stamp
+            && (options.replicas.is_some() || matches!(client.was_unordered(), Ok(None)));
         let Ok(Some(status)) = client.transport_status() else { return };
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
-        let text = if self.is_catching_up {
+        let text = if lacks_stamp {
             format!("waiting for node {node} to catch up with its cluster")
         } else if !slow.is_empty() {
             format!("waiting for {} to catch up (--slow-peers wait)", render::nodes_text(&slow))

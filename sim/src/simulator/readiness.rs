@@ -1,0 +1,57 @@
+//! Checks that a node is caught up when it should be, and only then.
+
+use gossip_protocol::{Connectivity, MessageId};
+
+use super::Simulation;
+use super::member::Member;
+
+impl Simulation {
+    /// Describes a node with neighbours that is not caught up, or is so below its minimum of members.
+    pub(crate) fn wrong_connectivity(&self) -> Option<String> {
+        self.living().into_iter().find_map(|me| {
+            let node = self.node(me).filter(|_| !self.neighbours(me).is_empty())?;
+            let members_min = node.options().min_members;
+            let has_members = members_min <= 1 || self.component(me).len() >= members_min;
+            match (node.catch_up_wait(), has_members) {
+                (Some(wait), true) => Some(format!("node {me} has not caught up, and is {wait}")),
+                (None, false) => Some(format!("node {me} is caught up with too few members")),
+                _ => None,
+            }
+        })
+    }
+
+    /// Checks a member after a step. If it has just caught up, it must have all that one of its
+    /// neighbours has held since `behind_since`, which this keeps up to date.
+    pub(super) fn check_caught_up(
+        &self,
+        member: &Member,
+        behind_since: &mut Option<u64>,
+    ) -> Result<(), String> {
+        let Some(node) = &member.node else { return Ok(()) };
+        if node.connectivity() != Connectivity::CaughtUp {
+            behind_since.get_or_insert(self.at);
+            return Ok(());
+        }
+        let Some(since) = behind_since.take() else { return Ok(()) };
+        let observed = &self.checker.observed;
+        let lacks_of = |peer: &Member| {
+            let is_owed = |id: &MessageId| {
+                observed.stored_at(peer, *id).is_some_and(|at| at < since)
+                    && peer.node.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
+            };
+            // What it has restored or refused was not stored since its start.
+            let is_lacking =
+                |id: &MessageId| observed.stored_at(member, *id).is_none() && !node.knows(*id);
+            self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
+        };
+        let neighbours = self.neighbours(member.id.0).into_iter();
+        let lacking: Option<Vec<_>> =
+            neighbours.map(|peer| lacks_of(self.members.get(peer as usize - 1)?)).collect();
+        match lacking.as_deref() {
+            Some([id, ..]) if self.config.spreading.repair => {
+                Err(format!("is caught up too early, without {id}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
