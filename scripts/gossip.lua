@@ -570,6 +570,7 @@ local queries = {
   [3] = "message ids",
   [4] = "transport",
   [5] = "a payload's length",
+  [10] = "catching up",
 }
 
 -- The outcomes of a query, by number.
@@ -598,26 +599,29 @@ local outcomes = {
   [2] = { name = "unreachable", says = function() return "unreachable" end },
 }
 
-local outcome = {
-  declare = function(abbr, name)
-    local names = {}
-    for number, described in pairs(outcomes) do
-      names[number] = label(described.name)
-      if described.body then described.body.declare(abbr .. "." .. described.name, described.name) end
-    end
-    fields[abbr] = ProtoField.uint32(abbr, label(name), base.DEC, names)
-  end,
-  read = function(part, reader)
-    part.number = read(u32, reader)
-    part.described = outcomes[part.number.value]
-    if not part.described then refuse("an unknown outcome %d", part.number.value) end
-    part.body = part.described.body and read(part.described.body, reader)
-  end,
-  show = function(part, tree, tvb, abbr)
-    u32.show(part.number, tree, tvb, abbr)
-    if part.body then part.body.kind.show(part.body, tree, tvb, abbr .. "." .. part.described.name) end
-  end,
-}
+-- An enum: a number, and the body of that variant.
+local function one_of(noun, variants)
+  return {
+    declare = function(abbr, name)
+      local names = {}
+      for number, described in pairs(variants) do
+        names[number] = label(described.name)
+        if described.body then described.body.declare(abbr .. "." .. described.name, described.name) end
+      end
+      fields[abbr] = ProtoField.uint32(abbr, label(name), base.DEC, names)
+    end,
+    read = function(part, reader)
+      part.number = read(u32, reader)
+      part.described = variants[part.number.value]
+      if not part.described then refuse("an unknown %s %d", noun, part.number.value) end
+      part.body = part.described.body and read(part.described.body, reader)
+    end,
+    show = function(part, tree, tvb, abbr)
+      u32.show(part.number, tree, tvb, abbr)
+      if part.body then part.body.kind.show(part.body, tree, tvb, abbr .. "." .. part.described.name) end
+    end,
+  }
+end
 
 local function has_bit(number, bit)
   return math.floor(number / 2 ^ bit) % 2 == 1
@@ -947,7 +951,7 @@ local extensions = {
     { "route", list(u32) },
     { "survey", u64 },
     { "sent_at", u64 },
-    { "outcome", outcome },
+    { "outcome", one_of("outcome", outcomes) },
   }, function(e)
     return ("responds (%s): %s"):format(route_text(e.route), e.outcome.described.says(e.outcome.body))
   end, function(e) check_route(e.route) end),
@@ -1109,6 +1113,14 @@ local extensions = {
   end),
   [36] = extension_kind("overdue", { { "token", hash }, { "head", list(topic_head) } }, function(e)
     return "reports as overdue: " .. enumerated(e.head, "nothing")
+  end),
+  [37] = extension_kind("fetching", {
+    { "entry", list(struct({
+      { "age_ms", u64 },
+      { "item", one_of("item", { [0] = { name = "member", body = u32 }, { name = "messages", body = id_range } }) },
+    })) },
+  }, function(e) return "is fetching " .. counted(e.entry.count, "item") end, function(e)
+    if e.entry.count > 24 then refuse("%d items", e.entry.count) end
   end),
 }
 

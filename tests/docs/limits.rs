@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{ConfigError, Limits, Statistics, Timing};
+use gossip_protocol::{ConfigError, Limits, NodeOptions, Statistics, Timing};
 use schemars::{JsonSchema, schema_for};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -63,6 +63,21 @@ fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
     defaults.as_object().unwrap().iter().map(setting).collect()
 }
 
+/// One option of `--timing` is a field of `NodeOptions`.
+fn timings() -> Vec<Setting> {
+    let mut timings = settings::<Timing>();
+    timings.push(Setting {
+        field: "discovery_time".into(),
+        default: format_value(&json!(NodeOptions::default().discovery_time)),
+        counter: None,
+        description:
+            "How long [a new cluster waits](delivery.md#the-wait-of-a-new-cluster) for running \
+                      members to find it. At most 1h."
+                .into(),
+    });
+    timings
+}
+
 /// The smallest value of a limit that a single node accepts, with all others at their defaults.
 fn minimum(field: &str) -> u64 {
     let mut limits = json!(Limits::default());
@@ -77,7 +92,7 @@ fn minimum(field: &str) -> u64 {
 
 #[test]
 fn tables_are_up_to_date() {
-    let (limits, timing) = (settings::<Limits>(), settings::<Timing>());
+    let (limits, timing) = (settings::<Limits>(), timings());
     // Descriptions refer to other options by field name, but the page is about the command line.
     let describe = |setting: &Setting| {
         limits.iter().chain(&timing).fold(setting.description.clone(), |text, other| {
@@ -115,7 +130,7 @@ fn tables_are_up_to_date() {
 #[test]
 fn help_lists_every_option() {
     let help = Lab::new().ok("help limits");
-    for setting in settings::<Limits>().into_iter().chain(settings::<Timing>()) {
+    for setting in settings::<Limits>().into_iter().chain(timings()) {
         let mut expected = vec![setting.name(), setting.default.replace(',', "")];
         expected.extend(setting.counter);
         assert!(

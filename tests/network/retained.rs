@@ -155,7 +155,7 @@ fn retained_sends_wait_for_the_cluster() {
     fs::write(lab.directory().join("large"), vec![0xff; 100_000]).unwrap();
     fs::write(lab.directory().join("lines"), "x\n").unwrap();
     let hasty = ["x", "--clear", "--file large", "-"].map(|what| {
-        let line = format!("send-message 2 --topic a --retain --timeout 1ms {what}");
+        let line = format!("send-message 2 --topic a --retain --replicas 1 --timeout 1ms {what}");
         let stdin = fs::File::open(lab.directory().join("lines")).unwrap();
         lab.command(&line).stdin(stdin).spawn().unwrap()
     });
@@ -170,6 +170,31 @@ fn retained_sends_wait_for_the_cluster() {
     finish(patient.child).ok("the waiting send");
     lab.ok("check-node 2 --caught-up --timeout 60s");
     assert_eq!(listed_texts(&lab.json("get-retained 2")), ["red"]);
+}
+
+/// The first two sends end their own waits, and the discovery time ends that of the third.
+#[test]
+fn first_host_sets_values_with_a_warning() {
+    for (discovery, timeout) in [("1h", "--timeout 1ms"), ("1h", "--timeout 2001ms"), ("1ms", "")] {
+        let lab = Lab::new();
+        lab.ok("new-key my.key");
+        let seed = format!("127.0.0.1:{}", lab.ports_origin() + 1);
+        let _node = Background::node(
+            &lab,
+            2,
+            &format!("2 --join {seed} --timing discovery-time={discovery}"),
+        );
+        let run = lab.run(&format!("send-message 2 --topic a --retain red --json {timeout}"));
+        let warning = parse(&run.stdout)["warning"].clone();
+        assert!(run.code == Some(0) && warning.is_string(), "{run:?}");
+        lab.fails("get-retained 2 --timeout 1ms");
+        crate::harness::wait_for("the silent seed to be named", || {
+            lab.run("check-node 2 --caught-up").stderr.contains(&seed)
+        });
+        let status = parse(&lab.run("status --json").stdout);
+        let reason = &status["networks"][0]["not_caught_up"][0]["reason"];
+        assert!(reason.as_str().unwrap().contains(&seed), "{status}");
+    }
 }
 
 /// Both nodes restart. Of the follower's two values, one is gone and one is unknown.

@@ -338,6 +338,7 @@ const CAUGHT_UP: &str = "17 1c 15 05 fd16cd853dfe9c9717 01 fd5b02216019416905 00
 const SOUGHT: &str = "17 21 06 07 01 08 01 01 00";
 const HELD: &str = "17 22 06 07 01 08 01 01 00";
 const COMING: &str = "17 23 06 07 01 08 01 01 00";
+const FETCHING: &str = "17 25 0a 02 00 00 07 05 01 08 01 01 00";
 const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04";
 
 /// Node 9's first message.
@@ -426,6 +427,7 @@ const ALL: [&str; 75] = [
     HELD,
     COMING,
     OVERDUE,
+    FETCHING,
 ];
 
 pub(crate) mod examples_shown;

@@ -140,19 +140,14 @@ fn value_above_the_limit_is_unknown() {
 
 /// The seed's clock is an hour ahead, so a value that the joiner stamped by itself would lose.
 #[test]
-fn value_set_after_a_start_wins_or_is_not_sent() {
+fn value_set_after_a_start_waits_for_the_stamp() {
     let seed = builder().clock_skew_secs(3_600).spawn().unwrap();
     seed.send_retained("a", "old").unwrap();
     mute(&seed);
-    let joiner = builder().join([seed.local_addr()]).spawn().unwrap();
-    for result in [
-        joiner.wait_caught_up(SHORT_WAIT),
-        joiner.send_retained_timeout("a", "hasty", Duration::ZERO).map(drop),
-        joiner.clear_retained_timeout("a", Duration::ZERO).map(drop),
-    ] {
-        assert!(matches!(result, Err(Error::NotCaughtUp)), "{result:?}");
-    }
-    assert_eq!(joiner.send("", "ordinary").unwrap().sequence, 1);
+    let joiner = builder().join([seed.local_addr()]).discovery_time(TIMEOUT).spawn().unwrap();
+    assert!(matches!(joiner.wait_caught_up(SHORT_WAIT), Err(Error::NotCaughtUp)));
+    joiner.send_retained_timeout("a", "hasty", Duration::ZERO).unwrap();
+    joiner.clear_retained_timeout("a", Duration::ZERO).unwrap();
     seed.set_faults(Vec::new()).unwrap();
     joiner.send_retained("a", "new").unwrap();
     joiner.wait_caught_up(TIMEOUT).unwrap();
@@ -175,4 +170,12 @@ fn older_value_follows_only_the_clearing_of_a_lost_one() {
     let mut cleared = new;
     cleared.payload.clear();
     assert_eq!(items, [cleared, old].map(Item::Message));
+}
+
+#[test]
+fn node_on_port_0_does_not_wait_to_be_found() {
+    let node = builder().discovery_time(Duration::MAX).spawn().unwrap();
+    node.wait_caught_up(Duration::ZERO).unwrap();
+    node.send_retained("a", "x").unwrap();
+    assert_eq!(values(&node), [("a".into(), b"x".into())]);
 }

@@ -12,9 +12,9 @@ use crate::config::ClusterOptions;
 use crate::datagram::codec;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
-    CatchingUp, CaughtUp, ClockReading, CustomSignal, Dated, Envelope, Extension, Head, HeadsPage,
-    Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request, Response,
-    SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Verdict,
+    CatchingUp, CaughtUp, ClockReading, CustomSignal, Dated, Envelope, Extension, Fetching, Head,
+    HeadsPage, Lacked, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request,
+    Response, SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
@@ -110,7 +110,14 @@ impl Input<'_> {
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(20) {
+        let extension = match self.below(21) {
+            20 => Extension::Fetching(self.several(3, |input| {
+                let item = match input.flag() {
+                    true => Lacked::Messages(input.range()),
+                    false => Lacked::Member(NodeId(input.skewed_u32())),
+                };
+                Fetching { age_ms: input.skewed_u64(), item }
+            })),
             18 | 19 => {
                 let step = match self.below(4) {
                     0 => SearchStep::Sought(self.several(3, Self::range)),

@@ -239,6 +239,7 @@ fn skips_same_extensions_as_node() {
         "gossip.held",
         "gossip.coming",
         "gossip.overdue",
+        "gossip.fetching",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

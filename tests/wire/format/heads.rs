@@ -77,3 +77,22 @@ fn frames_require_the_feature_bit() {
         assert_eq!(sent.iter().any(needs_bit), is_sent, "{reply}");
     }
 }
+
+/// The node keeps no member table, so it lacks only the message.
+#[test]
+fn hearsay_is_passed_on_if_the_node_lacks_it_too() {
+    for has_message in [false, true] {
+        let mut fixture = Fixture::with_unknown_features();
+        fixture.feed(8, CAPABILITIES);
+        fixture.feed(10, CAPABILITIES);
+        if has_message {
+            fixture.feed(8, RUMOR);
+        }
+        let names_message = |(to, frame): &Sent| {
+            *to == addr(10)
+                && frame.starts_with(&hex("17 25 07 01"))
+                && frame.ends_with(&hex("01 08 01 01 00"))
+        };
+        assert_eq!(fixture.feed(8, FETCHING).iter().any(names_message), !has_message);
+    }
+}

@@ -241,3 +241,12 @@ fn decodes_peer_names() {
     let result = decoded(Query::PeerNames, "09", &answer).result;
     assert_eq!(result, QueryResult::PeerNames(vec![(NodeId(7), "h5".into())]));
 }
+
+#[test]
+fn decodes_what_a_member_waits_for() {
+    let answer = [member_info(), hex("0a 01 02 68 35")].concat();
+    assert_eq!(
+        decoded(Query::CatchUp, "0a", &answer).result,
+        QueryResult::CatchUp(Some("h5".into()))
+    );
+}

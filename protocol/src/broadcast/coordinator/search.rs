@@ -94,9 +94,9 @@ fn one_packet(lists: impl Iterator<Item: Iterator<Item = IdRange>>) -> Vec<IdRan
 }
 
 impl Broadcast {
-    /// Returns when the next round is due. The strategy gets its own time to deliver a message first.
+    /// Returns when the next round is due.
     pub(super) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
-        let first = self.store.ledger.waiting_since()? + self.strategy.max_delay();
+        let first = self.store.ledger.waiting_since()?;
         let searched_at = self.search.as_ref().map_or(Monotonic(0), |search| search.searched_at);
         Some(searched_at.max(first) + self.round(self.gap_timeout(fx)))
     }
@@ -128,6 +128,7 @@ impl Broadcast {
 
     /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
     fn search_awaited(&mut self, fx: &mut Effects, round: Duration, could_ask: bool) {
+        // The strategy gets its own time to deliver a message first.
         let mut timed = self.store.ledger.timed_ranges(fx.now - round - self.strategy.max_delay());
         self.search.get_or_insert_default().searched_at = fx.now;
         timed.retain(|range| {

@@ -4,9 +4,9 @@
 //! their messages if they turn up.
 //!
 //! **The timeout runs only while nobody can supply the message.** Each sender with awaited messages
-//! has one timer. When it expires, the messages that were awaited at its start are given up, as far
-//! as the first one that was *supplied* meanwhile: some node showed that it can still be had. If
-//! that leaves nothing to give up, the timer starts again at once.
+//! has one timer of half the timeout. The messages that were awaited at its start are *quiet*, as far
+//! as the first one that was *supplied* meanwhile: some node showed that it can still be had. Those
+//! that are quiet twice in a row are given up. If none is quiet, the timer starts again at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -41,6 +41,8 @@ pub(super) struct Timer {
     started: Monotonic,
     /// The highest sequence number that was known to exist at the start.
     pub(super) up_to: u64,
+    /// The last sequence number that was quiet during the previous timer.
+    was_quiet: u64,
     /// The lowest sequence number that was awaited then, and since when it has made no progress.
     first: u64,
     stalled_since: Monotonic,
@@ -83,10 +85,13 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
-    /// Returns the ids that the timers cover, if they started by `latest`.
+    /// Returns the ids that the timers cover, if they started by `latest` or follow a quiet one.
     pub(crate) fn timed_ranges(&self, latest: Monotonic) -> Vec<IdRange> {
         let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
-        timers.take_while(|timer| timer.started <= latest).map(Timer::ids).collect()
+        timers
+            .filter(|timer| timer.started <= latest || timer.first <= timer.was_quiet)
+            .map(Timer::ids)
+            .collect()
     }
 
     /// Returns the awaited ids in `range` that precede the first supplied one.
@@ -126,13 +131,18 @@ impl Ledger {
             if now.since(stalled_since) >= stall_max && !self.known().contains(id) {
                 self.gaps.get_or_insert_default().supplied.remove(&origin);
             }
-            if now < timer.started + timeout && self.unsupplied(timer.ids()).next().is_some() {
+            if now < timer.started + timeout / 2 && self.unsupplied(timer.ids()).next().is_some() {
                 return true;
             }
             let supplied = self.gaps.get_or_insert_default().supplied.remove(&origin);
-            self.give_up(origin, supplied.map_or(up_to, |sequence| up_to.min(sequence - 1)));
-            if let Some(next) = self.start_timer(now, origin).filter(|next| next.first == first) {
-                next.stalled_since = stalled_since;
+            let quiet = supplied.map_or(up_to, |sequence| up_to.min(sequence - 1));
+            let ran_both_halves = now >= timer.started + timeout;
+            self.give_up(origin, if ran_both_halves { quiet } else { quiet.min(timer.was_quiet) });
+            if let Some(next) = self.start_timer(now, origin) {
+                next.was_quiet = quiet;
+                if next.first == first {
+                    next.stalled_since = stalled_since;
+                }
             }
             false
         });
@@ -146,8 +156,14 @@ impl Ledger {
         let first = self.awaited(origin, 1, u64::MAX).next().map(|range| range.first);
         let entry = self.entries.get_mut(origin)?;
         entry.has_timer = first.is_some();
-        let timer =
-            Timer { origin, started, up_to: entry.highest, first: first?, stalled_since: started };
+        let timer = Timer {
+            origin,
+            started,
+            up_to: entry.highest,
+            was_quiet: 0,
+            first: first?,
+            stalled_since: started,
+        };
         let timers = &mut self.gaps.get_or_insert_default().timers;
         timers.push_back(timer);
         timers.back_mut()
