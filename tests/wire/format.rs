@@ -351,7 +351,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 75] = [
+const ALL: [&str; 76] = [
     RUMOR,
     RELAYED,
     REPAIRED,

@@ -197,6 +197,12 @@ impl<I: Items> Attempt<I> {
         (mark.at >= self.compares_from(node)?).then_some(&mark.items)
     }
 
+    pub(super) fn marks_mut(&mut self) -> impl Iterator<Item = &mut I> {
+        self.neighbours
+            .values_mut()
+            .filter_map(|neighbour| Some(&mut neighbour.mark.as_mut()?.items))
+    }
+
     pub(super) fn neighbours(&self) -> impl Iterator<Item = NodeId> {
         self.neighbours.keys().copied()
     }
@@ -264,8 +270,7 @@ impl<I: Items> Attempt<I> {
         if self.vouchers().next().is_some() {
             self.on_lead(now);
         }
-        let marks = self.neighbours.values_mut().flat_map(|neighbour| &mut neighbour.mark);
-        marks.for_each(|mark| holdings.trim(&mut mark.items));
+        self.marks_mut().for_each(|mark| holdings.trim(mark));
         self.hearsay.retain(|item, at| now < *at + self.times.memory && holdings.lacks(*item));
     }
 }

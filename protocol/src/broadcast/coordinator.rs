@@ -220,6 +220,9 @@ impl Broadcast {
             self.store.ledger.expect(fx.now, &abandoned);
             self.anti_entropy.on_abandoned();
         }
+        if !self.catch_up.is_done() && !self.store.ledger.fits(fx.config.limits.ledger_max()) {
+            self.prune_marks();
+        }
         let forgotten = self.store.ledger.make_room(fx.config.limits.ledger_max(), fx.me());
         fx.counters.senders_forgotten += forgotten as u64;
     }

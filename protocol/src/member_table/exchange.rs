@@ -63,6 +63,10 @@ pub(super) struct Peer {
     /// answer to a pull, and after this node has discarded its table.
     compare_when_idle: bool,
     last_pull: Option<Pull>,
+    /// When the latest pull was sent whose answer seems complete.
+    answered_pull: Option<Monotonic>,
+    /// The same, once the tables also had the same size. While tags keep changing, they are never equal.
+    synced_at: Option<Monotonic>,
 }
 
 /// A pull that this node sent to a peer.
@@ -182,6 +186,9 @@ impl MemberTable {
             is_first_fingerprint || peer.needs_fingerprint || addr != peer.sees_me_at;
         (peer.heard_at, peer.sees_me_at) = (Some(fx.now), addr);
 
+        if !is_peer_stale && their_count == own_count {
+            peer.synced_at = peer.answered_pull;
+        }
         let difference = theirs.hash ^ self.records.hash();
         peer.sent_hash.take_if(|_| difference != 0);
         if difference == 0 {
@@ -210,9 +217,11 @@ impl MemberTable {
         self.peers.values_mut().for_each(|peer| peer.matched_at = None);
     }
 
-    /// Whether the table has equalled that of `node` at `since` or later, or never can.
+    /// Whether the table has had all that `node` had at `since` or later, or never can.
     pub(crate) fn has_matched(&self, node: NodeId, since: Monotonic) -> bool {
-        let has_matched = |it: &Peer| it.matched_at >= Some(since) || it.has_table == Some(false);
+        let has_matched = |it: &Peer| {
+            it.matched_at.max(it.synced_at) >= Some(since) || it.has_table == Some(false)
+        };
         self.records.len() >= MEMBERS_MAX || self.peers.get(&node).is_some_and(has_matched)
     }
 
@@ -269,6 +278,15 @@ impl MemberTable {
             // lacks.
             self.pause_pulls(fx, from.node);
             self.settling_since = self.settling_since.map(|_| fx.now);
+        }
+        // A small batch has emptied the peer's queue, which had the answer by then.
+        let rtt = fx.sessions.likely_rtt(from.node).smoothed().unwrap_or_default();
+        if bytes.len() <= BATCH_BYTES_MAX / 2
+            && let Some(peer) = self.peers.get_mut(&from.node)
+            && let Some(pull) =
+                peer.last_pull.filter(|pull| pull.sent_at + PULL_PAUSE + rtt * 2 <= fx.now)
+        {
+            peer.answered_pull = Some(pull.sent_at);
         }
         for mut record in records {
             // A loopback address in a record means the sender's host, so translate it.

@@ -123,6 +123,14 @@ impl Node {
         until.filter(|until| self.fx.now < *until)
     }
 
+    /// Whether a node that took itself for the whole cluster has learned of others.
+    fn is_no_longer_alone(&self) -> bool {
+        let Self { fx, membership, broadcast, .. } = self;
+        broadcast.history.was_alone
+            && broadcast.catch_up.is_done()
+            && (broadcast.links.alive().next().is_some() || membership.is_cut_off(fx))
+    }
+
     fn reach(&self) -> Reach {
         let Self { fx, membership, broadcast, .. } = self;
         if self.lacks_members() || membership.is_cut_off(fx) {
@@ -141,11 +149,13 @@ impl Node {
         }
         let discovery = membership.discovery_time(fx);
         let memory = discovery.max(timing.summary_interval_max * MEMORY_HEARTBEATS);
+        // A node that was alone has waited already.
+        let discovery = discovery * u32::from(!broadcast.history.was_alone);
         Reach::Linked(Times { discovery, memory })
     }
 
     pub(super) fn update_catch_up(&mut self) {
-        if self.lacks_members() {
+        if self.lacks_members() || self.is_no_longer_alone() {
             self.broadcast.catch_up.restart();
         } else if self.broadcast.catch_up.is_done() {
             return;

@@ -357,7 +357,8 @@ impl Simulation {
         let Self { ref members, ref checker, ref out, .. } = *self;
         let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };
-        self.check_caught_up(member, &mut all.of(index).behind_since)?;
+        let Running { disk, behind_since, .. } = all.of(index);
+        self.check_caught_up(member, disk.is_used(), behind_since)?;
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             Holders::check_replicas(&checker.observed, member, id, count)?;

@@ -25,6 +25,7 @@ impl Simulation {
     pub(super) fn check_caught_up(
         &self,
         member: &Member,
+        has_disk: bool,
         behind_since: &mut Option<u64>,
     ) -> Result<(), String> {
         let Some(node) = &member.node else { return Ok(()) };
@@ -39,14 +40,21 @@ impl Simulation {
                 observed.stored_at(peer, *id).is_some_and(|at| at < since)
                     && peer.node.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
             };
-            // What it has restored or refused was not stored since its start.
-            let is_lacking =
-                |id: &MessageId| observed.stored_at(member, *id).is_none() && !node.knows(*id);
+            let is_lacking = |id: &MessageId| {
+                let may_be_restored = has_disk && observed.has_ever_stored(member, *id);
+                observed.stored_at(member, *id).is_none()
+                    && !may_be_restored
+                    && !self.may_refuse(member, *id)
+            };
             self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
         };
         let neighbours = self.neighbours(member.id.0).into_iter();
-        let lacking: Option<Vec<_>> =
-            neighbours.map(|peer| lacks_of(self.members.get(peer as usize - 1)?)).collect();
+        let peers = neighbours.filter_map(|peer| self.members.get(peer as usize - 1));
+        // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
+        let (fresh, others): (Vec<_>, Vec<_>) =
+            peers.partition(|peer| peer.node.as_ref().is_some_and(|node| !node.knows_stamps()));
+        let peers = if others.is_empty() { fresh } else { others };
+        let lacking: Option<Vec<_>> = peers.into_iter().map(lacks_of).collect();
         match lacking.as_deref() {
             Some([id, ..]) if self.config.spreading.repair => {
                 Err(format!("is caught up too early, without {id}"))

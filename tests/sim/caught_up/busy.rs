@@ -136,3 +136,32 @@ fn short_discovery_time_keeps_the_promise() {
     simulation.run_until(secs(3), millis(1), |now| is_caught_up(now, 1)).unwrap().unwrap();
     assert_eq!(values(&simulation, 1), values(&simulation, 2));
 }
+
+/// Node 2 has a value, and reaches the seed only after that has taken itself for the whole cluster.
+#[test]
+fn lone_seed_catches_up_when_it_is_found() {
+    let mut simulation = cluster(2, &[1], 1, FAR);
+    simulation.act(&Action::Partition(vec![(2, 2)]));
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.send_retained(2, &"a".parse().unwrap(), &vec![1; 1_000_000]).unwrap();
+    simulation.run_for(secs(10)).unwrap();
+    assert!(is_caught_up(&simulation, 1));
+    simulation.act(&Action::Heal);
+    let is_done = |now: &Simulation| is_caught_up(now, 1) && !now.neighbours(1).is_empty();
+    simulation.run_until(secs(6), millis(1), is_done).unwrap().unwrap();
+    assert_eq!(values(&simulation, 1), values(&simulation, 2));
+}
+
+#[test]
+fn changing_tags_do_not_move_the_mark() {
+    let simulation = &mut cluster(4, &[1], 1, FAR);
+    (1..=4).for_each(|node| simulation.start(node));
+    let change_tags = |simulation: &mut Simulation| {
+        for node in 1..=4 {
+            let tags = [("load".into(), format!("{:?}", simulation.elapsed()))].into();
+            simulation.ask(node, |node, _| node.replace_tags(tags)).unwrap().unwrap();
+        }
+        all_caught_up(simulation)
+    };
+    stream(simulation, None, secs(15), change_tags).unwrap();
+}

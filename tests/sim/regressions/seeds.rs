@@ -183,3 +183,9 @@ fn request_of_a_stalled_download_is_no_offer() {
 fn chunks_without_a_holder_delay_no_gap() {
     run(1_798_682_501_174, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// A node that had forgotten senders took messages that it was still fetching for forgotten ones.
+#[test]
+fn full_ledger_does_not_shorten_a_mark() {
+    run(1_798_689_591_024, &[&ALL, &BUSY[..7]].concat());
+}

@@ -25,7 +25,7 @@ use crate::control::payloads::{
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
 use crate::listener::timed;
 use crate::runtime::admission::Admitted;
-use crate::runtime::catch_up::{Goal, Outcome};
+use crate::runtime::catch_up::{Goal, Outcome, UNORDERED_WRITE};
 use crate::runtime::clock;
 use crate::runtime::readers::RawBatch;
 
@@ -255,7 +255,9 @@ impl StampGate {
         match service.wait_for(goal, last_step.unwrap_or(STAMP_STEP)) {
             Ok(Outcome::Reached) => true,
             Ok(outcome) if outcome == Outcome::Waived || last_step.is_some() => {
-                self.was_waived = true;
+                if !std::mem::replace(&mut self.was_waived, true) {
+                    tracing::warn!("{UNORDERED_WRITE}");
+                }
                 true
             }
             _ => false,

@@ -27,7 +27,7 @@ const PAGE_BYTES_MAX: usize = 1_000;
 /// The most bytes of a head, without its topic.
 const HEAD_BYTES_MAX: usize = 41;
 /// A pass ends after this many heads, because topics may change faster than their pages arrive.
-const PASS_HEADS_MAX: usize = 4_096;
+const PASS_HEADS_MAX: usize = 20_000;
 
 /// The state of the comparison with each neighbour, once either side has values.
 #[derive(Debug, Default)]

@@ -52,7 +52,10 @@ impl Broadcast {
             return Vec::new();
         }
         self.history.knows_stamps = true;
-        self.history.end.get_or_insert(self.store.messages.end);
+        self.history.was_alone = self.links.alive().next().is_none();
+        if !self.history.was_alone {
+            self.history.end.get_or_insert(self.store.messages.end);
+        }
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();
         answers.iter().for_each(|(to, began)| self.vouch(fx, *to, *began));
         answers.into_keys().collect()
@@ -161,19 +164,19 @@ impl Broadcast {
     }
 
     /// Handles the end of a comparison. `ids` include all that `from` held and this node lacked.
-    pub(super) fn on_compared(&mut self, from: NodeId, began: Monotonic, mut ids: IdSet) {
+    pub(super) fn on_compared(&mut self, from: NodeId, began: Monotonic, ids: IdSet) {
         let Some(attempt) = self.catch_up.attempt_mut() else { return };
-        if attempt.mark(from).is_some() {
-            // These may have arrived since the mark was taken, and be forgotten already.
-            let is_kept = |ids: &IdRange| {
-                let ledger = &self.store.ledger;
-                !ledger.may_have_forgotten(ids.origin) || ledger.entry(ids.origin).is_some()
-            };
-            ids = ids.ids().iter().filter(is_kept).collect();
-        }
         let values = Some((from, self.anti_entropy.heads.latest(from)));
         let table = Some((from, attempt.vouched_at(from).unwrap_or(attempt.began)));
         attempt.on_compared(from, began, Mark { ids, values, table, ..Mark::default() });
+    }
+
+    /// Removes all known ids from the marks. Call this before the ledger forgets senders.
+    pub(super) fn prune_marks(&mut self) {
+        for mark in self.catch_up.attempt_mut().into_iter().flat_map(|attempt| attempt.marks_mut())
+        {
+            mark.ids = mark.missing(&self.store).collect();
+        }
     }
 
     /// Returns whether `change` takes the last live neighbour away. Call this before it is applied.
@@ -213,7 +216,7 @@ impl Broadcast {
             // It supplies nothing, so it vouches for nobody.
             return false;
         }
-        if self.catch_up.is_done() {
+        if self.catch_up.is_done() && !self.history.was_alone {
             self.vouch(fx, from, frame.began);
             return is_neighbour;
         }

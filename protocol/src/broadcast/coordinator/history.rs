@@ -13,9 +13,11 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct History {
     /// Whether the node has ever had a voucher or been caught up, and so knows the highest stamp.
     pub(crate) knows_stamps: bool,
+    /// Whether it last caught up by taking itself for the whole cluster.
+    pub(crate) was_alone: bool,
     /// When the node first began to catch up.
     pub(super) began: Option<Monotonic>,
-    /// The store's index when it had first caught up.
+    /// The store's index when it had first caught up with a neighbour.
     pub(super) end: Option<u64>,
 }
 

@@ -43,6 +43,8 @@ pub(super) struct Timer {
     pub(super) up_to: u64,
     /// The last sequence number that was quiet during the previous timer.
     was_quiet: u64,
+    /// The start of that timer if any such message is still awaited, and otherwise of this one.
+    quiet_since: Monotonic,
     /// The lowest sequence number that was awaited then, and since when it has made no progress.
     first: u64,
     stalled_since: Monotonic,
@@ -85,13 +87,10 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
-    /// Returns the ids that the timers cover, if they started by `latest` or follow a quiet one.
+    /// Returns the ids that the timers cover, if their wait began by `latest`.
     pub(crate) fn timed_ranges(&self, latest: Monotonic) -> Vec<IdRange> {
         let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
-        timers
-            .filter(|timer| timer.started <= latest || timer.first <= timer.was_quiet)
-            .map(Timer::ids)
-            .collect()
+        timers.filter(|timer| timer.quiet_since <= latest).map(Timer::ids).collect()
     }
 
     /// Returns the awaited ids in `range` that precede the first supplied one.
@@ -140,6 +139,9 @@ impl Ledger {
             self.give_up(origin, if ran_both_halves { quiet } else { quiet.min(timer.was_quiet) });
             if let Some(next) = self.start_timer(now, origin) {
                 next.was_quiet = quiet;
+                if next.first <= quiet {
+                    next.quiet_since = timer.started;
+                }
                 if next.first == first {
                     next.stalled_since = stalled_since;
                 }
@@ -161,6 +163,7 @@ impl Ledger {
             started,
             up_to: entry.highest,
             was_quiet: 0,
+            quiet_since: started,
             first: first?,
             stalled_since: started,
         };
@@ -184,5 +187,24 @@ impl Ledger {
             Some(IdRange { origin, first, more: last.min(entry.highest).checked_sub(first)? })
         });
         range.into_iter().flat_map(|range| self.known().missing_in(range))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Message 2 is supplied once, just after the timer of message 1 has started.
+    #[test]
+    fn stale_offer_costs_half_a_timeout() {
+        let (mut ledger, second) = (Ledger::default(), Duration::from_secs(1));
+        let ids = IdRange::one(MessageId::new(1, 1, 2));
+        ledger.expect(Monotonic(0), &[ids]);
+        ledger.on_supplied(ids);
+        let given_up = [1, 2, 3, 4, 5, 6].map(|seconds| {
+            ledger.tick(Monotonic(0) + second * seconds, second * 4, Duration::MAX, |_| None);
+            ledger.entry(ids.origin).unwrap().given_up
+        });
+        assert_eq!(given_up, [0, 0, 0, 1, 1, 2]);
     }
 }

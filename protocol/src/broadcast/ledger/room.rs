@@ -39,7 +39,6 @@ impl Ledger {
     }
 
     /// Returns whether senders and holes are within the capacity.
-    #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn fits(&self, limit: usize) -> bool {
         self.len().max(self.holes) <= self.capacity(limit)
     }
