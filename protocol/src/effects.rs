@@ -106,7 +106,7 @@ impl Effects {
             now: now.monotonic,
             socket_wait: Duration::ZERO,
             running_since: now.monotonic,
-            discovery_time: crate::NodeOptions::DEFAULT.discovery_time,
+            discovery_time: crate::config::NodeOptions::DEFAULT.discovery_time,
             wall: now.wall,
             rng: Xoshiro256PlusPlus::seed_from_u64(config.seed),
             config: Config { neighbours: Vec::new(), sample: Vec::new(), ..config.clone() },

@@ -187,7 +187,7 @@ fn first_host_sets_values_with_a_warning() {
         let run = lab.run(&format!("send-message 2 --topic a --retain red --json {timeout}"));
         let warning = parse(&run.stdout)["warning"].clone();
         assert!(run.code == Some(0) && warning.is_string(), "{run:?}");
-        lab.fails("get-retained 2 --timeout 1ms");
+        assert_eq!(lab.run("get-retained 2 --timeout 1ms").code, Some(1));
         crate::harness::wait_for("the silent seed to be named", || {
             lab.run("check-node 2 --caught-up").stderr.contains(&seed)
         });

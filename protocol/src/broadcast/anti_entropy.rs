@@ -191,10 +191,11 @@ impl AntiEntropy {
     /// Unlike others, it does not wait until earlier offers are fetched, which a stream can prevent.
     pub(super) fn list_all(&mut self, cx: &mut Context<'_>, to: NodeId, from: Monotonic) {
         let comparison = self.comparisons.entry(to).or_default();
-        let is_whole = |listing: &Listing| comparison.collected.is_some() || listing.first == START;
-        let listing =
-            comparison.listing.filter(|listing| listing.began >= from && is_whole(listing));
-        let listing = listing.unwrap_or(Listing::new(cx.fx.now));
+        // An older listing is not replaced at its first page, whose answer would pass for the new one's.
+        let continues = |listing: &Listing| {
+            listing.first == START || (listing.began >= from && comparison.collected.is_some())
+        };
+        let listing = comparison.listing.filter(continues).unwrap_or(Listing::new(cx.fx.now));
         if listing.first == START {
             comparison.collected = Some(IdSet::default());
         }
