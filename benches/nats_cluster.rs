@@ -21,18 +21,18 @@ const ROUTE_PORTS: u32 = 1_500;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
-/// A full mesh of servers, with a publisher at the first and a subscriber at each.
+/// A full mesh of servers, with publishers at the first ones and a subscriber at each.
 pub(crate) struct NatsCluster<'a> {
     site: &'a Site,
     pub(crate) servers: Children,
-    publisher: TcpStream,
+    publishers: Vec<TcpStream>,
     subscribers: Vec<TcpStream>,
 }
 
 impl<'a> NatsCluster<'a> {
     /// Starts servers with the default options, and waits until a message reaches all subscribers.
     /// With a `testbed`, each server and its clients have a host of their own.
-    pub(crate) fn form(site: &'a Site, nodes: u32, testbed: Option<&Testbed>) -> Outcome<Self> {
+    pub(crate) fn form(site: &'a Site, nodes: u32, senders: u32, testbed: Option<&Testbed>) -> Outcome<Self> {
         let (mut servers, mut subscribers) = (Children::default(), Vec::new());
         let host = |node: u32| testbed.map(|testbed| testbed.host(node as u8));
         let route = |node| -> Outcome<String> {
@@ -60,36 +60,43 @@ impl<'a> NatsCluster<'a> {
             exchange(&mut stream, &format!("CONNECT {{\"verbose\":false}}\r\n{request}"))?;
             Ok(stream)
         };
-        let mut publisher = connect(1, "")?;
+        let mut publishers = (1..=senders).map(|node| connect(node, "")).collect::<Outcome<Vec<_>>>()?;
         for node in 1..=nodes {
-            // A route carries subscriptions in order, so a message to the second proves the first.
-            let mut subscriber = connect(node, &format!("SUB t 1\r\nSUB ready.{node} 2\r\n"))?;
-            site.wait_until("NATS has formed a cluster", || {
-                exchange(&mut publisher, &format!("PUB ready.{node} 0\r\n\r\n"))?;
-                exchange(&mut subscriber, "")
-            })?;
-            exchange(&mut subscriber, "UNSUB 2\r\n")?;
+            let mut subscriber = connect(node, "SUB t 1\r\n")?;
+            for (index, publisher) in publishers.iter_mut().enumerate() {
+                // A route carries subscriptions in order, so a message to the second proves the first.
+                exchange(&mut subscriber, &format!("SUB ready.{node}.{index} 2\r\n"))?;
+                site.wait_until("NATS has formed a cluster", || {
+                    exchange(publisher, &format!("PUB ready.{node}.{index} 0\r\n\r\n"))?;
+                    exchange(&mut subscriber, "")
+                })?;
+                exchange(&mut subscriber, "UNSUB 2\r\n")?;
+            }
             subscribers.push(subscriber);
         }
-        Ok(Self { site, servers, publisher, subscribers })
+        Ok(Self { site, servers, publishers, subscribers })
     }
 
-    /// Publishes `count` messages. Returns whether all subscribers had them within `timeout`.
+    /// Publishes `count` messages at each publisher. Returns whether all subscribers had them
+    /// within `timeout`.
     pub(crate) fn stream(&self, payload: &[u8], count: usize, timeout: Duration) -> Outcome<bool> {
         let frame = |head: &str| {
             [format!("{head} {}\r\n", payload.len()).as_bytes(), payload, b"\r\n"].concat()
         };
-        let (sent, expected) = (frame("PUB t"), frame("MSG t 1").len() * count);
+        let (sent, expected) = (frame("PUB t"), frame("MSG t 1").len() * count * self.publishers.len());
+        let per_write = ((128 << 10) / sent.len()).max(1);
+        let many = sent.repeat(per_write);
+        let publish = &|mut publisher: &TcpStream| {
+            let mut lengths = (0..count).step_by(per_write).map(|at| (count - at).min(per_write));
+            lengths.try_for_each(|length| publisher.write_all(&many[..length * sent.len()]))
+        };
         thread::scope(|scope| {
-            let publish = || {
-                let many = sent.repeat(count.min(1_000));
-                let mut lengths = (0..count).step_by(1_000).map(|at| (count - at).min(1_000));
-                lengths.try_for_each(|it| (&self.publisher).write_all(&many[..it * sent.len()]))
-            };
-            thread::Builder::new().name("publisher".into()).spawn_scoped(scope, publish)?;
+            for publisher in &self.publishers {
+                thread::Builder::new().name("publisher".into()).spawn_scoped(scope, move || publish(publisher))?;
+            }
             let is_complete = self.receive(expected, timeout);
             // This ends a write that is blocked.
-            let _ = self.publisher.shutdown(Shutdown::Both);
+            self.publishers.iter().for_each(|publisher| _ = publisher.shutdown(Shutdown::Both));
             is_complete
         })
     }

@@ -1,4 +1,4 @@
-//! Rates between hosts on one bridge: short messages beside NATS, and large ones beside TCP.
+//! Rates between hosts on one bridge: streams beside NATS, and large messages beside TCP.
 
 use super::costs::timed;
 use super::stream::{self, Load};
@@ -10,6 +10,10 @@ use crate::{namespace, nats_cluster, system, tcp_flow};
 
 const LARGE_COUNT: usize = 25;
 const LARGE_BYTES: usize = 4 << 20;
+const SIZES: [usize; 4] = [100, 1_000, 2_000, 16_000];
+/// The most payload in a round of those. NATS disconnects a subscriber that lags by 64 MB.
+const SIZED_BYTES: usize = 40_000_000;
+const NARROW_UPLINK: &str = "tbf rate 20mbit burst 128k latency 20ms";
 /// A common default of `net.core.rmem_max` and `wmem_max`.
 const SMALL_BUFFER_BYTES: usize = 212_992;
 
@@ -30,34 +34,72 @@ const VARIANTS: [(&str, Variant); 6] = [
     ("small-buffers", Variant::SmallBuffers),
 ];
 
+const STRATEGIES: [(&str, Variant); 3] = [
+    ("flood", Variant::Options("")),
+    ("tree", Variant::Options("--strategy tree:roots=separate")),
+    ("tree-encrypt", Variant::Options("--strategy tree:roots=separate --encrypt")),
+];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Work {
+    Short,
+    Large,
+    Sized { senders: u32, bytes: usize, is_narrow: bool },
+}
+
+/// Returns the name, the number of hosts and the kind of each work.
+fn works() -> Vec<(String, u8, Work)> {
+    let mut works = Vec::from([3, 8].map(|hosts| (format!("stream/{hosts}"), hosts, Work::Short)));
+    works.push(("large".into(), 2, Work::Large));
+    for (hosts, senders, is_narrow) in [(2, 1, false), (5, 1, false), (5, 5, false), (8, 1, true), (8, 8, true)] {
+        let (name, sizes) = if is_narrow { ("narrow", &SIZES[1..3]) } else { ("sizes", &SIZES[..]) };
+        works.extend(sizes.iter().map(|&bytes| {
+            (format!("{name}/{hosts}/{senders}/{bytes}"), hosts, Work::Sized { senders, bytes, is_narrow })
+        }));
+    }
+    works
+}
+
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    for (work, hosts) in [("stream/3", 3), ("stream/8", 8), ("large", 2)] {
-        let named = VARIANTS.map(|(name, variant)| (format!("hosts/{work}/{name}"), variant));
-        let wanted =
-            Vec::from_iter(named.into_iter().filter(|(name, _)| site.options.wants_slow(name)));
-        if wanted.is_empty() || (work != "large" && !nats_cluster::is_installed("hosts/stream")) {
+    for (work_name, hosts, work) in works() {
+        let variants = if matches!(work, Work::Sized { .. }) { &STRATEGIES[..] } else { &VARIANTS };
+        let named = variants.iter().map(|(name, variant)| (format!("hosts/{work_name}/{name}"), *variant));
+        let wanted = Vec::from_iter(named.filter(|(name, _)| site.options.wants_slow(name)));
+        if wanted.is_empty() || (work != Work::Large && !nats_cluster::is_installed("hosts/stream")) {
             continue;
         }
         if site.options.inside.is_none() {
             return namespace::run_inside("hosts", testbed::PROBE, report);
         }
-        eprintln!("hosts/{work}");
-        let measure = if work == "large" { large } else { short };
-        measure(site, &Testbed::bridged(hosts)?, &wanted, report)?;
+        eprintln!("hosts/{work_name}");
+        let testbed = &Testbed::bridged(hosts)?;
+        let load = Load { testbed: Some(testbed), ..Load::new(site, hosts.into()) };
+        match work {
+            Work::Short => beside_nats(load, testbed, &wanted, report)?,
+            Work::Large => large(site, testbed, &wanted, report)?,
+            Work::Sized { senders, bytes, is_narrow } => {
+                if is_narrow {
+                    (1..=hosts).try_for_each(|host| testbed.shape_uplink(host, NARROW_UPLINK))?;
+                }
+                let total = if is_narrow { SIZED_BYTES / 20 } else { SIZED_BYTES };
+                let messages = load.messages.min(total / bytes).next_multiple_of(senders as usize);
+                beside_nats(Load { senders, bytes, messages, ..load }, testbed, &wanted, report)?;
+            }
+        }
     }
     Ok(())
 }
 
-fn short(
-    site: &Site,
+fn beside_nats(
+    load: Load<'_>,
     testbed: &Testbed,
     wanted: &[(String, Variant)],
     report: &mut Report,
 ) -> Outcome<()> {
-    let load = Load::new(site, testbed.host_count().into());
+    let site = load.site;
     let (mut nats, mut ours) = (Vec::new(), vec![Vec::new(); wanted.len()]);
     for _ in 0..site.options.rounds_or(3, 1) {
-        nats.push(load.nats(Some(testbed))?);
+        nats.push(load.nats()?);
         for ((_, variant), samples) in wanted.iter().zip(&mut ours) {
             let nodes = variant.start(site, testbed)?;
             samples.push(load.through(&nodes.pids(), "", |host, verb, rest| {
@@ -101,8 +143,13 @@ fn large(
 
 impl Variant {
     fn start<'a>(self, site: &'a Site, testbed: &'a Testbed) -> Outcome<Nodes<'a>> {
-        let nodes = Nodes::join(site, testbed, if let Self::Options(it) = self { it } else { "" })?;
+        let options = if let Self::Options(options) = self { options } else { "" };
+        // A `--program` of an earlier release may lack this timing, and the probe below.
+        let timing = if site.options.program.is_none() { "--timing discovery-time=500ms" } else { "" };
+        let nodes = Nodes::join(site, testbed, format!("{options} {timing}").trim())?;
         for (host, pid) in nodes.hosts().zip(nodes.pids()) {
+            // Followers of a node that is catching up wait for its history.
+            let _ = nodes.run(host, "check-node --caught-up --timeout 60s");
             match self {
                 Self::Options(_) => {}
                 Self::AddedRtt => nodes.run(host, "inject-faults --delay 500us")?,

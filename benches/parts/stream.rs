@@ -1,4 +1,4 @@
-//! Messages per second from one publisher to a subscriber at every node, beside NATS.
+//! Messages per second from publishers to a subscriber at every node, beside NATS.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -48,14 +48,20 @@ pub(super) struct Sample {
     rate: f64,
     /// The processor time of all nodes and clients, per delivery.
     processor_us: f64,
+    /// On hosts, the bytes sent per byte of payload that another host needed.
+    wire_bytes: Option<f64>,
 }
 
 /// The size of a round.
 #[derive(Clone, Copy)]
 pub(super) struct Load<'a> {
-    site: &'a Site,
-    nodes: u32,
-    messages: usize,
+    pub(super) site: &'a Site,
+    pub(super) testbed: Option<&'a Testbed>,
+    pub(super) nodes: u32,
+    pub(super) senders: u32,
+    /// A multiple of `senders`.
+    pub(super) messages: usize,
+    pub(super) bytes: usize,
 }
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
@@ -76,7 +82,7 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         let load = Load::new(site, of_size[0].0);
         let (mut nats, mut ours) = (Vec::new(), vec![Vec::new(); of_size.len()]);
         for _ in 0..site.options.rounds_or(3, 1) {
-            nats.push(load.nats(None)?);
+            nats.push(load.nats()?);
             for ((.., subject), samples) in of_size.iter().zip(&mut ours) {
                 samples.push(match *subject {
                     Subject::Commands(network, follower) => load.commands(network, follower)?,
@@ -105,6 +111,8 @@ pub(super) fn add(
         let times: Vec<f64> = samples.iter().flatten().map(|it| it.processor_us).collect();
         let median = quantile(&times, 0.5).unwrap_or(f64::NAN);
         report.note(&format!("{who}, processor µs per delivery"), median);
+        let wire = Vec::from_iter(samples.iter().flatten().filter_map(|sample| sample.wire_bytes));
+        report.note(&format!("{who}, wire bytes per byte"), quantile(&wire, 0.5).unwrap_or(f64::NAN));
         if times.len() < samples.len() {
             report.note(&format!("{who}, unfinished rounds"), (samples.len() - times.len()) as f64);
         }
@@ -134,7 +142,12 @@ pub(super) fn follow(
 impl<'a> Load<'a> {
     pub(super) fn new(site: &'a Site, nodes: u32) -> Self {
         let divisor = if site.options.quick { 4 } else { 1 };
-        Self { site, nodes, messages: (DELIVERIES / divisor / nodes.max(1)) as usize }
+        let messages = (DELIVERIES / divisor / nodes.max(1)) as usize;
+Self { site, testbed: None, nodes, senders: 1, messages, bytes: PAYLOAD.len() }
+    }
+
+    fn bytes_sent(self) -> Option<f64> {
+        (1..=self.nodes).map(|host| Some(self.testbed?.traffic(host as u8).ok()?.sent as f64)).sum()
     }
 
     fn kind(self) -> Kind {
@@ -152,19 +165,22 @@ impl<'a> Load<'a> {
             let all = pids.iter().copied().chain([std::process::id()]);
             all.filter_map(system::total_processor_time).sum()
         };
+        let sent_before = self.bytes_sent();
         let before = processor_time();
         let (seconds, is_finished) = timed(stream)?;
         let (used, messages) = (processor_time() - before, self.messages as f64);
         // Ctrl-C ends the subscribers early.
         self.site.sleep(Duration::ZERO)?;
         let processor_us = used * 1e6 / messages / f64::from(self.nodes);
-        Ok(is_finished.then_some(Sample { rate: messages / seconds, processor_us }))
+        let needed = messages * self.bytes as f64 * f64::from(self.nodes - 1);
+        let wire_bytes = self.bytes_sent().zip(sent_before).map(|(after, before)| (after - before) / needed);
+        Ok(is_finished.then_some(Sample { rate: messages / seconds, processor_us, wire_bytes }))
     }
 
-    pub(super) fn nats(self, testbed: Option<&Testbed>) -> Outcome<Option<Sample>> {
-        let cluster = NatsCluster::form(self.site, self.nodes, testbed)?;
+    pub(super) fn nats(self) -> Outcome<Option<Sample>> {
+        let cluster = NatsCluster::form(self.site, self.nodes, self.senders, self.testbed)?;
         let pids: Vec<u32> = cluster.servers.0.iter().map(|server| server.id()).collect();
-        self.sample(&pids, || cluster.stream(&PAYLOAD, self.messages, TIMEOUT))
+        self.sample(&pids, || cluster.stream(&vec![b'x'; self.bytes], self.messages / self.senders as usize, TIMEOUT))
     }
 
     fn commands(self, network_options: &str, follower_options: &str) -> Outcome<Option<Sample>> {
@@ -182,15 +198,18 @@ impl<'a> Load<'a> {
         command: impl Fn(u32, &str, &str) -> Outcome<Command>,
     ) -> Outcome<Option<Sample>> {
         let lines = self.site.state_home.join("lines");
-        fs::write(&lines, [&PAYLOAD[..], b"\n"].concat().repeat(self.messages))?;
-        let input = File::open(&lines)?;
+        fs::write(&lines, ("x".repeat(self.bytes) + "\n").repeat(self.messages / self.senders as usize))?;
+        let inputs = (0..self.senders).map(|_| File::open(&lines)).collect::<Result<Vec<_>, _>>()?;
         fs::remove_file(&lines)?;
         let commands =
             (1..=self.nodes).map(|node| command(node, "follow-messages", follower_options));
         let mut followers = follow(commands, self.messages)?;
         self.sample(pids, || {
-            let mut command = command(1, "send-message", "- -q")?;
-            let _publisher = Children(vec![command.stdin(input).stdout(Stdio::null()).spawn()?]);
+            let mut publishers = Children::default();
+            for (node, input) in (1..).zip(inputs) {
+                let mut command = command(node, "send-message", "- -q")?;
+                publishers.0.push(command.stdin(input).stdout(Stdio::null()).spawn()?);
+            }
             followers.0.iter_mut().try_fold(true, |all, it| Ok(it.wait()?.success() && all))
         })
     }

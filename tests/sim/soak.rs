@@ -82,15 +82,20 @@ impl Soak {
             let mut allowances = self.allowances.lock().unwrap();
             allowances.entry(name).or_default().extend((count > 0).then_some(count));
         };
+        let mut plan = plan::random(seed, &self.hazards);
+        if std::env::var_os("GOSSIP_STRATEGY").is_none() && seed.is_multiple_of(3) {
+            plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
+        }
+        let strategy = plan.options.spreading.strategy;
         // A panic in the protocol also counts as a failure of this seed.
         let outcome =
-            std::panic::catch_unwind(|| plan::random(seed, &self.hazards).run_counted(on_count).1);
+            std::panic::catch_unwind(|| plan.run_counted(on_count).1);
         let outcome = outcome.unwrap_or_else(|_| Err("panicked".into()));
         let churn = std::panic::catch_unwind(|| {
             [churn::run, caught_up::run, caught_up::busy::run].iter().try_for_each(|run| run(seed))
         });
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
-        let outcome = outcome.map_err(|what| Failure::new(seed, &self.hazards, &what).to_string());
+        let outcome = outcome.map_err(|what| Failure { strategy, ..Failure::new(seed, &self.hazards, &what) }.to_string());
         match churn.and(outcome) {
             Ok(outcome) => self.passed.lock().unwrap().push((seed, outcome)),
             Err(failure) => {

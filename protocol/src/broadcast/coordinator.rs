@@ -208,7 +208,8 @@ impl Broadcast {
 
     /// Moves what is batched or queued to the outbox, in order of priority. Call before each flush.
     pub(crate) fn flush(&mut self, fx: &mut Effects) {
-        self.start_downloads(fx);
+        self.start_downloads(fx, None);
+        self.downloads.take_if(|downloads| downloads.clear_if_idle());
         let Self { store, links, flow, transport, .. } = self;
         self.recovery.flush(fx, store, links, flow, transport);
         self.signals.flush(fx, &*self.strategy.handlers);
@@ -283,7 +284,20 @@ impl Broadcast {
 
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, ids);
+        // The peer repeats its probe for what is left out.
+        let without_coming = |range: &IdRange| {
+            let mut missing = self.store.known().missing_in(*range).take(RUN_MAX);
+            match missing
+                .find(|ids| self.strategy.handlers.is_coming(ids.first_id(), from.link, fx.now))
+            {
+                Some(coming) => {
+                    Some(IdRange { more: (coming.first - range.first).checked_sub(1)?, ..*range })
+                }
+                None => Some(*range),
+            }
+        };
+        let ids = Vec::from_iter(ids.iter().filter_map(without_coming));
+        self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, &ids);
     }
 
     /// Handles an acknowledgement: the peer has stored these messages.

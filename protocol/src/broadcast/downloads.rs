@@ -200,13 +200,26 @@ impl Downloads {
         true
     }
 
+    /// Returns whether a download waits to be started, and `node` has the whole message.
+    pub(super) fn is_waiting_for(&self, id: MessageId, node: NodeId) -> bool {
+        self.may_start
+            && self.by_id.get(&id).is_some_and(|download| {
+                download.body.is_none()
+                    && download
+                        .sources
+                        .iter()
+                        .any(|source| source.node == node && source.is_complete)
+            })
+    }
+
     /// Starts the next waiting download for which there is memory. Returns its id and manifest, and
-    /// the peers that are known to have it or to be fetching it.
+    /// the source to which the caller must send the request. There is none if it is being `pushed`.
     pub(super) fn start_next(
         &mut self,
-        fx: &mut Effects,
+        fx: &Effects,
         links: &Links,
-    ) -> Option<(MessageId, Manifest, Vec<NodeId>)> {
+        pushed: Option<(MessageId, NodeId)>,
+    ) -> Option<(MessageId, Manifest, Option<NodeId>)> {
         if !std::mem::take(&mut self.may_start) || self.used.active >= ACTIVE_MAX {
             return None;
         }
@@ -238,14 +251,14 @@ impl Downloads {
             used.active += 1;
             used.bytes += manifest.length as usize;
         }
-        let sources: Vec<NodeId> = download.sources.iter().map(|source| source.node).collect();
+        let first = download.sources.first().map(|source| source.node);
+        let pusher = pushed.filter(|(pushed, _)| *pushed == id).map(|(_, node)| node);
         // This node has not announced the message yet, so no source is fetching it from here. Even
         // an incomplete source therefore cannot form a cycle.
-        if let Some(source) = self.fastest_source(id, None).or(sources.first().copied()) {
-            self.request(fx, links, id, source);
-        }
+        let source = pusher.or_else(|| self.fastest_source(id, None)).or(first);
+        source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
         self.timer.at(fx.now + PERIOD_MIN);
-        Some((id, manifest, sources))
+        Some((id, manifest, source.filter(|_| pusher.is_none())))
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was
@@ -277,24 +290,39 @@ impl Downloads {
     fn request(&mut self, fx: &mut Effects, links: &Links, id: MessageId, node: NodeId) {
         let Some(download) = self.by_id.get_mut(&id) else { return };
         let Some(body) = &download.body else { return };
-        let previous = download.request.take();
-        if let Some(other) = previous.as_ref().filter(|previous| previous.node != node) {
+        if let Some(other) = download.request.as_ref().filter(|previous| previous.node != node) {
             // A request for no chunks cancels the previous one.
             fx.send_transfer(other.node, &TransferFrame::Fetch { id, chunks: Vec::new() });
         }
+        fx.send_timestamp(node);
+        fx.send_transfer(node, &TransferFrame::Fetch { id, chunks: body.missing.ranges() });
+        self.note_request(fx, links, id, node, false);
+    }
+
+    /// Makes `node` the source, and sets the timer for repeating the request.
+    fn note_request(
+        &mut self,
+        fx: &Effects,
+        links: &Links,
+        id: MessageId,
+        node: NodeId,
+        is_implied: bool,
+    ) {
+        let Some(download) = self.by_id.get_mut(&id) else { return };
+        let previous = download.request.take();
         let mut request =
             previous.filter(|previous| previous.node == node).unwrap_or_else(|| Request {
                 node,
                 attempts: 0,
+                is_implied,
                 sent_at: fx.now,
                 period_began: fx.now,
                 last_rate: None,
-                missing_before: body.missing.len(),
+                missing_before: download.missing(),
                 supplied_before: self.peers.entry(node).or_default().supplied,
             });
         (request.attempts, request.sent_at) = (request.attempts.saturating_add(1), fx.now);
-        fx.send_timestamp(node);
-        fx.send_transfer(node, &TransferFrame::Fetch { id, chunks: body.missing.ranges() });
+        request.is_implied = is_implied;
         self.timer.at(retry_at(&request, links.answer_timeout(fx, node)));
         download.request = Some(request);
         download.sources.iter_mut().for_each(|source| source.was_asked |= source.node == node);
@@ -337,8 +365,8 @@ impl Downloads {
         }
         let request = download.request.as_mut().filter(|request| request.node == from);
         let Some(request) = request else { return (stored, false) };
-        // A chunk from the current source confirms the request.
-        request.attempts = 0;
+        // A chunk from the current source confirms the request, if there was one.
+        request.attempts = request.is_implied.into();
         (stored, true)
     }
 

@@ -211,8 +211,23 @@ pub trait Strategy: Debug + Send {
         false
     }
 
-    /// Returns whether the strategy keeps no state, and decides only by the links, the relay limit
-    /// and the copies on each link. The node then calls it once for a run of similar messages.
+    /// Returns whether a copy of a medium message is followed by its chunks, without a request. Not a
+    /// stable API.
+    #[doc(hidden)]
+    fn pushes_chunks(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a missing message, and its sender's later ones, are expected on a link other
+    /// than `except`. A probe for them then causes no request. Not a stable API.
+    #[doc(hidden)]
+    fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
+        let _ = (id, except, now);
+        false
+    }
+
+    /// Returns whether the strategy treats consecutive messages of one sender alike. The node then
+    /// calls it only for the first of such a run, and repeats the actions on that for the others.
     #[doc(hidden)]
     fn takes_runs(&self) -> bool {
         false

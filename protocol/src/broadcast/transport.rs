@@ -359,6 +359,16 @@ impl Channel {
         self.flight.on_short_sent(now, bytes);
     }
 
+    /// Sends the chunks of the last pushed message, and returns whether another may follow.
+    pub(super) fn may_push(&mut self, fx: &mut Effects, payloads: &mut dyn Payloads) -> bool {
+        self.uploads.finish_push(fx, self.node, &mut self.flight, payloads)
+    }
+
+    /// Sends a payload of `bytes` as if the peer had requested it.
+    pub(super) fn push(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
+        self.uploads.push(now, id, bytes.div_ceil(CHUNK_BYTES) as u32);
+    }
+
     /// Like [`Channel::on_sent`], for a repair.
     pub(super) fn on_repair_sent(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
         self.flight.on_repair(now, id, bytes);

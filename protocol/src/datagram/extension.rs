@@ -39,7 +39,7 @@ pub(crate) const MEMBERS: u16 = 64;
 /// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
 /// and for acknowledgement delays, padding, run frames and long back-pressure.
 pub(crate) const HEADS: u16 = 128;
-/// The feature bit for [`Extension::Search`] and [`Extension::Fetching`].
+/// The feature bit for [`Extension::Search`], [`Extension::Fetching`], fetching runs and pushing chunks.
 pub(crate) const SEARCHES: u16 = 256;
 /// All features of this release.
 pub(crate) const SUPPORTED: u16 =
@@ -63,8 +63,8 @@ pub(crate) const FETCHING_MAX: usize = 24;
 /// The first bytes of the BLAKE3 hash of a strategy's name.
 pub(crate) type StrategyTag = [u8; 4];
 
-// The kinds of `Extension`. Kinds 3 to 10 are in `transfer`, 11 and 12 in `sessions::exchange`, and
-// 18 to 22 in `members`.
+// The kinds of `Extension`. Kinds 3 to 10, 38 and 39 are in `transfer`, 11 and 12 in
+// `sessions::exchange`, and 18 to 22 in `members`.
 const CAPABILITIES: u32 = 0;
 const REQUEST: u32 = 1;
 const RESPONSE: u32 = 2;

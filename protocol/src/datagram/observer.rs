@@ -99,6 +99,7 @@ pub(super) fn classify(sender: NodeId, frame: &Frame<'_>) -> (&'static str, Vec<
             Some(TransferFrame::Announce { id, .. }) => return ("announce", vec![id]),
             Some(TransferFrame::Chunk(chunk)) => return ("chunk", vec![chunk.id]),
             Some(TransferFrame::Fetch { id, .. }) => return ("fetch", vec![id]),
+            Some(TransferFrame::FetchRun(ids)) => return ("fetch", last_ids(&[ids])),
             Some(_) => "transport",
             None => "extension",
         },

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::datagram::codec;
 use crate::datagram::frame::{Frame, Rumor};
+use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 
 // The extension kind of each `TransferFrame` variant.
@@ -21,6 +22,8 @@ const CHUNK: u32 = 7;
 const PING: u32 = 8;
 const ACK: u32 = 9;
 pub(crate) const ANNOTATED: u32 = 10;
+const FETCH_RUN: u32 = 38;
+const RUN_REPLY: u32 = 39;
 
 /// The size of every chunk of a message but the last.
 pub(crate) const CHUNK_BYTES: usize = 1_024;
@@ -30,6 +33,8 @@ pub(crate) const CHUNK_OVERHEAD_BYTES: usize = 48;
 pub(crate) const COPY_PATH_BYTES_MAX: usize = 1_000;
 /// The most ranges in one fetch.
 pub(crate) const FETCH_RANGES_MAX: usize = 128;
+/// The most messages that are fetched together.
+pub(crate) const FETCH_RUN_MAX: u64 = 128;
 
 /// Describes a payload without containing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +111,10 @@ pub(crate) enum TransferFrame<'a> {
     Ack(PacketAck),
     /// 10: a whole copy with its annotation.
     Annotated(Rumor<'a>),
+    /// 38: requests all chunks of these messages.
+    FetchRun(IdRange),
+    /// 39: confirms that request, except for the messages that were refused one by one.
+    RunReply(IdRange),
 }
 
 impl<'a> Frame<'a> {
@@ -158,6 +167,14 @@ impl<'a> TransferFrame<'a> {
                 to.extend_from_slice(bytes);
                 CHUNK
             }
+            Self::FetchRun(ids) => {
+                codec::encode_into(ids, to);
+                FETCH_RUN
+            }
+            Self::RunReply(ids) => {
+                codec::encode_into(ids, to);
+                RUN_REPLY
+            }
             Self::Ping { packet } => {
                 codec::encode_into(packet, to);
                 PING
@@ -185,6 +202,8 @@ impl<'a> TransferFrame<'a> {
             ANNOUNCE => prefix(body).map(|(id, manifest)| Self::Announce { id, manifest }),
             FETCH => prefix(body).map(|(id, chunks)| Self::Fetch { id, chunks }),
             FETCH_REPLY => prefix(body).map(|(id, accepted)| Self::FetchReply { id, accepted }),
+            FETCH_RUN => prefix(body).map(Self::FetchRun),
+            RUN_REPLY => prefix(body).map(Self::RunReply),
             CHUNK => prefix(body).map(Self::Chunk),
             PING => prefix(body).map(|packet| Self::Ping { packet }),
             ACK => prefix(body).map(Self::Ack),
@@ -210,6 +229,9 @@ impl<'a> TransferFrame<'a> {
             }
             Self::Annotated(rumor) => rumor.is_valid(sender),
             Self::Fetch { chunks, .. } => chunks.len() <= FETCH_RANGES_MAX,
+            Self::FetchRun(ids) | Self::RunReply(ids) => {
+                ids.last().is_some() && ids.more < FETCH_RUN_MAX
+            }
             Self::Chunk(chunk) => !chunk.bytes.is_empty(),
             Self::FetchReply { .. } | Self::Ping { .. } | Self::Ack(_) => true,
         }

@@ -145,6 +145,7 @@ pub(super) fn pauses_max(strategy: StrategyChoice) -> Duration {
     match strategy.name() {
         "flood" | "push" => Duration::ZERO,
         "mongering" | "push-pull" => strategy.round().unwrap_or_default() * 20,
+        _ if "tree:roots=separate".parse() == Ok(strategy) => Duration::from_secs(2),
         name if strategy.is_built_in() && name.parse() == Ok(strategy) => Duration::from_secs(30),
         // The limit of `Strategy::max_delay`.
         _ => Duration::from_secs(3_600),

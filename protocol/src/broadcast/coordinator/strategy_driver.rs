@@ -59,7 +59,10 @@ pub(super) fn context<'a>(
     subject: Option<MessageId>,
     output: &'a mut Output,
 ) -> Context<'a> {
-    Context::new((fx.config.node, fx.now()), (links, store), &mut fx.rng, subject, output)
+    let mut cx =
+        Context::new((fx.config.node, fx.now()), (links, store), &mut fx.rng, subject, output);
+    cx.rtt = fx.sessions.overall_rtt();
+    cx
 }
 
 impl Broadcast {

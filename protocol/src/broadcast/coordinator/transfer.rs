@@ -15,13 +15,19 @@ use crate::broadcast::downloads::Downloads;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::broadcast::transport::{Available, Payloads};
-use crate::datagram::extension::CHUNKS;
+use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::extension::{CHUNKS, SEARCHES};
 use crate::datagram::frame::Rumor;
-use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange, Manifest, TransferFrame};
+use crate::datagram::transfer::{
+    CHUNK_BYTES, Chunk, ChunkRange, FETCH_RUN_MAX, Manifest, TransferFrame,
+};
 use crate::effects::Effects;
-use crate::ids::MessageId;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
+
+/// With more incomplete messages than this, a node is fetching a stream.
+const STREAM_ABOVE: usize = 8;
 
 /// The payloads that chunks are read from: stored messages, and those that are still arriving.
 pub(super) struct AllPayloads<'a> {
@@ -61,7 +67,30 @@ impl Broadcast {
             TransferFrame::Announce { id, manifest } => {
                 self.on_manifest(fx, from, id, manifest, None);
             }
-            TransferFrame::Fetch { id, ref chunks } => self.on_fetch(fx, from, id, chunks),
+            TransferFrame::Fetch { id, ref chunks } if chunks.is_empty() => {
+                self.transport.on_cancel(from.node, id)
+            }
+            TransferFrame::Fetch { id, ref chunks } => {
+                let accepted = self.on_fetch(fx, from, id, chunks);
+                fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted });
+            }
+            TransferFrame::FetchRun(ids) => {
+                for id in ids.ids() {
+                    if !self.on_fetch(fx, from, id, &[ChunkRange { first: 0, count: u32::MAX }]) {
+                        fx.send_transfer(
+                            from.node,
+                            &TransferFrame::FetchReply { id, accepted: false },
+                        );
+                    }
+                }
+                fx.send_transfer(from.node, &TransferFrame::RunReply(ids));
+            }
+            TransferFrame::RunReply(ids) => {
+                if let Some(downloads) = &mut self.downloads {
+                    ids.ids()
+                        .for_each(|id| downloads.on_reply(fx, &self.links, from.node, id, true));
+                }
+            }
             TransferFrame::FetchReply { id, accepted } => {
                 if let Some(downloads) = &mut self.downloads {
                     downloads.on_reply(fx, &self.links, from.node, id, accepted);
@@ -119,12 +148,14 @@ impl Broadcast {
         }
     }
 
-    /// Accepts or refuses a peer's request for chunks, and counts a new request in the statistics.
-    fn on_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId, ranges: &[ChunkRange]) {
-        // A fetch of no chunks is a cancellation.
-        if ranges.is_empty() {
-            return self.transport.on_cancel(from.node, id);
-        }
+    /// Returns whether a peer's request for chunks is accepted, and counts a new one in the statistics.
+    fn on_fetch(
+        &mut self,
+        fx: &mut Effects,
+        from: Sender,
+        id: MessageId,
+        ranges: &[ChunkRange],
+    ) -> bool {
         let payloads =
             AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
         let available = payloads.get(id).filter(|_| fx.may_forward(id));
@@ -135,10 +166,9 @@ impl Broadcast {
             fx.transport_counters().transfers_refused += u64::from(outcome.is_none());
             outcome
         });
-        fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: outcome.is_some() });
         let is_new_request = outcome == Some(true);
         if !is_new_request {
-            return;
+            return outcome.is_some();
         }
         // Count the fetch as a payload sent, unless it follows a repair, which is counted
         // separately. A fetch is presumed to follow a repair if this node has sent a repair of the
@@ -155,6 +185,7 @@ impl Broadcast {
             }
             _ => self.count_payload(id, from),
         }
+        true
     }
 
     /// Records, for traces, that a peer has fetched the payload of the copy that was sent to it.
@@ -165,6 +196,9 @@ impl Broadcast {
 
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
         self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
+        if self.downloads.as_ref().is_some_and(|all| all.is_waiting_for(chunk.id, from.node)) {
+            self.start_downloads(fx, Some((chunk.id, from.node)));
+        }
         let downloads = self.downloads.as_mut();
         let (stored_bytes, wants_more) =
             downloads.map_or((0, false), |all| all.on_chunk(fx.now, from.node, chunk));
@@ -176,7 +210,10 @@ impl Broadcast {
             fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
         }
         if stored_bytes > 0 {
-            self.transport.on_payload_changed(chunk.id);
+            let download = self.downloads.as_mut().and_then(|all| all.get_mut(chunk.id));
+            if download.is_some_and(|download| !download.served.is_empty()) {
+                self.transport.on_payload_changed(chunk.id);
+            }
             self.deliver_if_complete(fx, chunk.id);
         }
     }
@@ -218,26 +255,84 @@ impl Broadcast {
         }
     }
 
-    /// Starts the downloads that memory allows. Each is announced, so that neighbours can fetch its
-    /// chunks as they arrive.
-    pub(super) fn start_downloads(&mut self, fx: &mut Effects) {
+    /// Starts the downloads that memory allows, and requests consecutive ones together. The chunks
+    /// of the `pushed` message are already on their way from that peer.
+    pub(super) fn start_downloads(
+        &mut self,
+        fx: &mut Effects,
+        pushed: Option<(MessageId, NodeId)>,
+    ) {
+        let mut run: Option<FetchRun> = None;
+        while let Some((id, manifest, source)) =
+            self.downloads.as_mut().and_then(|all| all.start_next(fx, &self.links, pushed))
+        {
+            if let Some(to) = source {
+                match &mut run {
+                    Some(run) if run.is_continued_by(fx, to, id) => run.ids.more += 1,
+                    _ => {
+                        let next =
+                            FetchRun { to, ids: IdRange::one(id), chunks: manifest.chunks() };
+                        run.replace(next).inspect(|run| run.send(fx));
+                    }
+                }
+            }
+            self.announce(fx, id, manifest);
+        }
+        run.inspect(|run| run.send(fx));
+        if let Some(downloads) = &self.downloads {
+            self.recovery.repair.are_downloads_crowded = downloads.is_crowded();
+        }
+    }
+
+    /// Lets the neighbours fetch a message's chunks as they arrive. That gains nothing for a medium
+    /// message that will be pushed to them, or that waits in a stream.
+    fn announce(&mut self, fx: &mut Effects, id: MessageId, manifest: Manifest) {
         let Self { downloads: Some(downloads), links, strategy, recovery, .. } = self else {
             return;
         };
-        while let Some((id, manifest, sources)) = downloads.start_next(fx, links) {
-            let may_announce = downloads.get_mut(id).is_some_and(|it| it.may_announce());
-            if !may_announce || recovery.repair.is_catching_up() || !fx.is_relaying {
-                continue;
-            }
-            let onward = links.partners_up_to(links.newest);
-            for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
-                let to = links.node(link).filter(|to| !sources.contains(to));
-                if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
-                    fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
-                }
+        let is_needless = manifest.length as usize <= WHOLE_BYTES_MAX
+            && (strategy.handlers.pushes_chunks() || downloads.used.messages > STREAM_ABOVE);
+        if is_needless || recovery.repair.is_catching_up() || !fx.is_relaying {
+            return;
+        }
+        let Some(download) = downloads.get_mut(id).filter(|download| download.may_announce())
+        else {
+            return;
+        };
+        let onward = links.partners_up_to(links.newest);
+        for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
+            let to = links.node(link).filter(|to| !download.has_source(*to));
+            if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
+                fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
             }
         }
-        recovery.repair.are_downloads_crowded = downloads.is_crowded();
-        self.downloads.take_if(|downloads| downloads.clear_if_idle());
+    }
+}
+
+/// The first request for consecutive messages.
+struct FetchRun {
+    to: NodeId,
+    ids: IdRange,
+    /// The number of chunks of the first.
+    chunks: u32,
+}
+
+impl FetchRun {
+    fn is_continued_by(&self, fx: &Effects, to: NodeId, id: MessageId) -> bool {
+        let count = self.ids.more + 1;
+        (to, id.origin) == (self.to, self.ids.origin)
+            && self.ids.first.checked_add(count) == Some(id.sequence)
+            && count < FETCH_RUN_MAX
+            && fx.sessions.supports(to, SEARCHES) == Some(true)
+    }
+
+    fn send(&self, fx: &mut Effects) {
+        let all = || vec![ChunkRange { first: 0, count: self.chunks }];
+        let frame = match self.ids.more {
+            0 => TransferFrame::Fetch { id: self.ids.first_id(), chunks: all() },
+            _ => TransferFrame::FetchRun(self.ids),
+        };
+        fx.send_timestamp(self.to);
+        fx.send_transfer(self.to, &frame);
     }
 }

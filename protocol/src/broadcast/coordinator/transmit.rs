@@ -16,9 +16,12 @@ use crate::broadcast::copies::{Ack, LinkCopies};
 use crate::broadcast::store::{Lookup, Slot};
 use crate::broadcast::transport::form::{Form, encode};
 use crate::broadcast::transport::{Channel, Queued};
+use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
+use crate::ids::NodeId;
 use crate::ids::link::{LinkId, Sender};
 
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
@@ -46,6 +49,17 @@ impl Broadcast {
         let downloads = self.downloads.as_deref_mut();
         transport.flush(fx, &self.links, &mut AllPayloads { store: &mut self.store, downloads });
         self.transport = transport;
+    }
+
+    fn payloads(&mut self) -> AllPayloads<'_> {
+        AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() }
+    }
+
+    /// Returns whether a peer gets the chunks of a payload of `bytes` without asking for them.
+    pub(super) fn pushes_chunks(&self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
+        bytes <= WHOLE_BYTES_MAX
+            && self.strategy.handlers.pushes_chunks()
+            && fx.sessions.supports(to, SEARCHES) == Some(true)
     }
 
     /// Takes a copy out of its message's counts while it waits for a session, which may never come,
@@ -123,6 +137,11 @@ impl Broadcast {
         // differ between messages, so such a copy cannot be part of a run.
         let may_start_run =
             !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
+        let bytes = rumor.payload.len();
+        let is_pushed = form == Form::Manifest && !is_late && self.pushes_chunks(fx, to, bytes);
+        if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
+            return None;
+        }
         let mut run = Run::new();
         if may_start_run && self.strategy.takes_runs {
             self.gather_queued(fx, channel, (slot, &on_link), &mut run);
@@ -135,8 +154,12 @@ impl Broadcast {
         drop(run);
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return DROP_FIRST };
-        fx.outbox.put_first(to, frames.of_copies(count, form.has_payload()));
+        let has_payload = form.has_payload() || is_pushed;
+        fx.outbox.put_first(to, frames.of_copies(count, has_payload));
         channel.on_sent(fx.now, frames.len());
+        if is_pushed {
+            channel.push(fx.now, copy.id, bytes);
+        }
 
         // Update each message's record. If this was its first copy on the link, the wait for the
         // acknowledgement starts now.
@@ -147,7 +170,7 @@ impl Broadcast {
                 record.bytes_sent += lengths.get(index).map_or(0, |length| *length as u64);
                 let on_link = record.copies.on(copy.link);
                 // A queued copy counts as bare until its payload is sent.
-                on_link.sent_bare = on_link.sent_bare.saturating_sub(form.has_payload().into());
+                on_link.sent_bare = on_link.sent_bare.saturating_sub(has_payload.into());
                 if is_first {
                     (on_link.ack, record.copied) = (Ack::Open, fx.now);
                 }

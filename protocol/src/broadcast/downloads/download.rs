@@ -70,6 +70,8 @@ pub(super) struct Request {
     pub(super) node: NodeId,
     /// How often it was sent without a reply; 0 once the source has confirmed it.
     pub(super) attempts: u8,
+    /// Whether it was never sent, because the source pushes the chunks.
+    pub(super) is_implied: bool,
     pub(super) sent_at: Monotonic,
     /// The start of the source's current rate measurement, with the missing chunks and the source's
     /// total bytes (for all messages) at that time.
@@ -174,6 +176,10 @@ impl Download {
     pub(super) fn remove_source(&mut self, node: NodeId) {
         self.sources.retain(|source| source.node != node);
         self.request.take_if(|request| request.node == node);
+    }
+
+    pub(in crate::broadcast) fn has_source(&self, node: NodeId) -> bool {
+        self.sources.iter().any(|source| source.node == node)
     }
 
     pub(super) fn has_complete_source(&self) -> bool {

@@ -15,6 +15,7 @@ use crate::datagram::frame::{ABOUT_MAX, About};
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Now;
+use crate::time::round_trip::RoundTrip;
 use crate::time::timers::below;
 
 /// The most actions in one call of a handler, not counting two for each link.
@@ -27,6 +28,8 @@ pub const ACTIONS_MAX: usize = 65_536;
 pub struct Context<'a> {
     node: NodeId,
     now: Now,
+    /// The RTT to the node's peers.
+    pub(crate) rtt: RoundTrip,
     peers: &'a dyn Peers,
     messages: &'a dyn Messages,
     rng: Rng<'a>,
@@ -44,7 +47,16 @@ impl<'a> Context<'a> {
         subject: Option<MessageId>,
         output: &'a mut Output,
     ) -> Self {
-        Self { node, now, peers, messages, rng: Rng::new(rng), subject, output }
+        Self {
+            node,
+            now,
+            rtt: RoundTrip::default(),
+            peers,
+            messages,
+            rng: Rng::new(rng),
+            subject,
+            output,
+        }
     }
 
     /// Returns the number of this node.

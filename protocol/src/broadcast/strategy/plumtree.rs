@@ -13,11 +13,12 @@
 //! - `optimisation`: switch to a lazy link if its announcement saves this many hops; 0 disables it.
 //! - `roots`: `shared` uses one tree. `per-source` sends a node's first message on the shared tree
 //!   and later ones on its own copy of it. `separate` builds each node's tree from a flood, which
-//!   finds the fastest paths.
+//!   finds the fastest paths, and has [rules of its own](separate).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use separate::SenderTrees;
 use smallvec::SmallVec;
 use timeouts::GraftTimeouts;
 
@@ -27,19 +28,20 @@ use super::{
 };
 use crate::time::timers::Due;
 
+mod separate;
 mod timeouts;
 
 /// The paper prunes on the first duplicate, and leaves the timeouts to the deployment.
 pub(super) fn factory() -> Factory {
     let summary = "forward along a spanning tree that earlier messages build (Plumtree, 2007)";
-    Factory::new("tree", summary, |settings| {
+    let build = |settings: &mut super::Settings<'_>| -> Box<dyn Strategy> {
         let timeouts = || Duration::from_millis(1)..=Duration::from_secs(60);
         let roots = [
             ("shared", Roots::Shared),
             ("per-source", Roots::PerSource),
             ("separate", Roots::Separate),
         ];
-        PlumTree {
+        let tree = PlumTree {
             prune_after: settings.integer("prune-after", 1, 1..=100),
             timeouts: GraftTimeouts::new(
                 settings.duration_or_auto("graft-timeout", timeouts()),
@@ -51,8 +53,15 @@ pub(super) fn factory() -> Factory {
             trees: BTreeMap::new(),
             announced: BTreeMap::new(),
             due: Due::default(),
+        };
+        match tree.roots {
+            Roots::Separate => {
+                Box::new(SenderTrees::new(tree.prune_after, tree.timeouts, tree.optimisation))
+            }
+            _ => Box::new(tree),
         }
-    })
+    };
+    Factory { name: "tree", summary, build: Box::new(build) }
 }
 
 /// The maximum number of per-sender trees. Beyond this limit a tree is dropped, and rebuilt when
@@ -121,7 +130,6 @@ impl PlumTree {
         if self.trees.len() >= TREES_MAX && !self.trees.contains_key(&root) {
             self.trees.pop_first();
         }
-        // With `Roots::Separate`, the shared tree is never pruned, so its clone starts as a flood.
         self.trees.entry(root).or_insert_with(|| self.shared.clone())
     }
 

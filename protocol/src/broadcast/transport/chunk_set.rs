@@ -1,10 +1,12 @@
 //! A set of the chunks of one message, as a bitmap.
 
+use smallvec::{SmallVec, smallvec};
+
 use crate::datagram::transfer::{ChunkRange, FETCH_RANGES_MAX};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChunkSet {
-    words: Box<[u64]>,
+    words: SmallVec<[u64; 2]>,
     /// The number of chunks in the message.
     total: u32,
     /// The number of chunks in the set.
@@ -14,7 +16,7 @@ pub(crate) struct ChunkSet {
 impl ChunkSet {
     /// The chunks of `ranges` that exist in a message of `total` chunks.
     pub(in crate::broadcast) fn of(total: u32, ranges: &[ChunkRange]) -> Self {
-        let mut set = Self { words: vec![0; total.div_ceil(64) as usize].into(), total, len: 0 };
+        let mut set = Self { words: smallvec![0; total.div_ceil(64) as usize], total, len: 0 };
         ranges.iter().for_each(|range| set.insert_range(*range));
         set
     }

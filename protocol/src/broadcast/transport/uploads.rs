@@ -1,8 +1,10 @@
 //! The chunks that one peer has requested and not yet acknowledged.
 //!
 //! A large message's payload is split into *chunks*. An *upload* is the peer's request for chunks
-//! of one message. This node may serve it while it is still fetching that message itself.
+//! of one message. This node may serve it while it is still fetching that message itself. A *pushed*
+//! upload begins without a request.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::chunk_set::ChunkSet;
@@ -43,10 +45,12 @@ struct Upload {
     unsent: ChunkSet,
     /// The number of its packets that are neither acknowledged nor lost.
     packets: u32,
+    /// If it was pushed, the acknowledged chunks. The peer drops those that overtake their manifest.
+    pushed: Option<ChunkSet>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Uploads(Vec<Upload>);
+pub(super) struct Uploads(VecDeque<Upload>);
 
 impl Uploads {
     pub(super) fn is_empty(&self) -> bool {
@@ -62,6 +66,9 @@ impl Uploads {
         if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
             // A repeated request can only remove chunks. Those that it names and that are not in
             // `unsent` are in flight.
+            for range in upload.pushed.iter().flat_map(ChunkSet::ranges) {
+                upload.unsent.insert_range(range);
+            }
             upload.unsent.intersect(&set);
             return Some(false);
         }
@@ -70,30 +77,54 @@ impl Uploads {
         }
         let order = now + DELAY_PER_CHUNK * set.len();
         let index = self.0.partition_point(|upload| upload.order <= order);
-        self.0.insert(index, Upload { id, order, unsent: set, packets: 0 });
+        self.0.insert(index, Upload { id, order, unsent: set, packets: 0, pushed: None });
         Some(true)
+    }
+
+    /// Begins the upload of all `count` chunks, unless the peer is fetching the message already.
+    pub(super) fn push(&mut self, now: Monotonic, id: MessageId, count: u32) {
+        if self.request(now, id, ChunkSet::of(count, &[ChunkRange { first: 0, count }]))
+            == Some(true)
+            && let Some(upload) = self.0.iter_mut().rfind(|upload| upload.id == id)
+        {
+            upload.pushed = Some(ChunkSet::of(count, &[]));
+        }
+    }
+
+    /// Sends what is left of the pushed uploads, so that each message's chunks follow its manifest.
+    /// Returns whether that is done, and there is room for another.
+    pub(super) fn finish_push(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        flight: &mut Flight,
+        payloads: &mut dyn Payloads,
+    ) -> bool {
+        self.send(fx, to, flight, payloads);
+        self.0.len() < UPLOADS_MAX - UPLOADS_MAX / 4
+            && self.0.iter().all(|upload| upload.pushed.is_none() || upload.unsent.is_empty())
     }
 
     pub(super) fn cancel(&mut self, id: MessageId) {
         self.0.retain(|upload| upload.id != id);
     }
 
-    pub(super) fn on_acked(&mut self, (id, _): Chunks) {
-        self.on_resolved(id, None);
+    pub(super) fn on_acked(&mut self, (id, range): Chunks) {
+        self.on_resolved(id, |upload| {
+            upload.pushed.iter_mut().for_each(|acked| acked.insert_range(range))
+        });
     }
 
     pub(super) fn on_lost(&mut self, (id, range): Chunks) {
-        self.on_resolved(id, Some(range));
+        self.on_resolved(id, |upload| upload.unsent.insert_range(range));
     }
 
-    /// Takes one packet of a message out of flight, and queues its `lost` chunks again.
-    fn on_resolved(&mut self, id: MessageId, lost: Option<ChunkRange>) {
+    /// Takes one packet of a message out of flight.
+    fn on_resolved(&mut self, id: MessageId, record: impl FnOnce(&mut Upload)) {
         let Some(index) = self.0.iter().position(|upload| upload.id == id) else { return };
         let upload = &mut self.0[index];
         upload.packets = upload.packets.saturating_sub(1);
-        if let Some(range) = lost {
-            upload.unsent.insert_range(range);
-        }
+        record(upload);
         if upload.packets == 0 && upload.unsent.is_empty() {
             self.0.remove(index);
         }

@@ -38,12 +38,13 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const FIXED_GRAFTS: u32 = 5;
 const SCALED_GRAFTS: u32 = 8;
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
+const STREAM_RECOVERY_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct GraftTimeouts {
     fixed_first: Option<Duration>,
     fixed_retry: Option<Duration>,
-    rtt: RoundTrip,
+    pub(super) rtt: RoundTrip,
     /// Some recent messages, and when they were relayed.
     relayed: VecDeque<(MessageId, Monotonic)>,
     /// The graft that is being timed.
@@ -77,6 +78,11 @@ impl GraftTimeouts {
         let scaled =
             || self.rtts(FIRST_RTTS * SCALED_GRAFTS).clamp(FIRST_MIN * FIXED_GRAFTS, RECOVERY_MAX);
         self.fixed_first.map_or_else(scaled, |first| first * FIXED_GRAFTS)
+    }
+
+    /// The same for a tree per sender. A stream's queues raise the RTT, and must not put off gaps.
+    pub(super) fn stream_recovery_time(&self) -> Duration {
+        self.recovery_time().min(self.fixed_first.map_or(STREAM_RECOVERY_MAX, |_| Duration::MAX))
     }
 
     pub(super) fn on_relayed(&mut self, id: MessageId, now: Monotonic) {

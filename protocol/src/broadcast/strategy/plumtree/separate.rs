@@ -1,0 +1,333 @@
+//! `tree:roots=separate`: one tree per sender, which stays settled while messages overlap.
+//!
+//! Under the paper's rules, two messages that arrive first over different links get both pruned.
+//! These rules replace them:
+//!
+//! 1. **A node keeps one parent per sender:** the link of the first copy. It prunes every other link
+//!    that carries a copy, and never its parent.
+//! 2. **Only a graft changes the parent,** if an announced message is overdue and the parent is silent,
+//!    or far behind. Grafts in quick succession back off. This also breaks a cycle of parents.
+//! 3. **An announcement stands for all of its sender's messages up to its id,** so a stream needs only
+//!    one now and then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::timeouts::GraftTimeouts;
+use super::{GRAFT_AND_REQUEST, TREES_MAX};
+use crate::broadcast::strategy::{
+    About, Context, CopyKind, LinkId, Message, MessageId, Monotonic, Signal, SignalKind, Strategy,
+};
+use crate::ids::Origin;
+use crate::time::timers::Due;
+
+/// The most announcements of one sender on one link, per graft timeout.
+const ANNOUNCEMENTS: u32 = 5;
+/// A parent that keeps sending is replaced if it lags by this many graft timeouts.
+const LAG_TIMEOUTS: u32 = 10;
+/// Both waits double with each graft, up to this many times, until none was needed for `CALM_TIME`.
+const DOUBLINGS_MAX: u32 = 3;
+const CALM_TIME: Duration = Duration::from_secs(10);
+/// The most messages that are requested at a time, and that one scan looks up.
+const REQUESTED_MAX: usize = 128;
+const SCANNED_MAX: usize = 4_096;
+
+#[derive(Debug)]
+pub(super) struct SenderTrees {
+    prune_after: u32,
+    timeouts: GraftTimeouts,
+    optimisation: u32,
+    trees: BTreeMap<Origin, Tree>,
+    /// When each parent last delivered a copy, of any sender.
+    heard_at: BTreeMap<LinkId, Monotonic>,
+    /// The senders that may have more to announce, and when they next may.
+    unannounced: BTreeSet<Origin>,
+    announce_at: Monotonic,
+    /// The earliest deadline of a [`Wait`].
+    due: Due,
+}
+
+/// This node's place in one sender's tree. Messages are named by their sequence numbers.
+#[derive(Debug, Default)]
+struct Tree {
+    parent: Option<LinkId>,
+    /// The links whose other ends have pruned them.
+    lazy: BTreeSet<LinkId>,
+    /// The copies on each other link since it was last pruned.
+    surplus: BTreeMap<LinkId, u32>,
+    /// The highest message that has arrived, its hop count, and the highest that was announced.
+    latest: u64,
+    hops: u32,
+    announced: u64,
+    /// The messages up to this one have arrived, or are left to repair.
+    settled: u64,
+    /// The latest announcement on each link, oldest first.
+    announcers: Vec<(LinkId, About)>,
+    wait: Option<Wait>,
+    doublings: u32,
+    grafted_at: Monotonic,
+    used_at: Monotonic,
+}
+
+/// The wait for the messages that had been announced at one time.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    up_to: u64,
+    since: Monotonic,
+    due: Monotonic,
+    requests: usize,
+}
+
+impl SenderTrees {
+    pub(super) fn new(prune_after: u32, timeouts: GraftTimeouts, optimisation: u32) -> Self {
+        Self {
+            prune_after,
+            timeouts,
+            optimisation,
+            trees: BTreeMap::new(),
+            heard_at: BTreeMap::new(),
+            unannounced: BTreeSet::new(),
+            announce_at: Monotonic(0),
+            due: Due::default(),
+        }
+    }
+
+    /// Returns a message's tree. A new one floods, and may displace the least recently used.
+    fn tree(&mut self, cx: &Context<'_>, id: MessageId) -> &mut Tree {
+        self.timeouts.rtt = cx.rtt;
+        if self.trees.len() >= TREES_MAX
+            && !self.trees.contains_key(&id.origin)
+            && let Some((&oldest, _)) = self.trees.iter().min_by_key(|(_, tree)| tree.used_at)
+        {
+            self.trees.remove(&oldest);
+            self.unannounced.remove(&oldest);
+        }
+        let new = || Tree { settled: id.sequence.saturating_sub(1), ..Tree::default() };
+        let tree = self.trees.entry(id.origin).or_insert_with(new);
+        tree.used_at = cx.now().monotonic;
+        tree
+    }
+
+    /// Relays a new message, or a run that begins with it.
+    fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
+        let id = message.id();
+        let tree = self.tree(cx, id);
+        for link in cx.links().filter(|link| Some(*link) != from && !tree.lazy.contains(link)) {
+            cx.send_copy(link, id);
+        }
+        tree.latest = tree.latest.max(id.sequence);
+        tree.hops = message.hops();
+        if !tree.lazy.is_empty() {
+            self.unannounced.insert(id.origin);
+            self.announce_at = self.announce_at.max(cx.now().monotonic);
+        }
+    }
+
+    fn announce(&mut self, cx: &mut Context<'_>) {
+        self.announce_at = cx.now().monotonic + self.timeouts.first() / ANNOUNCEMENTS;
+        for origin in std::mem::take(&mut self.unannounced) {
+            let Some(tree) = self.trees.get_mut(&origin) else { continue };
+            // The handlers see only the first message of a run.
+            tree.latest +=
+                ids_after(origin, tree.latest).take_while(|id| cx.is_stored(*id)).count() as u64;
+            if std::mem::replace(&mut tree.announced, tree.latest) < tree.latest {
+                let about =
+                    About { id: MessageId { origin, sequence: tree.latest }, value: tree.hops };
+                tree.lazy.retain(|link| cx.has_link(*link));
+                tree.lazy.iter().for_each(|link| cx.signal(*link, SignalKind::ANNOUNCE, about));
+            }
+        }
+    }
+
+    fn on_announcement(&mut self, cx: &mut Context<'_>, from: LinkId, about: About) {
+        let (optimisation, timeout) = (self.optimisation, self.timeouts.first());
+        let tree = self.tree(cx, about.id);
+        let is_shorter = optimisation > 0
+            && about.value.saturating_add(1 + optimisation) <= tree.hops
+            && !cx.is_known(about.id);
+        // An announcement from the parent shows that it has missed a graft.
+        if is_shorter || tree.parent == Some(from) {
+            tree.graft(cx, from, about.id);
+        }
+        tree.announcers.retain(|(link, _)| *link != from && cx.has_link(*link));
+        tree.announcers.push((from, about));
+        if let Some(wait) = tree.update_wait(cx, about.id.origin, timeout) {
+            self.due.at(wait.due);
+        }
+    }
+}
+
+/// Iterates over the next ids of a sender.
+fn ids_after(origin: Origin, last: u64) -> impl Iterator<Item = MessageId> {
+    (last..u64::MAX).take(SCANNED_MAX).map(move |before| MessageId { origin, sequence: before + 1 })
+}
+
+impl Tree {
+    /// Ends the wait if its messages have arrived, and begins one for any that were announced since.
+    fn update_wait(&mut self, cx: &Context<'_>, origin: Origin, timeout: Duration) -> Option<Wait> {
+        self.settled +=
+            ids_after(origin, self.settled).take_while(|id| cx.is_known(*id)).count() as u64;
+        self.announcers
+            .retain(|(link, about)| about.id.sequence > self.settled && cx.has_link(*link));
+        self.wait.take_if(|wait| wait.up_to <= self.settled || self.announcers.is_empty());
+        let up_to = self.announcers.iter().map(|(_, about)| about.id.sequence).max()?;
+        let since = cx.now().monotonic;
+        Some(*self.wait.get_or_insert(Wait { up_to, since, due: since + timeout, requests: 0 }))
+    }
+
+    /// Handles an overdue wait, given for how long the parent has delivered nothing.
+    fn on_overdue(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut wait: Wait,
+        silence: Duration,
+        timeouts: &GraftTimeouts,
+    ) {
+        let now = cx.now().monotonic;
+        let (link, About { id: announced, .. }) =
+            self.announcers[wait.requests % self.announcers.len()];
+        if now.since(self.grafted_at) >= CALM_TIME {
+            self.doublings = 0;
+        }
+        let patience = timeouts.first() * (1 << self.doublings);
+        let lag = now.since(wait.since.max(self.grafted_at));
+        let needs_graft = self.latest < wait.up_to
+            && (silence.min(lag) >= patience || lag >= patience * LAG_TIMEOUTS);
+        // What lies beyond the latest message is in the parent's queue, unless it was sent before a graft.
+        let has_grafted = needs_graft || self.grafted_at >= wait.since;
+        let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.latest) };
+        if wait.requests > self.announcers.len() {
+            self.settled = self.settled.max(last);
+        }
+        let last = if needs_graft { announced.sequence } else { last.min(announced.sequence) };
+        let ids = ids_after(announced.origin, self.settled).take_while(|id| id.sequence <= last);
+        let missing = Vec::from_iter(ids.filter(|id| !cx.is_known(*id)).take(REQUESTED_MAX));
+        if needs_graft && !missing.is_empty() {
+            self.graft(cx, link, announced);
+            self.grafted_at = now;
+            self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
+        }
+        let kind = if self.parent == Some(link) { SignalKind::GRAFT } else { SignalKind::REQUEST };
+        missing
+            .iter()
+            .for_each(|&id| cx.signal(link, kind, About { id, value: GRAFT_AND_REQUEST }));
+        wait.requests += usize::from(!missing.is_empty());
+        self.wait = Some(Wait { due: now + timeouts.retry(), ..wait });
+    }
+
+    fn graft(&mut self, cx: &mut Context<'_>, link: LinkId, id: MessageId) {
+        if let Some(former) = self.parent.replace(link).filter(|former| *former != link) {
+            cx.signal(former, SignalKind::PRUNE, id);
+        }
+        cx.signal(link, SignalKind::GRAFT, id);
+    }
+}
+
+impl Strategy for SenderTrees {
+    fn on_publish(&mut self, cx: &mut Context<'_>, message: &Message<'_>) {
+        self.relay(cx, message, None);
+    }
+
+    fn on_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        message: &Message<'_>,
+        from: LinkId,
+        kind: CopyKind,
+    ) {
+        if kind == CopyKind::First {
+            self.relay(cx, message, Some(from));
+        }
+        let prune_after = self.prune_after;
+        let tree = self.tree(cx, message.id());
+        if kind == CopyKind::First && !tree.parent.is_some_and(|parent| cx.has_link(parent)) {
+            tree.parent = Some(from);
+        }
+        if tree.parent == Some(from) {
+            if self.heard_at.insert(from, cx.now().monotonic).is_none() {
+                self.heard_at.retain(|link, _| cx.has_link(*link));
+            }
+            return;
+        }
+        let surplus = tree.surplus.entry(from).or_default();
+        *surplus += 1;
+        if *surplus >= prune_after {
+            tree.surplus.retain(|link, _| *link != from && cx.has_link(*link));
+            // Unlike `signal`, this is not repeated for each message of a run.
+            cx.signal_list(from, SignalKind::PRUNE, &[message.id().into()]);
+        }
+    }
+
+    fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        for about in signal.about() {
+            match signal.kind() {
+                SignalKind::PRUNE => _ = self.tree(cx, about.id).lazy.insert(from),
+                SignalKind::GRAFT => {
+                    self.tree(cx, about.id).lazy.remove(&from);
+                    if about.value == GRAFT_AND_REQUEST {
+                        cx.send_copy(from, about.id);
+                    }
+                }
+                SignalKind::REQUEST => cx.send_copy(from, about.id),
+                SignalKind::ANNOUNCE => self.on_announcement(cx, from, *about),
+                _ => {}
+            }
+        }
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now().monotonic;
+        if !self.unannounced.is_empty() && self.announce_at <= now {
+            self.announce(cx);
+        }
+        if !self.due.take_if_due(now) {
+            return;
+        }
+        for (origin, tree) in self.trees.iter_mut().filter(|(_, tree)| tree.wait.is_some()) {
+            let wait = tree.update_wait(cx, *origin, self.timeouts.first());
+            if let Some(wait) = wait.filter(|wait| wait.due <= now) {
+                let heard_at = tree.parent.and_then(|parent| self.heard_at.get(&parent));
+                let silence = heard_at.map_or(Duration::MAX, |at| now.since(*at));
+                tree.on_overdue(cx, wait, silence, &self.timeouts);
+            }
+            tree.wait.inspect(|wait| self.due.at(wait.due));
+        }
+    }
+
+    fn deadline(&self) -> Option<Monotonic> {
+        let announce_at = (!self.unannounced.is_empty()).then_some(self.announce_at);
+        Monotonic::earliest([announce_at, self.due.earliest()])
+    }
+
+    fn is_eager(&self, id: MessageId, link: LinkId) -> bool {
+        self.trees.get(&id.origin).is_none_or(|tree| !tree.lazy.contains(&link))
+    }
+
+    fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
+        let tree = self.trees.get(&id.origin).filter(|tree| tree.latest < id.sequence);
+        let parent = tree.and_then(|tree| tree.parent).filter(|parent| *parent != except);
+        let heard_at = parent.and_then(|parent| self.heard_at.get(&parent));
+        let is_recent = |at| now.since(at) < self.timeouts.first() * LAG_TIMEOUTS;
+        heard_at.copied().is_some_and(is_recent) && tree.is_some_and(|tree| is_recent(tree.used_at))
+    }
+
+    fn pushes_chunks(&self) -> bool {
+        true
+    }
+
+    fn takes_runs(&self) -> bool {
+        true
+    }
+
+    fn learns_routes(&self) -> bool {
+        true
+    }
+
+    fn is_spreading(&self) -> bool {
+        self.deadline().is_some()
+    }
+
+    fn max_delay(&self) -> Duration {
+        self.timeouts.stream_recovery_time()
+    }
+}
