@@ -32,7 +32,12 @@ pub(crate) struct NatsCluster<'a> {
 impl<'a> NatsCluster<'a> {
     /// Starts servers with the default options, and waits until a message reaches all subscribers.
     /// With a `testbed`, each server and its clients have a host of their own.
-    pub(crate) fn form(site: &'a Site, nodes: u32, senders: u32, testbed: Option<&Testbed>) -> Outcome<Self> {
+    pub(crate) fn form(
+        site: &'a Site,
+        nodes: u32,
+        senders: u32,
+        testbed: Option<&Testbed>,
+    ) -> Outcome<Self> {
         let (mut servers, mut subscribers) = (Children::default(), Vec::new());
         let host = |node: u32| testbed.map(|testbed| testbed.host(node as u8));
         let route = |node| -> Outcome<String> {
@@ -60,7 +65,8 @@ impl<'a> NatsCluster<'a> {
             exchange(&mut stream, &format!("CONNECT {{\"verbose\":false}}\r\n{request}"))?;
             Ok(stream)
         };
-        let mut publishers = (1..=senders).map(|node| connect(node, "")).collect::<Outcome<Vec<_>>>()?;
+        let mut publishers =
+            (1..=senders).map(|node| connect(node, "")).collect::<Outcome<Vec<_>>>()?;
         for node in 1..=nodes {
             let mut subscriber = connect(node, "SUB t 1\r\n")?;
             for (index, publisher) in publishers.iter_mut().enumerate() {
@@ -83,7 +89,8 @@ impl<'a> NatsCluster<'a> {
         let frame = |head: &str| {
             [format!("{head} {}\r\n", payload.len()).as_bytes(), payload, b"\r\n"].concat()
         };
-        let (sent, expected) = (frame("PUB t"), frame("MSG t 1").len() * count * self.publishers.len());
+        let (sent, expected) =
+            (frame("PUB t"), frame("MSG t 1").len() * count * self.publishers.len());
         let per_write = ((128 << 10) / sent.len()).max(1);
         let many = sent.repeat(per_write);
         let publish = &|mut publisher: &TcpStream| {
@@ -92,7 +99,9 @@ impl<'a> NatsCluster<'a> {
         };
         thread::scope(|scope| {
             for publisher in &self.publishers {
-                thread::Builder::new().name("publisher".into()).spawn_scoped(scope, move || publish(publisher))?;
+                thread::Builder::new()
+                    .name("publisher".into())
+                    .spawn_scoped(scope, move || publish(publisher))?;
             }
             let is_complete = self.receive(expected, timeout);
             // This ends a write that is blocked.

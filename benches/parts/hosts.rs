@@ -51,10 +51,17 @@ enum Work {
 fn works() -> Vec<(String, u8, Work)> {
     let mut works = Vec::from([3, 8].map(|hosts| (format!("stream/{hosts}"), hosts, Work::Short)));
     works.push(("large".into(), 2, Work::Large));
-    for (hosts, senders, is_narrow) in [(2, 1, false), (5, 1, false), (5, 5, false), (8, 1, true), (8, 8, true)] {
-        let (name, sizes) = if is_narrow { ("narrow", &SIZES[1..3]) } else { ("sizes", &SIZES[..]) };
+    for (hosts, senders, is_narrow) in
+        [(2, 1, false), (5, 1, false), (5, 5, false), (8, 1, true), (8, 8, true)]
+    {
+        let (name, sizes) =
+            if is_narrow { ("narrow", &SIZES[1..3]) } else { ("sizes", &SIZES[..]) };
         works.extend(sizes.iter().map(|&bytes| {
-            (format!("{name}/{hosts}/{senders}/{bytes}"), hosts, Work::Sized { senders, bytes, is_narrow })
+            (
+                format!("{name}/{hosts}/{senders}/{bytes}"),
+                hosts,
+                Work::Sized { senders, bytes, is_narrow },
+            )
         }));
     }
     works
@@ -63,9 +70,11 @@ fn works() -> Vec<(String, u8, Work)> {
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     for (work_name, hosts, work) in works() {
         let variants = if matches!(work, Work::Sized { .. }) { &STRATEGIES[..] } else { &VARIANTS };
-        let named = variants.iter().map(|(name, variant)| (format!("hosts/{work_name}/{name}"), *variant));
+        let named =
+            variants.iter().map(|(name, variant)| (format!("hosts/{work_name}/{name}"), *variant));
         let wanted = Vec::from_iter(named.filter(|(name, _)| site.options.wants_slow(name)));
-        if wanted.is_empty() || (work != Work::Large && !nats_cluster::is_installed("hosts/stream")) {
+        if wanted.is_empty() || (work != Work::Large && !nats_cluster::is_installed("hosts/stream"))
+        {
             continue;
         }
         if site.options.inside.is_none() {
@@ -145,7 +154,8 @@ impl Variant {
     fn start<'a>(self, site: &'a Site, testbed: &'a Testbed) -> Outcome<Nodes<'a>> {
         let options = if let Self::Options(options) = self { options } else { "" };
         // A `--program` of an earlier release may lack this timing, and the probe below.
-        let timing = if site.options.program.is_none() { "--timing discovery-time=500ms" } else { "" };
+        let timing =
+            if site.options.program.is_none() { "--timing discovery-time=500ms" } else { "" };
         let nodes = Nodes::join(site, testbed, format!("{options} {timing}").trim())?;
         for (host, pid) in nodes.hosts().zip(nodes.pids()) {
             // Followers of a node that is catching up wait for its history.

@@ -112,7 +112,8 @@ pub(super) fn add(
         let median = quantile(&times, 0.5).unwrap_or(f64::NAN);
         report.note(&format!("{who}, processor µs per delivery"), median);
         let wire = Vec::from_iter(samples.iter().flatten().filter_map(|sample| sample.wire_bytes));
-        report.note(&format!("{who}, wire bytes per byte"), quantile(&wire, 0.5).unwrap_or(f64::NAN));
+        report
+            .note(&format!("{who}, wire bytes per byte"), quantile(&wire, 0.5).unwrap_or(f64::NAN));
         if times.len() < samples.len() {
             report.note(&format!("{who}, unfinished rounds"), (samples.len() - times.len()) as f64);
         }
@@ -143,7 +144,7 @@ impl<'a> Load<'a> {
     pub(super) fn new(site: &'a Site, nodes: u32) -> Self {
         let divisor = if site.options.quick { 4 } else { 1 };
         let messages = (DELIVERIES / divisor / nodes.max(1)) as usize;
-Self { site, testbed: None, nodes, senders: 1, messages, bytes: PAYLOAD.len() }
+        Self { site, testbed: None, nodes, senders: 1, messages, bytes: PAYLOAD.len() }
     }
 
     fn bytes_sent(self) -> Option<f64> {
@@ -173,14 +174,17 @@ Self { site, testbed: None, nodes, senders: 1, messages, bytes: PAYLOAD.len() }
         self.site.sleep(Duration::ZERO)?;
         let processor_us = used * 1e6 / messages / f64::from(self.nodes);
         let needed = messages * self.bytes as f64 * f64::from(self.nodes - 1);
-        let wire_bytes = self.bytes_sent().zip(sent_before).map(|(after, before)| (after - before) / needed);
+        let wire_bytes =
+            self.bytes_sent().zip(sent_before).map(|(after, before)| (after - before) / needed);
         Ok(is_finished.then_some(Sample { rate: messages / seconds, processor_us, wire_bytes }))
     }
 
     pub(super) fn nats(self) -> Outcome<Option<Sample>> {
         let cluster = NatsCluster::form(self.site, self.nodes, self.senders, self.testbed)?;
         let pids: Vec<u32> = cluster.servers.0.iter().map(|server| server.id()).collect();
-        self.sample(&pids, || cluster.stream(&vec![b'x'; self.bytes], self.messages / self.senders as usize, TIMEOUT))
+        self.sample(&pids, || {
+            cluster.stream(&vec![b'x'; self.bytes], self.messages / self.senders as usize, TIMEOUT)
+        })
     }
 
     fn commands(self, network_options: &str, follower_options: &str) -> Outcome<Option<Sample>> {
@@ -198,8 +202,12 @@ Self { site, testbed: None, nodes, senders: 1, messages, bytes: PAYLOAD.len() }
         command: impl Fn(u32, &str, &str) -> Outcome<Command>,
     ) -> Outcome<Option<Sample>> {
         let lines = self.site.state_home.join("lines");
-        fs::write(&lines, ("x".repeat(self.bytes) + "\n").repeat(self.messages / self.senders as usize))?;
-        let inputs = (0..self.senders).map(|_| File::open(&lines)).collect::<Result<Vec<_>, _>>()?;
+        fs::write(
+            &lines,
+            ("x".repeat(self.bytes) + "\n").repeat(self.messages / self.senders as usize),
+        )?;
+        let inputs =
+            (0..self.senders).map(|_| File::open(&lines)).collect::<Result<Vec<_>, _>>()?;
         fs::remove_file(&lines)?;
         let commands =
             (1..=self.nodes).map(|node| command(node, "follow-messages", follower_options));

@@ -88,14 +88,15 @@ impl Soak {
         }
         let strategy = plan.options.spreading.strategy;
         // A panic in the protocol also counts as a failure of this seed.
-        let outcome =
-            std::panic::catch_unwind(|| plan.run_counted(on_count).1);
+        let outcome = std::panic::catch_unwind(|| plan.run_counted(on_count).1);
         let outcome = outcome.unwrap_or_else(|_| Err("panicked".into()));
         let churn = std::panic::catch_unwind(|| {
             [churn::run, caught_up::run, caught_up::busy::run].iter().try_for_each(|run| run(seed))
         });
         let churn = churn.unwrap_or_else(|_| Err(format!("seed {seed}: churn panicked")));
-        let outcome = outcome.map_err(|what| Failure { strategy, ..Failure::new(seed, &self.hazards, &what) }.to_string());
+        let outcome = outcome.map_err(|what| {
+            Failure { strategy, ..Failure::new(seed, &self.hazards, &what) }.to_string()
+        });
         match churn.and(outcome) {
             Ok(outcome) => self.passed.lock().unwrap().push((seed, outcome)),
             Err(failure) => {

@@ -285,18 +285,7 @@ impl Broadcast {
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         // The peer repeats its probe for what is left out.
-        let without_coming = |range: &IdRange| {
-            let mut missing = self.store.known().missing_in(*range).take(RUN_MAX);
-            match missing
-                .find(|ids| self.strategy.handlers.is_coming(ids.first_id(), from.link, fx.now))
-            {
-                Some(coming) => {
-                    Some(IdRange { more: (coming.first - range.first).checked_sub(1)?, ..*range })
-                }
-                None => Some(*range),
-            }
-        };
-        let ids = Vec::from_iter(ids.iter().filter_map(without_coming));
+        let ids = self.anti_entropy_with(fx).1.without_coming(from.node, ids);
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, &ids);
     }
 

@@ -211,15 +211,15 @@ pub trait Strategy: Debug + Send {
         false
     }
 
-    /// Returns whether a copy of a medium message is followed by its chunks, without a request. Not a
-    /// stable API.
+    /// Returns whether the other end of an eager link counts on that link alone. It then gets the
+    /// payloads of late copies too, and the chunks of medium messages unasked. Not a stable API.
     #[doc(hidden)]
-    fn pushes_chunks(&self) -> bool {
+    fn has_one_parent(&self) -> bool {
         false
     }
 
     /// Returns whether a missing message, and its sender's later ones, are expected on a link other
-    /// than `except`. A probe for them then causes no request. Not a stable API.
+    /// than `except`. Repair then does not request them there. Not a stable API.
     #[doc(hidden)]
     fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
         let _ = (id, except, now);

@@ -196,7 +196,9 @@ impl Broadcast {
                 1
             }
             Lookup::Unknown if rumor.payload.is_empty() => {
-                self.fetch_payload(fx, from.node, rumor.id);
+                if !self.strategy.handlers.is_coming(rumor.id, link, fx.now) {
+                    self.fetch_payload(fx, from.node, rumor.id);
+                }
                 1
             }
             Lookup::Unknown => self.on_new(fx, (from, link), run, send_now),

@@ -291,7 +291,7 @@ impl Broadcast {
             return;
         };
         let is_needless = manifest.length as usize <= WHOLE_BYTES_MAX
-            && (strategy.handlers.pushes_chunks() || downloads.used.messages > STREAM_ABOVE);
+            && (strategy.handlers.has_one_parent() || downloads.used.messages > STREAM_ABOVE);
         if is_needless || recovery.repair.is_catching_up() || !fx.is_relaying {
             return;
         }

@@ -26,7 +26,8 @@ use crate::ids::link::{LinkId, Sender};
 
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
-/// the payload, and the peer requests each message from only one of them.
+/// the payload, and the peer requests each message from only one of them. With one parent per sender,
+/// a copy is late only once its link is pruned.
 const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
@@ -56,9 +57,9 @@ impl Broadcast {
     }
 
     /// Returns whether a peer gets the chunks of a payload of `bytes` without asking for them.
-    pub(super) fn pushes_chunks(&self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
+    fn pushes_chunks(&self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
         bytes <= WHOLE_BYTES_MAX
-            && self.strategy.handlers.pushes_chunks()
+            && self.strategy.handlers.has_one_parent()
             && fx.sessions.supports(to, SEARCHES) == Some(true)
     }
 
@@ -98,7 +99,11 @@ impl Broadcast {
         // Copies are acknowledged only with repair on, and only on real links. A *virtual* link
         // leads to a node that need not be a neighbour.
         let expects_ack = repair && copy.link.virtual_peer().is_none();
-        let is_late = expects_ack && fx.now.since(copy.since) > LATE_AFTER;
+        let is_late = expects_ack
+            && match self.strategy.handlers.has_one_parent() {
+                true => !self.strategy.handlers.is_eager(copy.id, copy.link),
+                false => fx.now.since(copy.since) > LATE_AFTER,
+            };
         // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
             return DROP_FIRST;
@@ -131,6 +136,9 @@ impl Broadcast {
             {
                 Form::Bare
             }
+            Some(Form::Manifest) if is_late && self.pushes_chunks(fx, to, rumor.payload.len()) => {
+                Form::Bare
+            }
             Some(form) => form,
         };
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
@@ -138,7 +146,7 @@ impl Broadcast {
         let may_start_run =
             !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
         let bytes = rumor.payload.len();
-        let is_pushed = form == Form::Manifest && !is_late && self.pushes_chunks(fx, to, bytes);
+        let is_pushed = form == Form::Manifest && self.pushes_chunks(fx, to, bytes);
         if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
             return None;
         }

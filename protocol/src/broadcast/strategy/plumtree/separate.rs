@@ -51,6 +51,8 @@ pub(super) struct SenderTrees {
 #[derive(Debug, Default)]
 struct Tree {
     parent: Option<LinkId>,
+    /// The highest message that has come from a parent.
+    from_parent: u64,
     /// The links whose other ends have pruned them.
     lazy: BTreeSet<LinkId>,
     /// The copies on each other link since it was last pruned.
@@ -191,11 +193,11 @@ impl Tree {
         }
         let patience = timeouts.first() * (1 << self.doublings);
         let lag = now.since(wait.since.max(self.grafted_at));
-        let needs_graft = self.latest < wait.up_to
+        let needs_graft = self.from_parent < wait.up_to
             && (silence.min(lag) >= patience || lag >= patience * LAG_TIMEOUTS);
-        // What lies beyond the latest message is in the parent's queue, unless it was sent before a graft.
+        // Later messages are in the parent's queue, unless it had them before a graft.
         let has_grafted = needs_graft || self.grafted_at >= wait.since;
-        let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.latest) };
+        let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.from_parent) };
         if wait.requests > self.announcers.len() {
             self.settled = self.settled.max(last);
         }
@@ -244,6 +246,7 @@ impl Strategy for SenderTrees {
             tree.parent = Some(from);
         }
         if tree.parent == Some(from) {
+            tree.from_parent = tree.from_parent.max(message.id().sequence);
             if self.heard_at.insert(from, cx.now().monotonic).is_none() {
                 self.heard_at.retain(|link, _| cx.has_link(*link));
             }
@@ -304,14 +307,14 @@ impl Strategy for SenderTrees {
     }
 
     fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
-        let tree = self.trees.get(&id.origin).filter(|tree| tree.latest < id.sequence);
+        let tree = self.trees.get(&id.origin).filter(|tree| tree.from_parent < id.sequence);
         let parent = tree.and_then(|tree| tree.parent).filter(|parent| *parent != except);
         let heard_at = parent.and_then(|parent| self.heard_at.get(&parent));
         let is_recent = |at| now.since(at) < self.timeouts.first() * LAG_TIMEOUTS;
         heard_at.copied().is_some_and(is_recent) && tree.is_some_and(|tree| is_recent(tree.used_at))
     }
 
-    fn pushes_chunks(&self) -> bool {
+    fn has_one_parent(&self) -> bool {
         true
     }
 
