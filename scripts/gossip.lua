@@ -769,6 +769,10 @@ local function say_fetch(fetch)
   return ("fetches %s %s of %s"):format(noun, enumerated(ranges), fetch.id.value)
 end
 
+local function check_fetch_run(e)
+  if e.range.more.value >= UInt64(128) then refuse("a fetch of more than 128 messages") end
+end
+
 local function say_chunk(chunk)
   local count = chunks_in(chunk.bytes.count)
   return ("sends %s %s of %s (%s, packet %s%s)"):format(
@@ -1122,6 +1126,12 @@ local extensions = {
   }, function(e) return "is fetching " .. counted(e.entry.count, "item") end, function(e)
     if e.entry.count > 24 then refuse("%d items", e.entry.count) end
   end),
+  [38] = extension_kind("fetch_run", { { "range", id_range } }, function(e)
+    return "fetches " .. e.range.value
+  end, check_fetch_run),
+  [39] = extension_kind("run_reply", { { "range", id_range } }, function(e)
+    return "accepts the fetch of " .. e.range.value
+  end, check_fetch_run),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

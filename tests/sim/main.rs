@@ -92,9 +92,15 @@ fn random_faults() {
 /// The invariants hold for every broadcast strategy.
 #[test]
 fn random_faults_with_every_strategy() {
-    for strategy in
-        ["push:fanout=2", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"]
-    {
+    for strategy in [
+        "push:fanout=2",
+        "mongering",
+        "mongering:mode=pull",
+        "push-pull",
+        "tree",
+        "tree:roots=separate",
+        "mesh",
+    ] {
         let strategy = strategy.parse().unwrap();
         for seed in SEEDS.take(10) {
             let mut plan = plan::random(seed, &hazards::in_suite(seed));

@@ -18,6 +18,7 @@ mod congestion;
 mod encrypted;
 mod large_messages;
 mod slow_peers;
+mod streams;
 mod subscriptions;
 
 const MIB: usize = 1 << 20;

@@ -1,7 +1,7 @@
 //! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
 //!
 //! Each seed generates four random scenarios: with faults, with churn, with mass joins, and with a
-//! start under traffic.
+//! start under traffic. Unless `GOSSIP_STRATEGY` is set, a third of the first use a tree per sender.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -339,6 +339,8 @@ const SOUGHT: &str = "17 21 06 07 01 08 01 01 00";
 const HELD: &str = "17 22 06 07 01 08 01 01 00";
 const COMING: &str = "17 23 06 07 01 08 01 01 00";
 const FETCHING: &str = "17 25 0a 02 00 00 07 05 01 08 01 01 00";
+const FETCH_RUN: &str = "17 26 04 08 01 01 01";
+const RUN_REPLY: &str = "17 27 04 08 01 01 01";
 const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04";
 
 /// Node 9's first message.
@@ -351,7 +353,7 @@ const QUERIES_ONLY: &str = "17 00 01 01";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 76] = [
+const ALL: [&str; 78] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -428,6 +430,8 @@ const ALL: [&str; 76] = [
     COMING,
     OVERDUE,
     FETCHING,
+    FETCH_RUN,
+    RUN_REPLY,
 ];
 
 pub(crate) mod examples_shown;

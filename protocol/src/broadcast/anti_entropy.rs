@@ -157,27 +157,15 @@ impl Context<'_> {
         ids.map(Checksum::of).fold(Checksum::default(), Checksum::plus)
     }
 
-    /// Cuts each of a peer's ranges off where the strategy expects the rest from another.
-    pub(super) fn without_coming(&self, from: NodeId, ranges: &[IdRange]) -> Vec<IdRange> {
+    /// Returns whether the strategy expects a sender's missing messages from a peer other than `from`.
+    fn is_coming(&self, from: NodeId, range: &IdRange) -> bool {
         let link = self.links.to(from).map_or(LinkId::NONE, |record| record.link.id);
-        let is_coming = |id| self.strategy.handlers.is_coming(id, link, self.fx.now);
-        let cut = |range: &IdRange| {
-            if !range.last_id().is_some_and(is_coming) {
-                return Some(*range);
-            }
-            let mut missing = self.store.known().missing_in(*range).take(RANGES_PER_FRAME_MAX);
-            match missing.find(|ids| is_coming(ids.first_id())) {
-                Some(coming) => {
-                    Some(IdRange { more: (coming.first - range.first).checked_sub(1)?, ..*range })
-                }
-                None => Some(*range),
-            }
-        };
-        ranges.iter().filter_map(cut).collect()
+        self.strategy.handlers.is_coming(range.origin, link, self.fx.now)
     }
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
-        let ranges = self.without_coming(from, &self.relevant(from, ranges));
+        let mut ranges = self.relevant(from, ranges);
+        ranges.retain(|range| !self.is_coming(from, range));
         self.repair.add_offers(self.fx, self.store, from, &ranges)
     }
 
@@ -434,7 +422,9 @@ impl AntiEntropy {
         {
             listing.difference = first_difference.or(listing.difference);
             // What is left to the strategy has to be found again if that fails.
-            listing.difference.take_if(|_| cx.without_coming(from, &offer.held) != offer.held);
+            listing
+                .difference
+                .take_if(|_| offer.held.iter().any(|range| cx.is_coming(from, range)));
             comparison.is_fetching |= lacks_any;
             let ranges_max = cx.fx.config.limits.ledger_max().max(COLLECTED_MAX);
             comparison.collected.iter_mut().for_each(|ids| ids.extend(offer.held.iter().copied()));

@@ -24,7 +24,7 @@ use super::downloads::Downloads;
 use super::flow_control::FlowControl;
 use super::holders::{self, Holders};
 use super::links::Links;
-use super::recovery::Recovery;
+use super::recovery::{IDS_PER_FRAME_MAX, Recovery};
 use super::stamp_clock::StampClock;
 use super::store::{AckLevel, Sparing, Store};
 use super::strategy::Instance;
@@ -104,6 +104,7 @@ impl Broadcast {
         self.strategy =
             Instance::new(config.spreading.strategy.instantiate(config.spreading.rounds));
         self.recovery.acks.are_implicit = self.strategy.handlers.acknowledges_with_copies();
+        self.recovery.replies.trusts_queue = self.strategy.handlers.has_one_parent();
         self.signals.on_strategy_changed();
     }
 
@@ -285,7 +286,11 @@ impl Broadcast {
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         // The peer repeats its probe for what is left out.
-        let ids = self.anti_entropy_with(fx).1.without_coming(from.node, ids);
+        let is_coming =
+            |range: &IdRange| self.strategy.handlers.is_coming(range.origin, from.link, fx.now);
+        let (coming, mut ids): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_coming);
+        let known = coming.iter().flat_map(|range| self.store.known().common_with(*range));
+        ids.extend(known.take(IDS_PER_FRAME_MAX));
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, &ids);
     }
 

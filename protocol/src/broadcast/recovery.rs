@@ -41,7 +41,7 @@ pub(super) mod repair;
 pub(super) mod replies;
 
 /// The most ids that one frame carries or causes to be examined.
-const IDS_PER_FRAME_MAX: usize = 1_024;
+pub(super) const IDS_PER_FRAME_MAX: usize = 1_024;
 
 /// The loss recovery state of one node.
 #[derive(Debug, Default)]

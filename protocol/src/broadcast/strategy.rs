@@ -218,11 +218,11 @@ pub trait Strategy: Debug + Send {
         false
     }
 
-    /// Returns whether a missing message, and its sender's later ones, are expected on a link other
-    /// than `except`. Repair then does not request them there. Not a stable API.
+    /// Returns whether a sender's missing messages are expected on another link than this one. Repair
+    /// then does not request them here. Not a stable API.
     #[doc(hidden)]
-    fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
-        let _ = (id, except, now);
+    fn is_coming(&self, origin: crate::ids::Origin, offered_on: LinkId, now: Monotonic) -> bool {
+        let _ = (origin, offered_on, now);
         false
     }
 

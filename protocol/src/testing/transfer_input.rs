@@ -42,7 +42,9 @@ impl Input<'_> {
     pub(super) fn put_any_transfer(&mut self, sender: NodeId, id: MessageId, to: &mut Vec<u8>) {
         // The frame borrows these buffers, so they must outlive the `match`.
         let (mut path, bytes);
-        let frame = match self.below(11) {
+        let frame = match self.below(13) {
+            11 => TransferFrame::FetchRun(self.range()),
+            12 => TransferFrame::RunReply(self.range()),
             0 | 1 => {
                 path = Vec::new();
                 // A copy with a manifest should have no payload, but occasionally give it one.

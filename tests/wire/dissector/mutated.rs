@@ -240,6 +240,8 @@ fn skips_same_extensions_as_node() {
         "gossip.coming",
         "gossip.overdue",
         "gossip.fetching",
+        "gossip.fetch_run",
+        "gossip.run_reply",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -123,3 +123,30 @@ fn peer_without_chunks_gets_whole_rumor() {
         assert!(sent.iter().all(|(_, frame)| frame[0] != EXTENSION_KIND));
     }
 }
+
+#[test]
+fn consecutive_messages_are_fetched_together() {
+    let copies = with_hash(&[COPY, &COPY.replacen("08 01 01", "08 01 02", 1)].join(" "));
+    assert_sent(&Fixture::new().joined().feed(8, &copies), 8, FETCH_RUN);
+    assert_sent(&Fixture::with_unknown_features().feed(8, &copies), 8, FETCH);
+    // The node has only the first of the two.
+    let sent = holding().feed(10, FETCH_RUN);
+    assert_sent(&sent, 10, RUN_REPLY);
+    assert_sent(&sent, 10, &REFUSED.replace("08 01 01", "08 01 02"));
+}
+
+#[test]
+fn pushed_chunks_need_no_fetch() {
+    let mut fixture = Fixture::new().joined();
+    let sent =
+        fixture.feed(8, &[&with_hash(COPY), &chunk(1, 0), &chunk(2, 1), LAST_CHUNK].join(" "));
+    assert_eq!(delivered(&fixture), [payload()]);
+    assert!(!sent.contains(&(addr(8), hex(FETCH))));
+}
+
+#[test]
+fn chunk_that_overtook_its_copy_is_fetched() {
+    let mut fixture = Fixture::new().joined();
+    fixture.feed(8, &[&chunk(1, 0), &with_hash(COPY), &chunk(2, 1), LAST_CHUNK].join(" "));
+    assert_sent(&fixture.advance(1_500), 8, "17 05 06 08 01 01 01 00 01");
+}

@@ -196,7 +196,7 @@ impl Broadcast {
                 1
             }
             Lookup::Unknown if rumor.payload.is_empty() => {
-                if !self.strategy.handlers.is_coming(rumor.id, link, fx.now) {
+                if !self.strategy.handlers.is_coming(rumor.id.origin, link, fx.now) {
                     self.fetch_payload(fx, from.node, rumor.id);
                 }
                 1
@@ -227,6 +227,9 @@ impl Broadcast {
         // If repair had requested the message, complete that request.
         let (catching_up, requested_from) =
             self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
+        // Children count on their parent for all but the history from before its start.
+        let catching_up = catching_up
+            && !(self.strategy.handlers.has_one_parent() && rumor.age() < fx.running_time());
         self.cancel_download(rumor.id);
         if self.store.accepts_again(rumor.id) {
             // Only the value is needed. The message has been delivered, or reported as a gap.

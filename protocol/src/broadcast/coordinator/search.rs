@@ -17,7 +17,7 @@ use crate::broadcast::transport::form::withheld_from;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
 use crate::effects::Effects;
 use crate::ids::NodeId;
-use crate::ids::link::LinkState;
+use crate::ids::link::{LinkId, LinkState};
 use crate::ids::set::{self, IdRange, IdSet};
 use crate::time::Monotonic;
 
@@ -31,6 +31,8 @@ const TIMEOUTS_MAX: u32 = 60;
 /// A supplied message may make no progress for as long, and at least for this time, because a short
 /// timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
+/// A message that the strategy expects from one peer is fetched from any after this long.
+const LEFT_TO_STRATEGY_MAX: Duration = Duration::from_secs(4);
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -173,7 +175,9 @@ impl Broadcast {
                 let lacking = self.lacking(ids);
                 lacking.iter().for_each(|range| self.store.ledger.on_supplied(*range));
                 if matches!(step, SearchStep::Held(_)) {
-                    self.recovery.repair.add_offers(fx, &self.store, from, &lacking);
+                    let mut wanted = lacking.clone();
+                    wanted.retain(|range| !self.is_left_to_strategy(fx, from, range));
+                    self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
                     self.recovery.repair.request(fx, &self.store, &self.links, from);
                 }
                 SearchStep::Coming(lacking)
@@ -183,6 +187,15 @@ impl Broadcast {
         if fx.is_relaying {
             self.flood(fx, Some(from), token, onward);
         }
+    }
+
+    /// Returns whether a sender's missing messages are coming from another peer, and keep arriving.
+    fn is_left_to_strategy(&self, fx: &Effects, holder: NodeId, range: &IdRange) -> bool {
+        let link = self.links.to(holder).map_or(LinkId::NONE, |record| record.link.id);
+        let is_moving =
+            |since| fx.now.since(since) < self.gap_timeout(fx).min(LEFT_TO_STRATEGY_MAX);
+        self.strategy.handlers.is_coming(range.origin, link, fx.now)
+            && self.store.ledger.stalled_since(range.origin).is_some_and(is_moving)
     }
 
     fn lacking(&self, ids: &[IdRange]) -> Vec<IdRange> {

@@ -87,6 +87,11 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
+    /// Returns since when a sender's first awaited message has made no progress.
+    pub(crate) fn stalled_since(&self, origin: Origin) -> Option<Monotonic> {
+        Some(self.gaps.as_ref()?.timers.iter().find(|timer| timer.origin == origin)?.stalled_since)
+    }
+
     /// Returns the ids that the timers cover, if their wait began by `latest`.
     pub(crate) fn timed_ranges(&self, latest: Monotonic) -> Vec<IdRange> {
         let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);

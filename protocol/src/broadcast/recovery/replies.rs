@@ -9,6 +9,7 @@ use std::time::Duration;
 use stuck::StuckMessages;
 
 use super::IDS_PER_FRAME_MAX;
+use crate::broadcast::copies::Ack;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{Record, Store};
 use crate::broadcast::transport::Transport;
@@ -38,6 +39,8 @@ pub(crate) struct Replies {
     /// The entries of all queues, to detect repeated requests.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
     stuck: StuckMessages,
+    /// Whether a queued copy will leave with its payload however late it is, and so needs no reply.
+    pub(in crate::broadcast) trusts_queue: bool,
 }
 
 /// Why a requested message cannot reach a peer without chunk support.
@@ -77,7 +80,11 @@ impl Replies {
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let (mut lost, mut in_transit) = (0, Vec::new());
         let is_needed = |id: &MessageId| {
-            let fate = fate_of_copy(fx, store, links, from, *id);
+            let is_queued = || Some(store.get(*id)?.copies.get(from.link)?.ack == Ack::Queued);
+            let fate = match self.trusts_queue && is_queued() == Some(true) {
+                true => Some(Fate::InTransit),
+                false => fate_of_copy(fx, store, links, from, *id),
+            };
             lost += u64::from(fate == Some(Fate::Lost));
             if fate == Some(Fate::InTransit) {
                 in_transit.push(*id);
@@ -140,7 +147,7 @@ impl Replies {
     ) -> Vec<(NodeId, MessageId, Failure)> {
         let mut failures = Vec::new();
         let is_repair = true;
-        let Self { queues, queued, stuck } = self;
+        let Self { queues, queued, stuck, .. } = self;
         // A queue is kept only if its next reply has to wait.
         queues.retain_mut(|(to, ids)| {
             let channel = transport.channel(fx, *to);

@@ -30,6 +30,8 @@ pub struct Context<'a> {
     now: Now,
     /// The RTT to the node's peers.
     pub(crate) rtt: RoundTrip,
+    /// Whether repair is on.
+    pub(crate) repairs: bool,
     peers: &'a dyn Peers,
     messages: &'a dyn Messages,
     rng: Rng<'a>,
@@ -51,6 +53,7 @@ impl<'a> Context<'a> {
             node,
             now,
             rtt: RoundTrip::default(),
+            repairs: false,
             peers,
             messages,
             rng: Rng::new(rng),

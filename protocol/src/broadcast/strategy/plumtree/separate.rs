@@ -23,11 +23,15 @@ use crate::time::timers::Due;
 
 /// The most announcements of one sender on one link, per graft timeout.
 const ANNOUNCEMENTS: u32 = 5;
-/// A parent that keeps sending is replaced if it lags by this many graft timeouts.
-const LAG_TIMEOUTS: u32 = 10;
+/// A parent that keeps sending is replaced if it lags by this much more than the graft timeout.
+const LAG_MAX: Duration = Duration::from_secs(2);
 /// Both waits double with each graft, up to this many times, until none was needed for `CALM_TIME`.
 const DOUBLINGS_MAX: u32 = 3;
 const CALM_TIME: Duration = Duration::from_secs(10);
+/// A sender's stream is expected from a busy parent for this long after its last sign.
+const EXPECTED_FOR: Duration = Duration::from_secs(5);
+/// The value of a graft signal that requests the messages after its own, which were not announced yet.
+const GRAFT_AND_CONTINUE: u32 = 2;
 /// The most messages that are requested at a time, and that one scan looks up.
 const REQUESTED_MAX: usize = 128;
 const SCANNED_MAX: usize = 4_096;
@@ -63,7 +67,7 @@ struct Tree {
     announced: u64,
     /// The messages up to this one have arrived, or are left to repair.
     settled: u64,
-    /// The latest announcement on each link, oldest first.
+    /// The latest announcement on each link that is ahead of this node, by who was first.
     announcers: Vec<(LinkId, About)>,
     wait: Option<Wait>,
     doublings: u32,
@@ -149,10 +153,12 @@ impl SenderTrees {
             && !cx.is_known(about.id);
         // An announcement from the parent shows that it has missed a graft.
         if is_shorter || tree.parent == Some(from) {
-            tree.graft(cx, from, about.id);
+            tree.graft(cx, from, about.id.into());
         }
-        tree.announcers.retain(|(link, _)| *link != from && cx.has_link(*link));
-        tree.announcers.push((from, about));
+        match tree.announcers.iter_mut().find(|(link, _)| *link == from) {
+            Some((_, latest)) => *latest = about.max(*latest),
+            None => tree.announcers.push((from, about)),
+        }
         if let Some(wait) = tree.update_wait(cx, about.id.origin, timeout) {
             self.due.at(wait.due);
         }
@@ -194,7 +200,12 @@ impl Tree {
         let patience = timeouts.first() * (1 << self.doublings);
         let lag = now.since(wait.since.max(self.grafted_at));
         let needs_graft = self.from_parent < wait.up_to
-            && (silence.min(lag) >= patience || lag >= patience * LAG_TIMEOUTS);
+            && (silence.min(lag) >= patience || lag >= patience + LAG_MAX * (1 << self.doublings));
+        if cx.repairs && !needs_graft {
+            self.settled = self.settled.max(self.from_parent);
+            self.wait = Some(Wait { due: now + timeouts.retry(), ..wait });
+            return;
+        }
         // Later messages are in the parent's queue, unless it had them before a graft.
         let has_grafted = needs_graft || self.grafted_at >= wait.since;
         let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.from_parent) };
@@ -205,7 +216,7 @@ impl Tree {
         let ids = ids_after(announced.origin, self.settled).take_while(|id| id.sequence <= last);
         let missing = Vec::from_iter(ids.filter(|id| !cx.is_known(*id)).take(REQUESTED_MAX));
         if needs_graft && !missing.is_empty() {
-            self.graft(cx, link, announced);
+            self.graft(cx, link, About { id: announced, value: GRAFT_AND_CONTINUE });
             self.grafted_at = now;
             self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
         }
@@ -217,11 +228,11 @@ impl Tree {
         self.wait = Some(Wait { due: now + timeouts.retry(), ..wait });
     }
 
-    fn graft(&mut self, cx: &mut Context<'_>, link: LinkId, id: MessageId) {
+    fn graft(&mut self, cx: &mut Context<'_>, link: LinkId, about: About) {
         if let Some(former) = self.parent.replace(link).filter(|former| *former != link) {
-            cx.signal(former, SignalKind::PRUNE, id);
+            cx.signal(former, SignalKind::PRUNE, about.id);
         }
-        cx.signal(link, SignalKind::GRAFT, id);
+        cx.signal(link, SignalKind::GRAFT, about);
     }
 }
 
@@ -269,6 +280,9 @@ impl Strategy for SenderTrees {
                     self.tree(cx, about.id).lazy.remove(&from);
                     if about.value == GRAFT_AND_REQUEST {
                         cx.send_copy(from, about.id);
+                    } else if about.value == GRAFT_AND_CONTINUE {
+                        let later = ids_after(about.id.origin, about.id.sequence);
+                        later.take(REQUESTED_MAX).for_each(|id| cx.send_copy(from, id));
                     }
                 }
                 SignalKind::REQUEST => cx.send_copy(from, about.id),
@@ -306,12 +320,14 @@ impl Strategy for SenderTrees {
         self.trees.get(&id.origin).is_none_or(|tree| !tree.lazy.contains(&link))
     }
 
-    fn is_coming(&self, id: MessageId, except: LinkId, now: Monotonic) -> bool {
-        let tree = self.trees.get(&id.origin).filter(|tree| tree.from_parent < id.sequence);
-        let parent = tree.and_then(|tree| tree.parent).filter(|parent| *parent != except);
+    fn is_coming(&self, origin: Origin, offered_on: LinkId, now: Monotonic) -> bool {
+        // The parent passes on all that it gets, but what it has skipped must be requested.
+        let is_expected = |tree: &&Tree| tree.parent != Some(offered_on);
+        let tree = self.trees.get(&origin).filter(is_expected);
+        let parent = tree.and_then(|tree| tree.parent);
         let heard_at = parent.and_then(|parent| self.heard_at.get(&parent));
-        let is_recent = |at| now.since(at) < self.timeouts.first() * LAG_TIMEOUTS;
-        heard_at.copied().is_some_and(is_recent) && tree.is_some_and(|tree| is_recent(tree.used_at))
+        heard_at.is_some_and(|at| now.since(*at) < LAG_MAX)
+            && tree.is_some_and(|tree| now.since(tree.used_at) < EXPECTED_FOR)
     }
 
     fn has_one_parent(&self) -> bool {
