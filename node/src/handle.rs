@@ -16,7 +16,7 @@ use gossip_protocol::{
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
 use crate::runtime::admission::{Submission, WaitPolicy};
-use crate::runtime::catch_up::{self, Goal, Outcome};
+use crate::runtime::catch_up::Goal;
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
@@ -27,6 +27,7 @@ use crate::subscription::Subscription;
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
 mod sending;
+mod serving;
 
 /// How long [`Handle::members`] waits for one member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -176,17 +177,6 @@ impl Handle {
     /// Fails with [`Error::NotCaughtUp`] at the timeout, or if the node has stopped.
     pub fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
         self.0.queue.block(|it| it.wait_for(Goal::CaughtUp, timeout))
-    }
-
-    /// Waits as a retained send does, and returns whether the node knows the cluster's highest stamp.
-    /// If the value `must_win`, this fails instead of returning `false`. Not a stable API.
-    #[doc(hidden)]
-    pub fn wait_for_stamp(&self, must_win: bool, timeout: Duration) -> Result<bool, Error> {
-        let goal = if must_win { Goal::KnowsStamps } else { Goal::MayRetain };
-        match self.0.queue.block(|caller| catch_up::wait(caller, goal, timeout))? {
-            Outcome::TimedOut if must_win => Err(Error::NotCaughtUp),
-            outcome => Ok(outcome == Outcome::Reached),
-        }
     }
 
     /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.

@@ -1,7 +1,7 @@
 //! A bounded, blocking HTTP/1.1 server, for the metrics endpoint and for the program's web page and
 //! API. Not a stable API.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -9,22 +9,39 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{fmt, thread};
 
 use crossbeam_channel::{Sender, bounded};
+use socket2::SockRef;
 use ureq_proto::http::Version;
 use ureq_proto::server::RecvRequestResult;
 
 use crate::listener::{Listening, listen};
+use crate::requester::Requester;
 use crate::runtime::clock;
+pub use budget::{Body, Budget};
 use connection::{Connection, Head};
+pub use response::Response;
+use slots::{Slot, Slots};
 
+mod budget;
+mod client;
 mod connection;
+mod response;
+mod slots;
 
+/// How many connections may wait for a slot, if the system allows that many.
+const BACKLOG: i32 = 4_096;
+/// Linux doubles this. It would otherwise grow each buffer to megabytes, which count against a
+/// container's memory limit.
+const SOCKET_BUFFER_BYTES: usize = 128 << 10;
+/// How long a connection is sure to keep its slot before its first request, and after a response.
+const FIRST_GRACE: Duration = Duration::from_secs(5);
+const IDLE_GRACE: Duration = Duration::from_secs(1);
 /// How many connections beyond the limit are told so at a time. Further ones are just closed.
 const REFUSALS_MAX: usize = 16;
 
 /// The resources that a server may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The most connections at a time, each with a thread. One more is refused at once.
+    /// The most connections at a time, each with a thread.
     pub connections_max: usize,
     /// The longest request line and headers together.
     pub head_bytes_max: usize,
@@ -35,7 +52,7 @@ pub struct Limits {
 /// How a server treats its clients.
 #[derive(Clone, Copy)]
 struct Policy {
-    /// The timeout for reading the first head, and for reading a body.
+    /// The timeout for reading the first head, for reading a body, and with `keep_alive` for a slot.
     timeout: Duration,
     /// The timeout for the next request and for each write; `None` to close after one response.
     /// Hand-written probes expect that, and may also leave out the version.
@@ -46,7 +63,16 @@ struct Policy {
 
 /// Stops accepting connections when dropped.
 #[derive(Debug)]
-pub struct Server(Listening);
+pub struct Server {
+    listening: Listening,
+    slots: Arc<Slots>,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.slots.close();
+    }
+}
 
 /// A request whose body has not been read yet, and its connection.
 pub struct Request {
@@ -60,6 +86,8 @@ pub struct Request {
     version: Version,
     body: AssertUnwindSafe<Option<RecvRequestResult>>,
     has_unread_body: bool,
+    has_responded: bool,
+    slots: Arc<Slots>,
     timeout: Duration,
     connection: Connection,
     /// Where the connection goes after the response, if it stays open.
@@ -93,8 +121,8 @@ impl Server {
         Self::start(name, listener, limits, policy, Arc::new(handle))
     }
 
-    /// Like [`Server::spawn`], but keeps connections open. `refusal` gives the JSON body for a
-    /// request that is invalid or exceeds the limits.
+    /// Like [`Server::spawn`], but keeps connections open, and lets new ones wait at the limit.
+    /// `refusal` gives the JSON body for a request that is invalid or exceeds the limits.
     ///
     /// # Errors
     ///
@@ -106,6 +134,10 @@ impl Server {
         refusal: fn(&str) -> String,
         handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<Self> {
+        let socket = SockRef::from(&listener);
+        socket.set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
+        socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
+        socket.listen(BACKLOG)?;
         let policy = Policy {
             timeout: Duration::from_secs(30),
             keep_alive: Some(Duration::from_secs(300)),
@@ -122,30 +154,33 @@ impl Server {
         handle: Arc<dyn Fn(Request) -> io::Result<()> + Send + Sync>,
     ) -> io::Result<Self> {
         let refusing = Arc::new(());
+        let slots = Slots::new(limits.connections_max);
+        let shared = Arc::clone(&slots);
         let on_connection = move |stream| {
+            let slot = shared.take(policy.keep_alive.map_or(Duration::ZERO, |_| policy.timeout));
             let write_timeout = policy.keep_alive.unwrap_or(policy.timeout);
-            let Ok(connection) = Connection::new(stream, write_timeout) else { return };
+            let Ok(connection) = Connection::new(stream, write_timeout, shared.is_crowded()) else {
+                return;
+            };
             // On any error the connection closes, which the client reports.
             let thread = thread::Builder::new().name(name.into()).stack_size(limits.stack_bytes);
-            // Each connection holds a clone of one `Arc`, and the accepting thread holds both.
-            if Arc::strong_count(&handle) <= limits.connections_max {
+            if let Some(slot) = slot {
                 let handle = Arc::clone(&handle);
-                let _ = thread.spawn(move || policy.serve(connection, limits, &*handle));
+                let _ = thread.spawn(move || policy.serve(connection, &slot, limits, &*handle));
             } else if policy.keep_alive.is_some() && Arc::strong_count(&refusing) <= REFUSALS_MAX {
                 let why = format!("the server has {} connections already", limits.connections_max);
                 let counted = Arc::clone(&refusing);
-                let _ = thread.spawn(move || {
-                    (policy.refuse(connection, "503 Service Unavailable", &why), counted)
-                });
+                let _ =
+                    thread.spawn(move || (policy.refuse(connection, UNAVAILABLE, &why), counted));
             }
         };
-        listen(name, listener, on_connection).map(Self)
+        listen(name, listener, on_connection).map(|listening| Self { listening, slots })
     }
 
     /// Returns the address at which the server can be reached from this host.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
-        self.0.addr()
+        self.listening.addr()
     }
 }
 
@@ -153,33 +188,50 @@ impl Policy {
     fn serve(
         self,
         mut connection: Connection,
+        slot: &Slot,
         Limits { head_bytes_max, .. }: Limits,
         handle: &dyn Fn(Request) -> io::Result<()>,
     ) -> io::Result<()> {
         let ((reuse, reused), mut timeout) = (bounded(1), self.timeout);
-        while let Some(head) = connection.read_head(head_bytes_max, timeout)? {
+        let mut grace = FIRST_GRACE;
+        loop {
+            let client = Arc::clone(&connection.client);
+            let (head, is_evicted) =
+                slot.while_idle(client, grace, || connection.read_head(head_bytes_max, timeout));
+            let Some(head) = head? else { break };
+            if is_evicted {
+                return self.refuse(
+                    connection,
+                    UNAVAILABLE,
+                    "the connection was idle for too long",
+                );
+            }
             let head = connection::parse(&head).or_else(|error| match self.keep_alive {
                 None => connection::parse_loosely(&head),
                 Some(_) => Err(error),
             });
             let reuse = self.keep_alive.map(|_| reuse.clone());
             match head {
-                Ok(head) => handle(Request::new(head, connection, self.timeout, reuse))?,
+                Ok(head) => handle(Request::new(head, connection, slot, self.timeout, reuse))?,
+                Err(error) if error.kind() == ErrorKind::QuotaExceeded => {
+                    return self.refuse(connection, HEAD_TOO_LARGE, &error.to_string());
+                }
                 Err(error) => {
                     return self.refuse(connection, "400 Bad Request", &error.to_string());
                 }
             }
             let Some(next) = reused.try_recv().ok().zip(self.keep_alive) else { return Ok(()) };
             (connection, timeout) = next;
+            grace = IDLE_GRACE;
         }
         let why = format!("the request line and headers exceed {head_bytes_max} bytes");
-        self.refuse(connection, "431 Request Header Fields Too Large", &why)
+        self.refuse(connection, HEAD_TOO_LARGE, &why)
     }
 
-    fn refuse(self, mut connection: Connection, status: &str, why: &str) -> io::Result<()> {
+    fn refuse(self, connection: Connection, status: &str, why: &str) -> io::Result<()> {
         let (content_type, body) = (self.refusal.0, self.refusal.1(why));
         let headers = [content_type, &content_length(&body), CLOSE];
-        connection.stream.write_all((head(status, headers) + &body).as_bytes())?;
+        connection.client.write_head((head(status, headers) + &body).as_bytes())?;
         connection.linger();
         Ok(())
     }
@@ -189,6 +241,7 @@ impl Request {
     fn new(
         (head, body): Head,
         connection: Connection,
+        slot: &Slot,
         timeout: Duration,
         reuse: Option<Sender<Connection>>,
     ) -> Self {
@@ -204,6 +257,8 @@ impl Request {
             body: AssertUnwindSafe(Some(body)),
             has_unread_body: head.headers().contains_key("transfer-encoding")
                 || head.headers().get("content-length").is_some_and(|it| it != "0"),
+            has_responded: false,
+            slots: slot.slots(),
             timeout,
             connection,
             reuse,
@@ -227,14 +282,39 @@ impl Request {
         self.reuse = None;
     }
 
+    /// Returns the client, for waits that should end when it hangs up.
+    #[must_use]
+    pub fn client(&self) -> Arc<dyn Requester> {
+        self.connection.client.clone()
+    }
+
+    /// Returns the length of the unread body, if the head states it.
+    #[must_use]
+    pub fn body_bytes(&self) -> Option<usize> {
+        if self.has_unread_body {
+            self.headers("content-length").next()?.parse().ok()
+        } else {
+            Some(0)
+        }
+    }
+
     /// Reads the body. Returns `None` if it is longer than `bytes_max`.
     ///
     /// # Errors
     ///
     /// Fails if the body is malformed, is incomplete after the timeout, or was read before.
     pub fn body(&mut self, bytes_max: usize) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.body_within(&Budget::new(bytes_max), bytes_max)?.map(|body| body.bytes))
+    }
+
+    /// Like [`Request::body`]. Beyond 64 KiB, the body waits for room in `budget`.
+    ///
+    /// # Errors
+    ///
+    /// Also fails if it gets no room, or arrives slowly while others wait.
+    pub fn body_within(&mut self, budget: &Budget, bytes_max: usize) -> io::Result<Option<Body>> {
         let state = self.body.take().ok_or(ErrorKind::UnexpectedEof)?;
-        let body = self.connection.read_body(state, bytes_max, self.timeout)?;
+        let body = self.connection.read_body(state, budget, bytes_max, self.timeout)?;
         self.has_unread_body &= body.is_none();
         Ok(body)
     }
@@ -245,20 +325,24 @@ impl Request {
     ///
     /// Fails if the client has hung up or does not read.
     pub fn respond(mut self, status: &str, headers: &[&str], body: &str) -> io::Result<()> {
-        let (reuse, length) = (self.reuse.filter(|_| !self.has_unread_body), content_length(body));
-        let headers =
-            headers.iter().copied().chain([&*length]).chain(reuse.is_none().then_some(CLOSE));
-        let body = if self.method == "HEAD" { "" } else { body };
-        // One write, because a simple probe reads only once. A large body is not copied for that.
-        let (start, rest) = if body.len() <= 1 << 16 { (body, "") } else { ("", body) };
-        self.connection.stream.write_all((head(status, headers) + start).as_bytes())?;
-        self.connection.stream.write_all(rest.as_bytes())?;
-        match reuse {
+        self.response(status, headers).send_whole(body.as_bytes())?;
+        self.end();
+        Ok(())
+    }
+
+    /// Like [`Request::respond`], for a JSON body that the caller writes in pieces.
+    pub fn response<'a>(&'a mut self, status: &'a str, headers: &'a [&'a str]) -> Response<'a> {
+        Response { request: self, status, headers, buffer: Vec::new() }
+    }
+
+    /// Passes the connection on to the next request, after [`Response::finish`].
+    pub fn end(self) {
+        self.connection.client.on_response_ended();
+        match self.reuse {
             Some(reuse) => drop(reuse.try_send(self.connection)),
             None if self.has_unread_body => self.connection.linger(),
             None => {}
         }
-        Ok(())
     }
 
     /// Like [`Request::respond`], for a body that the caller writes until the connection closes.
@@ -266,47 +350,19 @@ impl Request {
     /// # Errors
     ///
     /// The same as [`Request::respond`].
-    pub fn stream(mut self, status: &str, headers: &[&str]) -> io::Result<TcpStream> {
+    pub fn stream(self, status: &str, headers: &[&str]) -> io::Result<TcpStream> {
         let head = head(status, headers.iter().copied().chain([CLOSE]));
-        self.connection.stream.write_all(head.as_bytes()).map(|()| self.connection.stream)
-    }
-
-    /// Like [`Request::stream`], with the parts of the body. After an error in `parts`, an HTTP/1.1
-    /// client sees that the body is incomplete.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`Request::respond`], or the first error in `parts`.
-    pub fn respond_in_chunks(
-        self,
-        status: &str,
-        headers: &[&str],
-        parts: &mut dyn Iterator<Item = io::Result<Vec<u8>>>,
-    ) -> io::Result<()> {
-        let (has_body, is_chunked) = (self.method != "HEAD", self.version >= Version::HTTP_11);
-        let framing = is_chunked.then_some("Transfer-Encoding: chunked");
-        let mut stream = self.stream(status, &[headers, framing.as_slice()].concat())?;
-        if !has_body {
-            return Ok(());
-        }
-        // An empty chunk ends the body.
-        for part in parts.filter(|it| !it.as_ref().is_ok_and(Vec::is_empty)).chain([Ok(vec![])]) {
-            let part = part?;
-            let size = format!("{:x}\r\n", part.len());
-            stream.write_all(&if is_chunked {
-                [size.as_bytes(), &part, b"\r\n"].concat()
-            } else {
-                part
-            })?;
-        }
-        Ok(())
+        self.connection.client.write_head(head.as_bytes())?;
+        self.connection.client.stream.try_clone()
     }
 }
 
+const HEAD_TOO_LARGE: &str = "431 Request Header Fields Too Large";
+const UNAVAILABLE: &str = "503 Service Unavailable";
 const CLOSE: &str = "Connection: close";
 
-fn content_length(body: &str) -> String {
-    format!("Content-Length: {}", body.len())
+fn content_length(body: impl AsRef<[u8]>) -> String {
+    format!("Content-Length: {}", body.as_ref().len())
 }
 
 /// `ureq-proto` would change the case of names and the version, which simple probes match.

@@ -111,11 +111,14 @@ pub mod http;
 mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
+mod payload_pool;
+mod requester;
 mod retained;
 pub mod runtime;
 #[cfg(feature = "storage")]
 mod storage;
 mod subscription;
+mod sync;
 
 pub use builder::{Builder, SpawnError};
 pub use control::StorageFailure;
@@ -129,6 +132,10 @@ pub use gossip_protocol::{
 pub use handle::asynchronous::{AsyncHandle, Update};
 pub use handle::{Error, Handle};
 pub use key::{read_keys, read_keys_from};
+#[doc(hidden)]
+pub use payload_pool::{PayloadPool, SharedPayload, SharedPayloads};
+#[doc(hidden)]
+pub use requester::{HANG_UP_INTERVAL, Requester};
 #[doc(hidden)]
 pub use retained::SeenValues;
 pub use runtime::readers::Reader;

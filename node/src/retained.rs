@@ -3,9 +3,10 @@
 //! The *retained value* of a topic is the message with the highest stamp among those sent as
 //! retained on it. An empty payload clears the value.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_protocol::{Item, Message, Node, Topic};
+use gossip_protocol::{Item, Message, Node, Stamp, Topic};
 
 /// A page ends at this many values or once it has this many bytes. Pages are limited because the
 /// node relays nothing while it copies one.
@@ -15,15 +16,23 @@ const PAGE_BYTES: usize = 256 << 10;
 /// Returns the next page of values whose topics begin with `prefix` and sort after `after`. The
 /// page is empty if there are no more.
 pub(crate) fn page(node: &Node, prefix: &str, after: Option<&Topic>) -> Vec<Message> {
-    let (mut values, mut page, mut bytes) = (node.retained(prefix, after), Vec::new(), 0);
-    while page.len() < PAGE_VALUES
-        && bytes < PAGE_BYTES
-        && let Some(value) = values.next()
-    {
-        bytes += value.payload.len();
-        page.push(value);
-    }
-    page
+    page_with(node, prefix, after, |_, payload| payload.to_vec())
+}
+
+/// Like [`page`], with the payloads that `copy` returns.
+pub(crate) fn page_with(
+    node: &Node,
+    prefix: &str,
+    after: Option<&Topic>,
+    mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
+) -> Vec<Message> {
+    let bytes = Cell::new(0);
+    let mut values = node.retained_with(prefix, after, |stamp, payload| {
+        bytes.set(bytes.get() + payload.len());
+        copy(stamp, payload)
+    });
+    let next = || if bytes.get() < PAGE_BYTES { values.next() } else { None };
+    std::iter::from_fn(next).take(PAGE_VALUES).collect()
 }
 
 /// Collects all pages. `next` returns the page after the given topic, or the first page for `None`.

@@ -226,11 +226,6 @@ impl Node {
             || self.fx.sessions.has_waiting_messages(self.fx.now)
     }
 
-    /// Returns whether the message is stored.
-    pub fn holds(&self, id: MessageId) -> bool {
-        self.broadcast.store.get(id).is_some()
-    }
-
     /// Returns the ids of the retained values, including cleared ones.
     pub fn retained_ids(&self) -> impl Iterator<Item = MessageId> {
         let store = &self.broadcast.store;

@@ -300,13 +300,21 @@ impl Subscription {
     }
 
     /// Reads the next batch. `senders_max` bounds the number of positions in the cursor.
-    pub(crate) fn read(&mut self, now: Now, broadcast: &Broadcast, senders_max: usize) -> Batch {
+    pub(crate) fn read(
+        &mut self,
+        now: Now,
+        broadcast: &Broadcast,
+        senders_max: usize,
+        mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
+    ) -> Batch {
         let (entries, batch) = self.advance(now, broadcast, senders_max);
         let items = entries.into_iter().map(|entry| match entry {
             Entry::Gap(gap) => Item::Gap(gap),
-            Entry::Message(record, slot) => {
-                Item::Message(to_message(record, self.is_replayed(broadcast, record, slot)))
-            }
+            Entry::Message(record, slot) => Item::Message(to_message(
+                record,
+                self.is_replayed(broadcast, record, slot),
+                &mut copy,
+            )),
         });
         Batch { items: items.collect(), ..batch }
     }
@@ -587,13 +595,18 @@ pub(crate) fn content(record: &Record) -> (&str, &[u8]) {
     copy.retained().unwrap_or_else(|| (copy.topic(), copy.payload))
 }
 
-pub(crate) fn to_message(record: &Record, replayed: bool) -> Message {
+pub(crate) fn to_message(
+    record: &Record,
+    replayed: bool,
+    copy: impl FnOnce(Stamp, &[u8]) -> Vec<u8>,
+) -> Message {
+    let stamp = Stamp { time: record.first_copy().stamp(), id: record.id };
     let (topic, payload) = content(record);
     Message {
         id: record.id,
-        stamp: Stamp { time: record.first_copy().stamp(), id: record.id },
+        stamp,
         topic: Topic::from_checked(topic),
-        payload: payload.to_vec(),
+        payload: copy(stamp, payload),
         sent_at: record.sent_at,
         received_at: record.received_at,
         replayed,

@@ -10,31 +10,39 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use gossip_node::Handle;
-use gossip_node::http::{Limits, Request, Server};
+use gossip_node::http::{Budget, Limits, Request, Server};
 use gossip_node::runtime::clock;
+use gossip_node::{Handle, PayloadPool};
 use gossip_protocol::Keys;
 
 use super::error::not_listening;
+use super::follow::cursor_format;
 use super::{Error, Global};
-use crate::platform::tool;
+use crate::platform::{boot_id, tool};
 use query::Query;
-use reply::{Refusal, Reply, Status};
+use reply::{JSON, NO_STORE, OK, Refusal, Reply, Status};
 use route::Route;
 use routes::ROUTES;
 use token::Token;
 
 mod members;
-mod messages;
 mod openapi;
+mod pieces;
 mod query;
+mod reading;
 mod reply;
 mod route;
 mod routes;
+mod sending;
 mod token;
 
 const LIMITS: Limits =
     Limits { connections_max: 256, head_bytes_max: 16 << 10, stack_bytes: 1 << 20 };
+/// The memory for the messages that are being posted: two of the largest that any node allows.
+const UPLOAD_BYTES: usize = 32 << 20;
+/// What responses may hold beyond the node's retention: its retained values, and as much again of
+/// evicted messages.
+const POOL_MARGIN_BYTES: usize = 32 << 20;
 /// How long the responses in progress may take once the node has stopped.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 const CANNOT_SERVE: &str = "cannot serve the HTTP API";
@@ -58,6 +66,11 @@ struct Api {
     network: String,
     token: Token,
     message_bytes_max: usize,
+    uploads: Budget,
+    /// For cursors and tags, which must not wait behind sends that the cluster holds up.
+    documents: Budget,
+    payloads: Arc<PayloadPool>,
+    boot_id: Option<String>,
 }
 
 impl Port {
@@ -80,9 +93,18 @@ impl Port {
             );
         }
         // A node that has stopped already refuses every send.
-        let message_bytes_max = node.status().map_or(0, |it| it.limits.message_bytes_max());
-        let api =
-            Api { node: node.clone(), network: global.network.clone(), token, message_bytes_max };
+        let limits = node.status().map(|status| status.limits).unwrap_or_default();
+        let pool_bytes = limits.retained_bytes_max.saturating_add(POOL_MARGIN_BYTES);
+        let api = Api {
+            node: node.clone(),
+            network: global.network.clone(),
+            token,
+            message_bytes_max: limits.message_bytes_max(),
+            uploads: Budget::new(UPLOAD_BYTES),
+            documents: Budget::new(cursor_format::BYTES_MAX),
+            payloads: Arc::new(PayloadPool::new(pool_bytes)),
+            boot_id: boot_id(),
+        };
         let requests = Arc::new(());
         let counter = Arc::downgrade(&requests);
         let handle = move |request| {
@@ -109,14 +131,13 @@ impl Drop for Serving {
 
 impl Api {
     fn serve(&self, mut request: Request) -> io::Result<()> {
-        const JSON: &str = "Content-Type: application/json";
-        const NO_STORE: &str = "Cache-Control: no-store";
         match self.answer(&mut request) {
-            Ok(Reply::Json(body)) => request.respond("200 OK", &[JSON, NO_STORE], &body),
-            Ok(Reply::Lines(mut lines)) => {
-                let headers = ["Content-Type: application/x-ndjson", NO_STORE];
-                request.respond_in_chunks("200 OK", &headers, &mut lines)
+            Ok(Reply::Json(body)) => request.respond(OK, &[JSON, NO_STORE], &body),
+            Ok(Reply::Written) => {
+                request.end();
+                Ok(())
             }
+            // If a response has begun, this breaks it off instead.
             Err(Refusal(status, error)) => {
                 let header = match status {
                     Status::UNAUTHORIZED => "WWW-Authenticate: Bearer".into(),

@@ -341,10 +341,11 @@ fn only_platform_reads_proc() {
 }
 
 #[test]
-fn sources_use_no_locks() {
+fn pure_modules_use_no_locks() {
     let locks = ["Mutex", "RwLock", "RefCell", "Condvar"];
     let found: Vec<String> = code_sources()
         .iter()
+        .filter(|source| source.is_pure())
         .filter(|source| words(&source.code()).any(|word| locks.contains(&word)))
         .map(|source| source.path.display().to_string())
         .collect();

@@ -1,5 +1,6 @@
 //! The steps of a send, for blocking and async handles alike.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{MessageId, Monotonic, NodeOptions, Refused, RetainError, Topic};
@@ -23,7 +24,7 @@ impl Caller<'_> {
         timeout: Option<Duration>,
     ) -> Result<MessageId, Error> {
         let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), false);
-        self.submit(topic.parse()?, payload, retains, until).await
+        self.submit(topic.parse()?, Arc::new(payload.to_vec()), retains, until).await
     }
 
     /// Sets a retained value, or clears it with `None`.
@@ -43,7 +44,8 @@ impl Caller<'_> {
         let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), true);
         let timeout = timeout.unwrap_or(NodeOptions::DISCOVERY_TIME_MAX);
         let outcome = catch_up::wait(self, Goal::MayRetain, timeout).await?;
-        let id = self.submit(topic, value.unwrap_or_default(), retains, until).await?;
+        let payload = Arc::new(value.unwrap_or_default().to_vec());
+        let id = self.submit(topic, payload, retains, until).await?;
         if outcome != Outcome::Reached {
             tracing::warn!(%id, "{UNORDERED_WRITE}");
         }
@@ -51,23 +53,31 @@ impl Caller<'_> {
     }
 
     /// Retries while the send window is closed, because one request waits only briefly.
-    async fn submit(
+    pub(super) async fn submit(
         self,
         topic: Topic,
-        payload: &[u8],
+        payload: Arc<dyn AsRef<[u8]> + Send + Sync>,
         retains: bool,
         until: Option<Monotonic>,
     ) -> Result<MessageId, Error> {
+        let requester = self.requester();
+        let is_in_doubt = || requester.is_some_and(|client| client.may_have_left(true));
         loop {
             let left = until.map(|until| until.since(clock::monotonic()));
             let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
             let policy = step.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout);
-            let submission = Submission::new([payload], topic.clone(), RELAYS, policy);
+            let submission = Submission {
+                shared: Some(Arc::clone(&payload)),
+                requester: requester.cloned(),
+                ..Submission::new(None::<Vec<u8>>, topic.clone(), RELAYS, policy)
+            };
             let has_time = left.is_none_or(|it| it > ADMISSION_TIMEOUT);
             // The three errors are: no answer, a value that cannot be retained, and a disk failure.
             match self.admit_as(submission, retains).await??? {
                 (ids, _) if !ids.is_empty() => return Ok(ids[0]),
-                (_, None | Some(Refused::Full)) if has_time => {}
+                // A client that has only half-closed gets another attempt.
+                (_, None | Some(Refused::Full))
+                    if (has_time || is_in_doubt()) && !self.has_left() => {}
                 (_, refused) => return Err(refused.unwrap_or(Refused::Full).into()),
             }
         }

@@ -2,22 +2,33 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::Monotonic;
 use ureq_proto::http;
 use ureq_proto::server::{RecvRequestResult, Reply};
 
+use super::budget::{Body, Budget};
+use super::client::Client;
 use crate::runtime::clock;
 
 /// The most bytes in one read, and in a chunk's header or trailers.
 const READ_BYTES: usize = 16 << 10;
 /// How long a closing connection discards input. A reset would destroy the unread response.
 const LINGER: Duration = Duration::from_secs(2);
+/// A longer body needs room in a [`Budget`].
+const SHORT_BODY_BYTES: usize = 64 << 10;
+/// While others wait for that room, a body must bring so many bytes in each such time.
+const PROGRESS_BYTES: usize = 256 << 10;
+const PROGRESS_TIME: Duration = Duration::from_secs(2);
+/// The capacity for a long body, of which only the used pages take memory. glibc returns a block of
+/// this size to the system, but would keep a smaller one in each thread's arena.
+const MAPPED_BYTES: usize = 33 << 20;
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    pub(super) stream: TcpStream,
+    pub(super) client: Arc<Client>,
     /// What has arrived and is not parsed yet.
     input: Vec<u8>,
 }
@@ -26,10 +37,14 @@ pub(super) struct Connection {
 pub(super) type Head = (http::Request<()>, RecvRequestResult);
 
 impl Connection {
-    pub(super) fn new(stream: TcpStream, write_timeout: Duration) -> io::Result<Self> {
+    pub(super) fn new(
+        stream: TcpStream,
+        write_timeout: Duration,
+        has_waited: bool,
+    ) -> io::Result<Self> {
         stream.set_write_timeout(Some(write_timeout))?;
         stream.set_nodelay(true)?;
-        Ok(Self { stream, input: Vec::new() })
+        Ok(Self { client: Arc::new(Client::new(stream, has_waited)), input: Vec::new() })
     }
 
     /// Waits for more input.
@@ -38,8 +53,8 @@ impl Connection {
         if left.is_zero() {
             return Err(ErrorKind::TimedOut.into());
         }
-        self.stream.set_read_timeout(Some(left))?;
-        match self.stream.read(&mut buffer) {
+        self.client.stream.set_read_timeout(Some(left))?;
+        match (&self.client.stream).read(&mut buffer) {
             Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
             Ok(length) => self.input.write_all(&buffer[..length]),
             Err(it) if matches!(it.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {
@@ -74,38 +89,63 @@ impl Connection {
     pub(super) fn read_body(
         &mut self,
         state: RecvRequestResult,
+        budget: &Budget,
         bytes_max: usize,
         timeout: Duration,
-    ) -> io::Result<Option<Vec<u8>>> {
-        let (deadline, mut part) = (clock::monotonic() + timeout, [0; READ_BYTES]);
+    ) -> io::Result<Option<Body>> {
+        let mut deadline = clock::monotonic() + timeout;
+        let mut part = [0; READ_BYTES];
         let (continue_bytes, mut reader) = match state {
-            RecvRequestResult::ProvideResponse(_) => return Ok(Some(Vec::new())),
+            RecvRequestResult::ProvideResponse(_) => return Ok(Some(Body::default())),
             RecvRequestResult::Send100(reply) => reply.accept(&mut part).map_err(invalid)?,
             RecvRequestResult::RecvBody(reader) => (0, reader),
         };
         if reader.remaining() > Some(bytes_max as u64) {
             return Ok(None);
         }
-        self.stream.write_all(&part[..continue_bytes])?;
-        let mut body = Vec::new();
-        while !reader.is_ended() && body.len() <= bytes_max {
+        if continue_bytes > 0 {
+            self.client.write_head(&part[..continue_bytes])?;
+        }
+        let expected_bytes = reader.remaining().map_or(bytes_max, |bytes| bytes as usize);
+        let mut body = Body::default();
+        let mut progress_due = deadline;
+        while !reader.is_ended() && body.bytes.len() <= bytes_max {
+            let received = body.bytes.len();
+            if received > SHORT_BODY_BYTES && body.reservation.is_none() {
+                let left = deadline.since(clock::monotonic());
+                body.reservation = Some(budget.reserve(expected_bytes, &*self.client)?);
+                body.bytes.reserve(MAPPED_BYTES);
+                deadline = clock::monotonic() + left;
+                progress_due = clock::monotonic() + PROGRESS_TIME;
+            }
             match reader.read(&self.input, &mut part).map_err(invalid)? {
                 (0, _) if self.input.len() > READ_BYTES => return Err(invalid("invalid chunk")),
-                (0, _) => self.fill(deadline)?,
+                (0, _) => {
+                    if progress_due <= clock::monotonic() && budget.has_waiting() {
+                        return Err(io::Error::new(
+                            ErrorKind::TimedOut,
+                            "it is slow, and others wait",
+                        ));
+                    }
+                    self.fill(deadline.min(clock::monotonic() + PROGRESS_TIME))?;
+                }
                 (used, length) => {
                     self.input.drain(..used);
-                    body.extend_from_slice(&part[..length]);
+                    body.bytes.extend_from_slice(&part[..length]);
+                    if body.bytes.len() / PROGRESS_BYTES > received / PROGRESS_BYTES {
+                        progress_due = clock::monotonic() + PROGRESS_TIME;
+                    }
                 }
             }
         }
-        Ok((body.len() <= bytes_max).then_some(body))
+        Ok((body.bytes.len() <= bytes_max).then_some(body))
     }
 
     /// Closes the connection although the client may still be sending.
     pub(super) fn linger(mut self) {
         let deadline = clock::monotonic() + LINGER;
         // The client may have hung up.
-        let _ = self.stream.shutdown(Shutdown::Write);
+        let _ = self.client.stream.shutdown(Shutdown::Write);
         while self.fill(deadline).is_ok() {
             self.input.clear();
         }
@@ -114,7 +154,12 @@ impl Connection {
 
 pub(super) fn parse(head: &[u8]) -> io::Result<Head> {
     let mut reply = Reply::new().map_err(invalid)?;
-    let (_, request) = reply.try_request(head).map_err(invalid)?;
+    let (_, request) = reply.try_request(head).map_err(|error| match error {
+        ureq_proto::Error::HttpParseTooManyHeaders => {
+            io::Error::new(ErrorKind::QuotaExceeded, "there are more than 128 headers")
+        }
+        error => invalid(error),
+    })?;
     request.zip(reply.proceed()).ok_or_else(|| invalid("the request line is missing"))
 }
 

@@ -1,6 +1,6 @@
 //! Tests the server over real connections.
 
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::Shutdown;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -132,14 +132,102 @@ fn mutated_requests_are_read_or_rejected() {
             (rng.random_range(0..bytes.len()), alphabet[rng.random_range(0..alphabet.len())]);
         bytes.splice(at..=at, vec![byte; [0, 1, 20][rng.random_range(0..3)]]);
         TcpStream::connect(listener.local_addr().unwrap()).unwrap().write_all(&bytes).unwrap();
-        let mut connection = Connection::new(listener.accept().unwrap().0, timeout).unwrap();
+        let mut connection = Connection::new(listener.accept().unwrap().0, timeout, false).unwrap();
         if let Ok(Some(head)) = connection.read_head(1_000, timeout)
             && let Ok((_, state)) = connection::parse(&head)
-            && let Ok(Some(body)) = connection.read_body(state, 3, timeout)
+            && let Ok(Some(body)) = connection.read_body(state, &Budget::new(3), 3, timeout)
         {
-            assert!(body.len() <= 3);
+            assert!(body.bytes.len() <= 3);
             accepted += 1;
         }
     }
     assert!((100..900).contains(&accepted), "{accepted}");
+}
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const GET: &str = "GET / HTTP/1.1\r\n\r\n";
+
+fn server_with(
+    connections_max: usize,
+    handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
+) -> Server {
+    let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 256 << 10 };
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    Server::spawn_persistent("test", listener, limits, str::to_owned, handle).unwrap()
+}
+
+fn send(server: &Server, request: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(server.addr()).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.write_all(request.as_bytes()).unwrap();
+    stream
+}
+
+fn status(mut stream: &TcpStream) -> String {
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).unwrap();
+    String::from_utf8_lossy(&start[9..]).into()
+}
+
+#[test]
+fn burst_waits_its_turn_and_displaces_an_idle_connection() {
+    let server = server_with(1, |request| request.respond("200 OK", &[], ""));
+    let (mut idle, _) = exchange(&server, GET);
+    let burst = [GET; 20].map(|request| send(&server, request));
+    assert_eq!(burst.each_ref().map(status), ["200"; 20]);
+    assert_eq!(idle.read(&mut [0]).unwrap(), 0);
+}
+
+#[test]
+fn wait_for_a_slot_ends_at_its_timeout_or_with_the_server() {
+    let slots = Slots::new(0);
+    assert!(slots.take(Duration::from_millis(1)).is_none());
+    slots.close();
+    assert!(slots.take(Duration::MAX).is_none());
+}
+
+#[test]
+fn hang_up_is_told_apart_from_half_close() {
+    let (report, has_left) = bounded(3);
+    let server = server_with(3, move |mut request| {
+        let client = Arc::clone(&request.connection.client);
+        let is_stream = request.path == "/stream";
+        let mut response = request.response("200 OK", &[]);
+        if is_stream {
+            response.flush()?;
+        }
+        assert_eq!((&client.stream).read(&mut [0])?, 0);
+        report.send(client.has_left()).unwrap();
+        response.write_all(b"{}")?;
+        response.finish()
+    });
+    drop(send(&server, GET));
+    assert_eq!(has_left.recv_timeout(TIMEOUT), Ok(true));
+    for (path, body) in [("/", "{}"), ("/stream", "00002\r\n{}\r\n0\r\n\r\n")] {
+        let stream = send(&server, &format!("GET {path} HTTP/1.1\r\n\r\n"));
+        stream.shutdown(Shutdown::Write).unwrap();
+        let response = io::read_to_string(stream).unwrap();
+        assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
+        assert_eq!(response.split_once("\r\n\r\n").unwrap().1, body);
+        assert_eq!(has_left.try_recv(), Ok(false));
+    }
+}
+
+/// The budget has room for one of two bodies, and both stall.
+#[test]
+fn stalled_body_yields_only_to_a_waiting_one() {
+    let budget = Budget::new(80_000);
+    let (report, results) = bounded(2);
+    let server = server_with(2, move |mut request| {
+        let result = request.body_within(&budget, 80_000).map(drop);
+        report.send((request.query.clone(), result.map_err(|error| error.to_string()))).unwrap();
+        Ok(())
+    });
+    let body = "x".repeat(79_999);
+    let post = |number| format!("POST /?{number} HTTP/1.1\r\nContent-Length: 80000\r\n\r\n{body}");
+    let mut streams = [0, 1].map(|number| send(&server, &post(number)));
+    let (loser, result) = results.recv_timeout(TIMEOUT).unwrap();
+    assert!(result.unwrap_err().contains("others wait"));
+    streams[usize::from(loser == "0")].write_all(b"x").unwrap();
+    assert_eq!(results.recv_timeout(TIMEOUT).unwrap().1, Ok(()));
 }

@@ -24,6 +24,7 @@ use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainEr
 #[cfg(any(test, feature = "control"))]
 use crate::control::SHORT_BYTES_MAX;
 use crate::control::StorageFailure;
+use crate::requester::Requester;
 
 /// After a request has waited this long, one of its messages is accepted even if the window is
 /// closed, so that a nearly stalled network is slow rather than failing. See [`WaitPolicy`] for the
@@ -80,6 +81,9 @@ pub(crate) struct Submission {
     pub(crate) retain: Option<Sender<RetainError>>,
     /// Set when the loop takes the request. Until then, none of its messages can be accepted.
     pub(crate) is_taken: Arc<AtomicBool>,
+    /// If this client may have left when its turn comes, the request gets [`Refused::Full`]. Only
+    /// the loop can check that without a race against the client's next request.
+    pub(crate) requester: Option<Arc<dyn Requester>>,
 }
 
 impl Submission {
@@ -98,6 +102,7 @@ impl Submission {
             policy,
             retain: None,
             is_taken: Arc::default(),
+            requester: None,
         }
     }
 
@@ -118,12 +123,18 @@ struct QueuedRequest {
     until: Monotonic,
     /// Whether the statistics have already counted this request as delayed.
     is_counted_as_delayed: bool,
+    /// Whether it has stayed in the queue for a turn of the loop.
+    has_waited: bool,
 }
 
 impl QueuedRequest {
     /// Submits up to `count` messages as the send window allows, and at least one. Returns any
     /// refusal.
     fn accept(&mut self, now: Now, node: &mut Node, count: usize) -> Option<Refused> {
+        let requester = self.submission.requester.as_ref();
+        if requester.is_some_and(|client| client.may_have_left(self.has_waited)) {
+            return Some(Refused::Full);
+        }
         let mut is_first_iteration = true;
         let end = self.ids.len() + count;
         while let Some(payload) = self.submission.first().filter(|_| self.ids.len() < end) {
@@ -251,6 +262,7 @@ impl Admission {
             ids: Vec::new(),
             until,
             is_counted_as_delayed: false,
+            has_waited: false,
         });
     }
 
@@ -322,6 +334,7 @@ impl Admission {
                 self.done.push((reply, admitted));
             }
         }
+        self.waiting.iter_mut().for_each(|request| request.has_waited = true);
     }
 }
 
@@ -437,6 +450,34 @@ mod tests {
         assert_eq!(admission.deadline(), Some(at(51).monotonic));
         admit_and_reply(&mut admission, &mut node, at(51));
         assert_eq!((timed.try_recv(), accepted(&no_timeout)), (full, None));
+        assert_eq!(node.status().counters.accepted, 4);
+    }
+
+    #[test]
+    fn request_is_dropped_if_its_client_leaves_while_it_waits() {
+        struct Gone;
+        impl Requester for Gone {
+            fn has_left(&self) -> bool {
+                true
+            }
+
+            fn may_have_left(&self, has_waited: bool) -> bool {
+                has_waited
+            }
+        }
+        let (mut node, mut neighbour) = linked_nodes(|_| {});
+        let mut admission = admission();
+        let (reply, answers) = bounded(5);
+        for _ in 0..5 {
+            let mut submission =
+                Submission::new(["pear"], Topic::default(), 1, WaitPolicy::RefuseIfHeld);
+            submission.requester = Some(Arc::new(Gone));
+            admission.put(at(0).monotonic, submission, reply.clone());
+        }
+        admit_and_reply(&mut admission, &mut node, at(0));
+        exchange(&mut node, &mut neighbour);
+        admit_and_reply(&mut admission, &mut node, at(0));
+        assert_eq!(answers.try_iter().last(), Some(Ok((Vec::new(), Some(Refused::Full)))));
         assert_eq!(node.status().counters.accepted, 4);
     }
 

@@ -4,6 +4,7 @@
 //! inside each step, so its future is complete after one poll and needs no executor.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -14,10 +15,13 @@ use super::admission::{Admitted, SEND_TIMEOUT, Submission};
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::{Runtime, clock};
 use crate::control::Unanswered;
+use crate::requester::{HANG_UP_INTERVAL, Requester};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Caller<'a> {
     Thread(&'a CommandQueue),
+    /// A thread that stops waiting when its client hangs up.
+    Server(&'a CommandQueue, &'a Arc<dyn Requester>),
     #[cfg(feature = "async")]
     Task(&'a CommandQueue),
 }
@@ -35,7 +39,15 @@ impl CommandQueue {
     }
 }
 
-impl Caller<'_> {
+impl<'a> Caller<'a> {
+    pub(crate) fn requester(self) -> Option<&'a Arc<dyn Requester>> {
+        if let Self::Server(_, requester) = self { Some(requester) } else { None }
+    }
+
+    pub(crate) fn has_left(self) -> bool {
+        self.requester().is_some_and(|client| client.has_left())
+    }
+
     /// Runs `command` on the loop, and waits until the loop has put something in `answer`.
     pub(super) async fn run<T: Send + 'static>(
         self,
@@ -45,6 +57,18 @@ impl Caller<'_> {
     ) -> Result<T, Unanswered> {
         match self {
             Self::Thread(queue) => queue.submit(command).and_then(|()| queue.wait(answer, timeout)),
+            Self::Server(queue, client) => {
+                queue.submit(command)?;
+                let mut left = timeout;
+                loop {
+                    let step = left.min(HANG_UP_INTERVAL);
+                    left -= step;
+                    match queue.wait(answer, step) {
+                        Err(Unanswered::Busy) if !left.is_zero() && !client.has_left() => {}
+                        result => return result,
+                    }
+                }
+            }
             #[cfg(feature = "async")]
             Self::Task(queue) => super::tasks::run(queue, Box::new(command), answer, timeout).await,
         }
@@ -71,7 +95,10 @@ impl Caller<'_> {
 
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
     pub(crate) async fn admit(self, submission: Submission) -> Result<Admitted, Unanswered> {
-        self.ask(SEND_TIMEOUT, |it, reply| it.admission.put(clock::monotonic(), submission, reply))
+        // The queue itself watches the submission's requester.
+        let caller = if let Self::Server(queue, _) = self { Self::Thread(queue) } else { self };
+        caller
+            .ask(SEND_TIMEOUT, |it, reply| it.admission.put(clock::monotonic(), submission, reply))
             .await
     }
 

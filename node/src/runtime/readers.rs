@@ -14,6 +14,7 @@ use super::caller::Caller;
 use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
+use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::retained::SeenValues;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
@@ -35,6 +36,8 @@ pub struct Reader {
     reports_connectivity: bool,
     /// Whether batches say which retained values are unknown.
     pub(super) reports_unknown: bool,
+    /// Where long payloads go, if they are shared.
+    pub(crate) pool: Option<Arc<PayloadPool>>,
     /// With `returned`, the channel on which the loop returns the subscription and its batch.
     return_to: Sender<(Subscription, RawBatch)>,
     returned: Receiver<(Subscription, RawBatch)>,
@@ -48,9 +51,24 @@ pub(crate) struct RawBatch {
     /// The items in wire format. If there are any, `batch.items` is empty.
     pub(crate) encoded_items: Vec<u8>,
     pub(crate) batch: Batch,
+    shared: SharedPayloads,
 }
 
 impl RawBatch {
+    fn read(
+        now: Now,
+        node: &Node,
+        subscription: &mut Subscription,
+        pool: Option<&PayloadPool>,
+    ) -> Self {
+        let Some(pool) = pool else { return node.read(now, subscription).into() };
+        let mut shared = SharedPayloads::new();
+        let batch = node.read_with(now, subscription, |stamp, payload| {
+            pool.copy(node, stamp, payload, &mut shared)
+        });
+        Self { shared, ..batch.into() }
+    }
+
     fn is_empty(&self) -> bool {
         self.encoded_items.is_empty() && self.batch.is_empty() && self.batch.unknown.is_none()
     }
@@ -58,7 +76,7 @@ impl RawBatch {
 
 impl From<Batch> for RawBatch {
     fn from(batch: Batch) -> Self {
-        Self { encoded_items: Vec::new(), batch }
+        Self { batch, ..Self::default() }
     }
 }
 
@@ -68,6 +86,7 @@ struct Loan {
     subscription: Subscription,
     /// Whether the loop returns the items already encoded.
     encodes: bool,
+    pool: Option<Arc<PayloadPool>>,
     reports_unknown: bool,
     /// The batch that is returned with the subscription.
     raw: RawBatch,
@@ -117,6 +136,7 @@ impl Reader {
             seen,
             reports_connectivity: false,
             reports_unknown: false,
+            pool: None,
             return_to,
             returned,
             alive: Arc::new(()),
@@ -146,6 +166,13 @@ impl Reader {
         self.read_raw(timeout, encodes).map(|raw| self.filtered(raw.batch))
     }
 
+    /// Like [`Reader::read`], for a reader with a pool. Not a stable API.
+    #[doc(hidden)]
+    pub fn read_shared(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
+        let encodes = false;
+        self.read_raw(timeout, encodes).map(|raw| (self.filtered(raw.batch), raw.shared))
+    }
+
     /// Like [`Reader::read`], for a task. The reader is unusable if the future is dropped.
     #[cfg(feature = "async")]
     pub(crate) async fn read_async(&mut self) -> Option<Batch> {
@@ -171,7 +198,8 @@ impl Reader {
         }
         let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
         let (reports_unknown, raw) = (self.reports_unknown, RawBatch::default());
-        Some(Loan { subscription, encodes, reports_unknown, raw, return_to, reader })
+        let pool = self.pool.clone();
+        Some(Loan { subscription, encodes, pool, reports_unknown, raw, return_to, reader })
     }
 
     /// Like [`Reader::read`]. If `encodes` is set, the loop returns the items already encoded. The
@@ -200,8 +228,9 @@ impl Reader {
             return Some(raw);
         }
         // The loop has stopped, so read what is left directly from its node.
-        let read = |node: &Node| node.read(END_OF_TIME, subscription);
-        self.queue.with_stopped_node(read).filter(|batch| !batch.is_empty()).map(RawBatch::from)
+        let read =
+            |node: &Node| RawBatch::read(END_OF_TIME, node, subscription, self.pool.as_deref());
+        self.queue.with_stopped_node(read).filter(|raw| !raw.is_empty())
     }
 }
 
@@ -215,9 +244,9 @@ impl Readers {
         self.0.retain_mut(|loan| {
             loan.raw = if loan.encodes {
                 let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
-                RawBatch { encoded_items, batch }
+                RawBatch { encoded_items, ..batch.into() }
             } else {
-                node.read(now, &mut loan.subscription).into()
+                RawBatch::read(now, node, &mut loan.subscription, loan.pool.as_deref())
             };
             if loan.reports_unknown {
                 loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);

@@ -7,7 +7,7 @@ use crate::datagram::extension::Verdict;
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
-use crate::report::delivery::{DeliveryStatus, Gap};
+use crate::report::delivery::{DeliveryStatus, Gap, Stamp};
 use crate::report::{PeerState, Refused};
 use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
@@ -93,7 +93,19 @@ impl Node {
     /// Messages that are stored together come in stamp order. If a node that has just started has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
-        let batch = subscription.read(now, &self.broadcast, self.fx.config.limits.ledger_max());
+        self.read_with(now, subscription, |_, payload| payload.to_vec())
+    }
+
+    /// Like [`Node::read`], with the payloads that `copy` returns. Not a stable API.
+    #[doc(hidden)]
+    pub fn read_with(
+        &self,
+        now: Now,
+        subscription: &mut Subscription,
+        copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
+    ) -> Batch {
+        let batch =
+            subscription.read(now, &self.broadcast, self.fx.config.limits.ledger_max(), copy);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         Batch { connectivity, ..batch }
     }
@@ -107,6 +119,12 @@ impl Node {
         let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })
+    }
+
+    /// Returns whether the message is stored. Not a stable API.
+    #[doc(hidden)]
+    pub fn holds(&self, id: MessageId) -> bool {
+        self.broadcast.store.get(id).is_some()
     }
 
     /// Removes and returns the oldest gap that the node has found.

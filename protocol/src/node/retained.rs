@@ -6,7 +6,7 @@ use crate::datagram::annotation::{MARKER_TOPIC, Retain};
 use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 use crate::report::Refused;
-use crate::report::delivery::{Message, RetainError};
+use crate::report::delivery::{Message, RetainError, Stamp};
 use crate::subscription::{Subscription, UnknownValues, to_message};
 use crate::time::Now;
 
@@ -44,9 +44,20 @@ impl Node {
         prefix: &'a str,
         after: Option<&'a Topic>,
     ) -> impl Iterator<Item = Message> {
+        self.retained_with(prefix, after, |_, payload| payload.to_vec())
+    }
+
+    /// Like [`Node::retained`], with the payloads that `copy` returns. Not a stable API.
+    #[doc(hidden)]
+    pub fn retained_with<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&'a Topic>,
+        mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
+    ) -> impl Iterator<Item = Message> {
         let (store, replayed) = (&self.broadcast.store, true);
         let slots = store.values_by_topic(prefix, after.map_or("", Topic::as_str));
-        slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed)))
+        slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed, &mut copy)))
     }
 
     /// Iterates over the topics that begin with `prefix` and whose current value this node lacks,

@@ -55,6 +55,9 @@ pub(crate) struct Contents {
     positions: Vec<Entry>,
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
+    /// Only from reads with `connectivity`: whether the state reported last was `caught_up`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    caught_up: Option<bool>,
 }
 
 /// When `--from now` began. No wall clock is used, because one that is set back would make the
@@ -78,6 +81,16 @@ struct Entry {
 }
 
 pub(crate) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) -> String {
+    encode_with(topics, cursor, since, None)
+}
+
+/// Like [`encode`], with the connectivity that a reader over HTTP knows.
+pub(crate) fn encode_with(
+    topics: &Topics,
+    cursor: &Cursor,
+    since: Option<&Since>,
+    caught_up: Option<bool>,
+) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
         stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
@@ -90,11 +103,17 @@ pub(crate) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) ->
         is_prefix: topics.topic_prefix.is_some(),
         positions,
         since: since.cloned(),
+        caught_up,
     };
     serde_json::to_string(&contents).expect("a cursor is plain data") + "\n"
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
+    decode_with(bytes).map(|(saved, _)| saved)
+}
+
+/// The inverse of [`encode_with`].
+pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatError> {
     if bytes.len() > BYTES_MAX {
         return Err(FormatError::TooLarge);
     }
@@ -112,7 +131,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
         Err(error) if names_kind() => return Err(corrupt(error)),
         Err(_) => return Err(FormatError::Foreign),
     }
-    let Contents { topic, is_prefix, positions, since, .. } =
+    let Contents { topic, is_prefix, positions, since, caught_up, .. } =
         serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
@@ -126,7 +145,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
     };
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
-    Ok((Topics { topic, topic_prefix }, positions?.into(), since))
+    Ok(((Topics { topic, topic_prefix }, positions?.into(), since), caught_up))
 }
 
 fn parse_time(text: &str) -> Option<u64> {

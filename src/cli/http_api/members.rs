@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use gossip_node::http::Request;
 use gossip_protocol::NodeId;
-use gossip_protocol::members::{Member, State};
+use gossip_protocol::members::{Member, State, Tags};
+use schemars::JsonSchema;
 
 use super::Api;
 use super::query::{Query, body};
@@ -18,15 +19,35 @@ const TAG_BODY_BYTES_MAX: usize = 64 << 10;
 /// A JSON merge patch (RFC 7396).
 pub(super) type TagChanges = BTreeMap<String, Option<String>>;
 
-pub(super) fn get(api: &Api, query: &Query, _: &mut Request) -> Result<Reply, Refusal> {
+/// The tags of a node after a change.
+#[derive(JsonSchema)]
+#[schemars(rename = "NodeChanged")]
+#[expect(
+    dead_code,
+    reason = "it describes the one form of `api::NodeChanged` that a route returns"
+)]
+pub(super) struct TagsSet {
+    /// The network's name.
+    network: String,
+    /// The node's number.
+    node: NodeId,
+    /// All of the node's tags.
+    tags: Tags,
+}
+
+pub(super) fn get(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     if !query.follow {
         return list(api);
     }
     let events = api.node.follow_members()?;
-    Ok(Reply::stream(query.timeout, move |wait| match events.recv_timeout(wait) {
-        Ok(event) => Some(reply::json(&api::MemberEvent::from(event)).into()),
-        Err(error) => error.is_timeout().then(Vec::new),
-    }))
+    Reply::stream(request, query.timeout, |to, wait| match events.recv_timeout(wait) {
+        Ok(event) => {
+            to.write_all(reply::json(&api::MemberEvent::from(event)).as_bytes())?;
+            Ok(true)
+        }
+        Err(error) if error.is_timeout() => Ok(false),
+        Err(_) => Err(gossip_node::Error::Stopped.into()),
+    })
 }
 
 /// Fills the document of `list-members` from the table, without asking the members.
@@ -69,10 +90,10 @@ fn member(
 }
 
 pub(super) fn set_tags(api: &Api, _: &Query, request: &mut Request) -> Result<Reply, Refusal> {
-    let changes: TagChanges =
-        serde_json::from_slice(&body(request, TAG_BODY_BYTES_MAX)?).map_err(|why| {
-            Status::BAD_REQUEST.refuse("expected a JSON object of strings and nulls", why)
-        })?;
+    let body = body(request, &api.documents, TAG_BODY_BYTES_MAX)?;
+    let changes: TagChanges = serde_json::from_slice(body.as_ref()).map_err(|why| {
+        Status::BAD_REQUEST.refuse("expected a JSON object of strings and nulls", why)
+    })?;
     let (node, remove) = (api.node.info()?.node, changes.keys().cloned().collect());
     let set = changes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     let change = api::Change::Tagged { tags: api.node.update_tags(set, remove)? };

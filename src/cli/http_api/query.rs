@@ -4,9 +4,9 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use gossip_node::http::Request;
+use gossip_node::http::{Body, Budget, Request};
 use gossip_protocol::members::MEMBERS_MAX;
-use gossip_protocol::{StartAt, Topic};
+use gossip_protocol::{StartAt, Topic, parse_duration};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use super::reply::{Refusal, Status};
 use crate::cli::args::topics::Topics;
 use crate::cli::args::{integer, timeout};
 
-/// A request keeps its connection for this long even if its client has gone.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
@@ -66,7 +66,8 @@ pub(super) const TIMEOUT: Parameter = Parameter {
     name: "timeout",
     schema: || json!({ "type": "string", "description": "A duration with a unit, up to 5min." }),
     set: |query, text| {
-        let time = Some(timeout::parse(text)?).filter(|time| *time <= TIMEOUT_MAX);
+        let time = timeout::parse(text).or_else(|why| go_duration(text).ok_or(why))?;
+        let time = Some(time).filter(|time| *time <= TIMEOUT_MAX);
         time.map(|_| query.timeout = time).ok_or("the limit is 5min".into())
     },
 };
@@ -85,6 +86,23 @@ pub(super) const FOLLOW: Parameter = Parameter {
     schema: flag_schema,
     set: |query, text| flag(text).map(|it| query.follow = it),
 };
+
+/// Parses a positive duration as Go writes it, such as `1m30s` or `1.5µs`.
+fn go_duration(mut text: &str) -> Option<Duration> {
+    let mut sum = Duration::ZERO;
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(char::is_alphabetic)?);
+        text = rest.trim_start_matches(char::is_alphabetic);
+        let parse = |unit| parse_duration(&format!("{number}{unit}")).ok();
+        sum = sum.checked_add(match rest.strip_suffix(text)? {
+            "m" => parse("min")?,
+            "µs" => parse("us")?,
+            "ns" => parse("us")? / 1_000,
+            unit => parse(unit)?,
+        })?;
+    }
+    (!sum.is_zero()).then_some(sum)
+}
 
 fn topic(text: &str) -> Result<Topic, String> {
     text.parse::<Topic>().map_err(|error| error.to_string())
@@ -138,10 +156,17 @@ impl Query {
     }
 }
 
-pub(super) fn body(request: &mut Request, bytes_max: usize) -> Result<Vec<u8>, Refusal> {
-    let body = request.body(bytes_max).map_err(|error| {
-        let status =
-            if error.kind() == ErrorKind::TimedOut { Status::TIMEOUT } else { Status::BAD_REQUEST };
+pub(super) fn body(
+    request: &mut Request,
+    budget: &Budget,
+    bytes_max: usize,
+) -> Result<Body, Refusal> {
+    let body = request.body_within(budget, bytes_max).map_err(|error| {
+        let status = match error.kind() {
+            ErrorKind::TimedOut => Status::TIMEOUT,
+            ErrorKind::ResourceBusy => Status::UNAVAILABLE,
+            _ => Status::BAD_REQUEST,
+        };
         status.refuse("cannot read the body", error)
     })?;
     body.ok_or_else(|| {
@@ -159,6 +184,18 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..Default::default() })]
+
+        #[test]
+        fn go_duration_is_the_sum_of_its_parts(minutes in 0..60_u64, millis in 1..60_000_u64) {
+            let text = format!("0h{minutes}m{}s2µs3ns", millis as f64 / 1e3);
+            let nanos = (minutes * 60_000 + millis) * 1_000_000 + 2_003;
+            prop_assert_eq!(go_duration(&text), Some(Duration::from_nanos(nanos)));
+        }
+
+        #[test]
+        fn go_duration_needs_a_last_unit(text in "([0-9.-]{0,22}[hmsµné]{1,2}){0,3}[0-9]") {
+            prop_assert_eq!(go_duration(&text), None);
+        }
 
         #[test]
         fn topic_arrives_unchanged_or_is_refused(

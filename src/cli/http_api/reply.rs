@@ -1,8 +1,10 @@
 //! What a route returns: a document, a stream of lines, or a refusal with its status.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, Write};
 use std::time::Duration;
 
+use gossip_node::HANG_UP_INTERVAL;
+use gossip_node::http::Request;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Refused, RetainError, members};
 
@@ -12,11 +14,19 @@ use crate::cli::render::escape;
 
 /// An idle stream sends a space this often. JSON allows it before the next line. A stream with a
 /// timeout sends none, because it may have no next line.
-const HEARTBEAT: Duration = Duration::from_secs(5);
+const HEARTBEAT: Duration = Duration::from_secs(2);
+
+pub(super) const OK: &str = "200 OK";
+pub(super) const JSON: &str = "Content-Type: application/json";
+pub(super) const NO_STORE: &str = "Cache-Control: no-store";
+/// The last one keeps nginx from holding lines back.
+const STREAM_HEADERS: &[&str] =
+    &["Content-Type: application/x-ndjson", NO_STORE, "X-Accel-Buffering: no"];
 
 pub(super) enum Reply {
     Json(String),
-    Lines(Box<dyn Iterator<Item = io::Result<Vec<u8>>>>),
+    /// The route has written the whole response.
+    Written,
 }
 
 impl Reply {
@@ -24,23 +34,44 @@ impl Reply {
         Self::Json(json(document))
     }
 
-    /// Streams lines until `timeout`. `read` waits up to the given time for any number of them, and
-    /// returns `None` once the node has stopped. It is called only when the last ones are written.
+    /// Sends the document that `write` writes in pieces.
+    pub(super) fn in_pieces(
+        request: &mut Request,
+        write: impl FnOnce(&mut dyn Write) -> Result<(), Refusal>,
+    ) -> Result<Self, Refusal> {
+        let mut response = request.response(OK, &[JSON, NO_STORE]);
+        write(&mut response)?;
+        response.finish()?;
+        Ok(Self::Written)
+    }
+
+    /// Streams lines until `timeout`. `write` waits up to the given time for any number of them, and
+    /// returns whether it wrote one.
     pub(super) fn stream(
+        request: &mut Request,
         timeout: Option<Duration>,
-        mut read: impl FnMut(Duration) -> Option<Vec<u8>> + 'static,
-    ) -> Self {
-        let end = timeout.map(|timeout| clock::monotonic() + timeout);
-        Self::Lines(Box::new(std::iter::from_fn(move || {
-            let until = end.unwrap_or(clock::monotonic() + HEARTBEAT);
-            while clock::monotonic() < until {
-                match read(until.since(clock::monotonic())) {
-                    Some(lines) if lines.is_empty() => {}
-                    lines => return Some(lines.ok_or(ErrorKind::UnexpectedEof.into())),
-                }
+        mut write: impl FnMut(&mut dyn Write, Duration) -> Result<bool, Refusal>,
+    ) -> Result<Self, Refusal> {
+        let client = request.client();
+        let has_body = request.method != "HEAD";
+        request.close_after_response();
+        let mut response = request.response(OK, STREAM_HEADERS);
+        response.flush()?;
+        let mut written_at = clock::monotonic();
+        let end = written_at + timeout.unwrap_or(Duration::MAX);
+        while has_body && clock::monotonic() < end {
+            if write(&mut response, end.since(clock::monotonic()).min(HANG_UP_INTERVAL))? {
+                written_at = clock::monotonic();
+            } else if client.has_left() {
+                break;
+            } else if timeout.is_none() && written_at + HEARTBEAT <= clock::monotonic() {
+                response.write_all(b" ")?;
+                written_at = clock::monotonic();
             }
-            end.is_none().then(|| Ok(vec![b' ']))
-        })))
+            response.flush()?;
+        }
+        response.finish()?;
+        Ok(Self::Written)
     }
 }
 
@@ -93,6 +124,12 @@ impl Status {
     pub(super) fn refuse(self, what: impl Into<String>, why: impl ToString) -> Refusal {
         let new = if self.line.starts_with('4') { Error::usage } else { Error::failed };
         Refusal(self, Box::new(new(what, why.to_string(), self.next)))
+    }
+}
+
+impl From<io::Error> for Refusal {
+    fn from(error: io::Error) -> Self {
+        Status::UNAVAILABLE.refuse("cannot write the response", error)
     }
 }
 

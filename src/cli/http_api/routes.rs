@@ -7,7 +7,7 @@ use super::query::{
 };
 use super::reply::Reply;
 use super::route::{Content, Route, json, lines};
-use super::{members, messages, openapi};
+use super::{members, openapi, reading, sending};
 use crate::api;
 use crate::cli::follow::cursor_format::Contents;
 
@@ -19,6 +19,8 @@ const ONLY_PREFIX: (Parameter, &str) = (TOPIC_PREFIX, "Only the topics that begi
 const SEND_REPLICAS: (Parameter, &str) = (REPLICAS, "Answer once this many other nodes hold it.");
 const SEND_TIMEOUT: (Parameter, &str) =
     (TIMEOUT, "The time to accept and confirm it: 10s by default, or 40s for a retained value.");
+const WITH_CONNECTIVITY: (Parameter, &str) =
+    (CONNECTIVITY, "Also report when the node is cut off, and when it has caught up.");
 const STREAM_TIMEOUT: (Parameter, &str) = (TIMEOUT, "End the stream after this time.");
 
 pub(super) const ROUTES: &[Route] = &[
@@ -35,7 +37,7 @@ pub(super) const ROUTES: &[Route] = &[
         ],
         takes: Some((BYTES, true)),
         returns: &[json::<api::MessageSent>()],
-        handle: messages::send,
+        handle: sending::send,
     },
     Route {
         method: "GET",
@@ -46,12 +48,12 @@ pub(super) const ROUTES: &[Route] = &[
             ONLY_TOPIC,
             ONLY_PREFIX,
             (FROM, "Where to begin."),
-            (CONNECTIVITY, "Also report when the node is cut off, and when it has caught up."),
+            WITH_CONNECTIVITY,
             STREAM_TIMEOUT,
         ],
         takes: None,
         returns: &[lines::<api::Followed>()],
-        handle: messages::follow,
+        handle: reading::follow,
     },
     Route {
         method: "POST",
@@ -63,10 +65,11 @@ pub(super) const ROUTES: &[Route] = &[
             ONLY_PREFIX,
             (FROM, "Where to begin without a cursor: start or now."),
             (TIMEOUT, "Answer without items after this time: 10s by default."),
+            WITH_CONNECTIVITY,
         ],
         takes: Some((json::<Option<Contents>>(), false)),
-        returns: &[json::<messages::Read>()],
-        handle: messages::read,
+        returns: &[json::<reading::Read>()],
+        handle: reading::read,
     },
     Route {
         method: "GET",
@@ -76,7 +79,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[ONLY_PREFIX, (TIMEOUT, "How long to wait for that: 40s by default.")],
         takes: None,
         returns: &[json::<api::RetainedList>()],
-        handle: messages::retained,
+        handle: reading::retained,
     },
     Route {
         method: "DELETE",
@@ -86,7 +89,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[(TOPIC, "The topic, which is required."), SEND_REPLICAS, SEND_TIMEOUT],
         takes: None,
         returns: &[json::<api::MessageSent>()],
-        handle: messages::clear,
+        handle: sending::clear,
     },
     Route {
         method: "GET",
@@ -105,7 +108,7 @@ pub(super) const ROUTES: &[Route] = &[
         summary: "Sets tags of this node until it stops, and removes those that are null",
         parameters: &[],
         takes: Some((json::<members::TagChanges>(), true)),
-        returns: &[json::<api::NodeChanged>()],
+        returns: &[json::<members::TagsSet>()],
         handle: members::set_tags,
     },
     Route {

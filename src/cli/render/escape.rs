@@ -96,7 +96,7 @@ pub(crate) fn json(value: &Value) -> String {
 }
 
 /// Appends `text` as [`json`] writes a string.
-pub(super) fn push_json_string(to: &mut Vec<u8>, text: &str) {
+pub(crate) fn push_json_string(to: &mut Vec<u8>, text: &str) {
     if is_plain_ascii(text.as_bytes()) && !text.contains('"') {
         to.push(b'"');
         to.extend_from_slice(text.as_bytes());

@@ -107,7 +107,7 @@ pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
 
 /// Appends the [`document`]. For a text payload the JSON is written directly, which is ten times
 /// faster.
-fn push_json(to: &mut Vec<u8>, item: &Item) {
+pub(crate) fn push_json(to: &mut Vec<u8>, item: &Item) {
     if let Item::Message(message) = item
         && let Ok(text) = std::str::from_utf8(&message.payload)
         && !text.is_empty()

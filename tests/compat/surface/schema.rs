@@ -28,8 +28,21 @@ pub(super) fn breaking_changes(lab: &Lab, release: &Path) -> Vec<String> {
     if !release.join("openapi.json").exists() {
         return Vec::new();
     }
-    let compare = |(name, now)| changes(name, &read(&release.join(name)), &now);
+    let compare = |(name, now)| changes(name, &narrow_tags(read(&release.join(name))), &now);
     documents(lab).into_iter().flat_map(compare).collect()
+}
+
+/// Release 0.1.3 described the answer of `PATCH /v1/tags` as that of any of eight commands. This
+/// leaves the one that the route returned.
+fn narrow_tags(mut document: Value) -> Value {
+    if let Some(Value::Object(answer)) = document.pointer_mut("/components/schemas/NodeChanged")
+        && let Some(Value::Array(variants)) = answer.remove("anyOf")
+    {
+        let tags = variants.iter().find_map(|variant| variant["properties"].get("tags"));
+        answer["properties"]["tags"] = tags.unwrap().clone();
+        answer["required"].as_array_mut().unwrap().push("tags".into());
+    }
+    document
 }
 
 fn read(path: &Path) -> Value {

@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{NodeProcess, addr, command_line, lab, start, texts};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.
@@ -31,10 +32,15 @@ fn open(lab: &Lab, line: &str, headers: &str, body: &str) -> TcpStream {
 }
 
 fn ask_with(lab: &Lab, line: &str, headers: &str, body: &str) -> (u16, Value) {
-    let mut response = String::new();
-    open(lab, line, headers, body).read_to_string(&mut response).unwrap();
-    let (_, body) = response.split_once("\r\n\r\n").unwrap();
-    (response[9..12].parse().unwrap(), serde_json::from_str(body).unwrap())
+    answer(open(lab, line, headers, body))
+}
+
+fn answer(stream: TcpStream) -> (u16, Value) {
+    let response = std::io::read_to_string(stream).unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    // JSON has no CR, so sizes and chunks alternate.
+    let parts = body.split("\r\n").skip(head.contains("chunked").into()).step_by(2);
+    (head[9..12].parse().unwrap(), serde_json::from_str(&String::from_iter(parts)).unwrap())
 }
 
 #[track_caller]
@@ -60,13 +66,15 @@ fn status_says_whether_the_message_was_sent() {
         ("POST /v1/messages?replicas=0", "x", 400),
         ("POST /v1/messages?timeout=5", "x", 400),
         ("POST /v1/messages?timeout=6min", "x", 400),
+        ("POST /v1/messages?timeout=5m1s", "x", 400),
+        ("POST /v1/messages?retain=true&topic=a&replicas=1", "", 422),
         ("POST /v1/message", "x", 404),
         ("PUT /v1/messages", "x", 405),
         ("POST /v1/messages", &"x".repeat(2_001), 413),
         ("POST /v1/messages", "", 422),
         ("POST /v1/messages?retain=true", "x", 422),
         ("POST /v1/reads", "{}", 422),
-        ("POST /v1/messages?retain=true&topic=a&timeout=10ms", "x", 503),
+        ("POST /v1/messages?retain=true&topic=a&replicas=1&timeout=10ms", "x", 503),
         ("GET /v1/retained?timeout=10ms", "", 503),
     ] {
         assert!(ask(&lab, line, body, status)["next"].is_string());
@@ -76,6 +84,7 @@ fn status_says_whether_the_message_was_sent() {
         (format!("{AUTHORIZED}0"), 401),
         (format!("{AUTHORIZED}\r\nOrigin: null"), 403),
         (format!("{AUTHORIZED}\r\nA: {}", "a".repeat(16 << 10)), 431),
+        (AUTHORIZED.to_owned() + &"\r\nA: a".repeat(128), 431),
     ] {
         assert_eq!(ask_with(&lab, "POST /v1/messages", &headers, "x").0, status);
     }
@@ -110,6 +119,107 @@ fn values_and_members_match_the_commands() {
     values.until("a sign of life", |line| line.trim_end_matches('\r') == " ");
     assert_eq!(node.stop().0, Some(0));
     assert!(values.rest().iter().all(|line| line.trim() != "0"), "the stream seems complete");
+}
+
+/// Starts a node whose seed, host 2, does not run yet.
+fn serve_alone(lab: &Lab, discovery_time: &str) -> NodeProcess {
+    serve(lab, &format!("--join {} --timing discovery-time={discovery_time}", addr(lab, 2)))
+}
+
+#[test]
+fn write_without_a_cluster_is_accepted_with_a_warning() {
+    for (discovery_time, timeout) in [("100ms", "5m0s"), ("5min", "10ms")] {
+        let lab = lab();
+        let _node = serve_alone(&lab, discovery_time);
+        for route in ["POST /v1/messages?retain=true&", "DELETE /v1/retained?"] {
+            let line = format!("{route}topic=a&timeout={timeout}");
+            assert!(ask(&lab, &line, "x", 200)["warning"].is_string());
+            ask(&lab, &format!("{route}topic=a&replicas=1&timeout=10ms"), "x", 503);
+        }
+    }
+}
+
+#[test]
+fn waiting_write_is_dropped_by_a_hang_up_but_not_by_a_half_close() {
+    let lab = lab();
+    let _node = serve_alone(&lab, "5min");
+    let [abandoned, wanted] = ["old", "new"].map(|value| {
+        let stream =
+            open(&lab, "POST /v1/messages?retain=true&topic=a&timeout=5min", AUTHORIZED, value);
+        stream.shutdown(Shutdown::Write).unwrap();
+        stream
+    });
+    // The node's probe shows that the write waits.
+    abandoned.peek(&mut [0]).unwrap();
+    drop(abandoned);
+    let _seed =
+        start(&lab, 2, &format!("2 --join {} --timing discovery-time=100ms", addr(&lab, 1)));
+    assert_eq!(answer(wanted).0, 200);
+    assert_eq!(texts(&lab, "1 all"), ["new"]);
+}
+
+#[test]
+fn no_wait_keeps_the_slot_of_a_client_that_has_left() {
+    let lab = lab();
+    let _node = serve_alone(&lab, "5min");
+    let _streams: Vec<_> =
+        (0..255).map(|_| open(&lab, "GET /v1/messages?topic=quiet", AUTHORIZED, "")).collect();
+    // Each of these needs the last slot.
+    for (route, body) in [
+        ("POST /v1/messages?replicas=1&", "x"),
+        ("POST /v1/reads?topic=quiet&", ""),
+        ("GET /v1/messages?topic=quiet&", ""),
+        ("GET /v1/retained?", ""),
+        ("DELETE /v1/retained?topic=a&", ""),
+    ] {
+        drop(open(&lab, &format!("{route}timeout=5min"), AUTHORIZED, body));
+    }
+    ask(&lab, "POST /v1/messages", "x", 200);
+}
+
+#[test]
+fn reads_from_now_skip_history_and_report_connectivity() {
+    let lab = lab();
+    let seed = start(&lab, 2, "2 --timing discovery-time=100ms");
+    lab.ok("send-message 2 old");
+    // Ages count whole seconds, so let the message age.
+    lab.run("follow-messages 2 --timeout 3s");
+    signal(seed.pid(), Signal::STOP);
+    let _node = serve_alone(&lab, "100ms");
+    let mut cursor = ask(&lab, "POST /v1/reads?from=now", "", 200)["cursor"].to_string();
+    let mut events = |timeout| -> Vec<Value> {
+        let batch =
+            ask(&lab, &format!("POST /v1/reads?connectivity=true&timeout={timeout}"), &cursor, 200);
+        cursor = batch["cursor"].to_string();
+        batch["items"].as_array().unwrap().iter().map(|item| item["event"].clone()).collect()
+    };
+    assert_eq!(events("1min"), ["cut_off"]);
+    assert_eq!(events("50ms"), [""; 0]);
+    signal(seed.pid(), Signal::CONT);
+    assert_eq!(events("1min"), ["caught_up"]);
+    assert_eq!(texts(&lab, "1 all"), ["old"]);
+    lab.ok("send-message 2 new");
+    assert_eq!(events("1min"), ["delivered"]);
+    drop(seed);
+    assert_eq!(events("1min"), ["cut_off"]);
+}
+
+#[test]
+fn long_answers_match_the_commands() {
+    let lab = lab();
+    let _node = serve(&lab, "--events off --timing discovery-time=100ms");
+    for (topic, count) in [("a", 100_000), ("b", 1), ("c", 1_000)] {
+        ask(
+            &lab,
+            &format!("POST /v1/messages?retain=true&topic={topic}"),
+            &"é\"".repeat(count),
+            200,
+        );
+    }
+    assert!(ask(&lab, "GET /v1/retained", "", 200) == lab.json("get-retained 1"));
+    assert!(
+        ask(&lab, "POST /v1/reads", "", 200)["items"][0] == lab.json("follow-messages 1 --count 1")
+    );
 }
 
 #[test]

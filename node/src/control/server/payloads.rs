@@ -281,7 +281,7 @@ fn follow(
     stream.socket.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
-        let Ok(RawBatch { encoded_items, mut batch }) = read() else { break };
+        let Ok(RawBatch { encoded_items, mut batch, .. }) = read() else { break };
         // Sequence number 0 removes a sender from the cursor, which not every client understands.
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
         if batch.connectivity.is_some() {

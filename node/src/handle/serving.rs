@@ -1,0 +1,126 @@
+//! The calls of a server with many clients, such as the HTTP API. They share payloads, and fail when
+//! their [`Requester`] hangs up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{Message, MessageId, StartAt, Topic};
+
+use super::{Error, Handle};
+use crate::payload_pool::{PayloadPool, SharedPayloads};
+use crate::requester::Requester;
+use crate::retained;
+use crate::runtime::caller::Caller;
+use crate::runtime::catch_up::{self, Goal, Outcome};
+use crate::runtime::clock;
+use crate::runtime::readers::Reader;
+
+impl Handle {
+    fn block_for<'a, F: Future>(
+        &'a self,
+        client: &'a Arc<dyn Requester>,
+        operation: impl FnOnce(Caller<'a>) -> F,
+    ) -> F::Output {
+        self.0.queue.block(|_| operation(Caller::Server(&self.0.queue, client)))
+    }
+
+    /// Like [`Handle::wait_caught_up`]. Not a stable API.
+    #[doc(hidden)]
+    pub fn wait_caught_up_for(
+        &self,
+        client: &Arc<dyn Requester>,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        self.block_for(client, |caller| caller.wait_for(Goal::CaughtUp, timeout))
+    }
+
+    /// Waits as a retained send does, and returns whether the node knows the cluster's highest stamp.
+    /// If the value `must_win`, this fails instead of returning `false`. Not a stable API.
+    #[doc(hidden)]
+    pub fn wait_for_stamp(
+        &self,
+        client: &Arc<dyn Requester>,
+        must_win: bool,
+        timeout: Duration,
+    ) -> Result<bool, Error> {
+        let goal = if must_win { Goal::KnowsStamps } else { Goal::MayRetain };
+        let wait = |time| self.block_for(client, |caller| catch_up::wait(caller, goal, time));
+        let outcome = match wait(Duration::ZERO)? {
+            Outcome::TimedOut if client.has_left() => return Err(Error::NotCaughtUp),
+            Outcome::TimedOut => wait(timeout)?,
+            outcome => outcome,
+        };
+        match outcome {
+            Outcome::TimedOut if must_win => Err(Error::NotCaughtUp),
+            outcome => Ok(outcome == Outcome::Reached),
+        }
+    }
+
+    /// Like [`Handle::send_timeout`]. If it `retains`, call [`Handle::wait_for_stamp`] first; an empty
+    /// payload then clears the value. Not a stable API.
+    #[doc(hidden)]
+    pub fn send_for(
+        &self,
+        client: &Arc<dyn Requester>,
+        topic: Topic,
+        payload: Arc<dyn AsRef<[u8]> + Send + Sync>,
+        retains: bool,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        let until = Some(clock::monotonic() + timeout);
+        self.block_for(client, |caller| caller.submit(topic, payload, retains, until))
+    }
+
+    /// Like [`Handle::confirm`]. Not a stable API.
+    #[doc(hidden)]
+    pub fn confirm_for(
+        &self,
+        client: &Arc<dyn Requester>,
+        id: MessageId,
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<usize, Error> {
+        self.block_for(client, |caller| caller.confirm(id, replicas, timeout))
+    }
+
+    /// Returns a reader for [`Reader::read_shared`], which skips the messages sent before the host
+    /// had the uptime `since`. Not a stable API.
+    #[doc(hidden)]
+    pub fn shared_reader(
+        &self,
+        pool: &Arc<PayloadPool>,
+        topic: Option<Topic>,
+        is_prefix: bool,
+        start: StartAt,
+        since: Option<Duration>,
+    ) -> Result<Reader, Error> {
+        let queue = &self.0.queue;
+        let mut reader = queue.block(|caller| Reader::new(caller, queue, topic, start, since))?;
+        reader.pool = Some(Arc::clone(pool));
+        if is_prefix {
+            reader.match_prefix();
+        }
+        Ok(reader)
+    }
+
+    /// Returns the part of [`Handle::retained`] that comes next `after` a topic, which is empty at
+    /// the end. Not a stable API.
+    #[doc(hidden)]
+    pub fn retained_page(
+        &self,
+        pool: &Arc<PayloadPool>,
+        prefix: &str,
+        after: Option<Topic>,
+    ) -> Result<(Vec<Message>, SharedPayloads), Error> {
+        let pool = Arc::clone(pool);
+        let prefix = prefix.to_owned();
+        Ok(self.0.queue.call(move |runtime| {
+            let node = &runtime.node;
+            let mut shared = SharedPayloads::new();
+            let page = retained::page_with(node, &prefix, after.as_ref(), |stamp, payload| {
+                pool.copy(node, stamp, payload, &mut shared)
+            });
+            (page, shared)
+        })?)
+    }
+}

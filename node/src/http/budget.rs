@@ -1,0 +1,92 @@
+//! The memory for large request bodies, which all connections share in order of arrival.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use crate::requester::{HANG_UP_INTERVAL, Requester};
+use crate::runtime::clock;
+use crate::sync::lock;
+
+const TURN_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A number of bytes that bodies may occupy together.
+#[derive(Clone, Debug)]
+pub struct Budget(Arc<Mutex<State>>);
+
+#[derive(Debug)]
+struct State {
+    free_bytes: usize,
+    waiting: VecDeque<Thread>,
+}
+
+/// A request's body. A large one counts against its [`Budget`] until it is dropped.
+#[derive(Debug, Default)]
+pub struct Body {
+    pub(super) bytes: Vec<u8>,
+    pub(super) reservation: Option<Reservation>,
+}
+
+#[derive(Debug)]
+pub(super) struct Reservation {
+    budget: Budget,
+    bytes: usize,
+}
+
+impl Budget {
+    /// Creates a budget, which must have room for the longest body.
+    #[must_use]
+    pub fn new(bytes: usize) -> Self {
+        Self(Arc::new(Mutex::new(State { free_bytes: bytes, waiting: VecDeque::new() })))
+    }
+
+    pub(super) fn reserve(&self, bytes: usize, client: &dyn Requester) -> io::Result<Reservation> {
+        let deadline = clock::monotonic() + TURN_TIMEOUT;
+        let me = thread::current();
+        lock(&self.0).waiting.push_back(me.clone());
+        let result = loop {
+            let mut state = lock(&self.0);
+            if state.waiting[0].id() == me.id() && bytes <= state.free_bytes {
+                state.free_bytes -= bytes;
+                break Ok(Reservation { budget: self.clone(), bytes });
+            }
+            drop(state);
+            if client.has_left() || deadline <= clock::monotonic() {
+                break Err(io::Error::new(ErrorKind::ResourceBusy, "too many large bodies wait"));
+            }
+            thread::park_timeout(HANG_UP_INTERVAL);
+        };
+        let mut state = lock(&self.0);
+        state.waiting.retain(|thread| thread.id() != me.id());
+        state.wake_next();
+        result
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !lock(&self.0).waiting.is_empty()
+    }
+}
+
+impl State {
+    fn wake_next(&self) {
+        if let Some(next) = self.waiting.front() {
+            next.unpark();
+        }
+    }
+}
+
+impl AsRef<[u8]> for Body {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let mut state = lock(&self.budget.0);
+        state.free_bytes += self.bytes;
+        state.wake_next();
+    }
+}

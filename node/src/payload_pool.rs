@@ -1,0 +1,127 @@
+//! One copy of each long payload for all readers, however many there are and however slow.
+//!
+//! A copy is freed when its last reader drops it. No reader waits for another: above its limit, the
+//! pool *revokes* the oldest copies of messages that the node has evicted.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use gossip_protocol::{MessageId, Node, Stamp};
+
+use crate::sync::lock;
+
+/// Shorter payloads are copied for each reader.
+const SHARED_BYTES_MIN: usize = 512;
+/// The limit is enforced whenever this much has been copied.
+const SWEEP_BYTES: usize = 4 << 20;
+
+/// The long payloads of a batch. Their messages have only [`PayloadPool::PLACEHOLDER`]. Not a stable
+/// API.
+pub type SharedPayloads = BTreeMap<Stamp, Arc<SharedPayload>>;
+
+/// A payload in a [`PayloadPool`]. Not a stable API.
+#[derive(Debug)]
+pub struct SharedPayload(Mutex<Option<Arc<[u8]>>>);
+
+impl SharedPayload {
+    /// Returns the bytes, unless they were revoked. Drop them before any wait.
+    pub fn get(&self) -> Option<Arc<[u8]>> {
+        lock(&self.0).clone()
+    }
+}
+
+/// The payloads that readers hold. Not a stable API.
+#[derive(Debug)]
+pub struct PayloadPool {
+    bytes_max: usize,
+    copies: Mutex<Copies>,
+}
+
+#[derive(Debug, Default)]
+struct Copies {
+    by_stamp: BTreeMap<Stamp, Weak<SharedPayload>>,
+    bytes_since_sweep: usize,
+}
+
+impl PayloadPool {
+    /// Stands for a shared payload. It is not empty, which would mean a cleared value.
+    pub const PLACEHOLDER: &[u8] = b"?";
+
+    /// Creates a pool. Its limit should exceed what the node stores.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, copies: Mutex::default() }
+    }
+
+    /// Returns a short payload, or adds a long one to `shared` and returns the placeholder.
+    pub(crate) fn copy(
+        &self,
+        node: &Node,
+        stamp: Stamp,
+        payload: &[u8],
+        shared: &mut SharedPayloads,
+    ) -> Vec<u8> {
+        if payload.len() < SHARED_BYTES_MIN {
+            return payload.to_vec();
+        }
+        shared.insert(stamp, self.share(stamp, payload, |id| node.holds(id)));
+        Self::PLACEHOLDER.to_vec()
+    }
+
+    fn share(
+        &self,
+        stamp: Stamp,
+        payload: &[u8],
+        is_stored: impl Fn(MessageId) -> bool,
+    ) -> Arc<SharedPayload> {
+        let mut copies = lock(&self.copies);
+        if let Some(known) = copies.by_stamp.get(&stamp).and_then(Weak::upgrade) {
+            return known;
+        }
+        copies.bytes_since_sweep += payload.len();
+        if copies.bytes_since_sweep >= SWEEP_BYTES {
+            copies.sweep(self.bytes_max.saturating_sub(payload.len()), is_stored);
+        }
+        let copy = Arc::new(SharedPayload(Mutex::new(Some(payload.into()))));
+        copies.by_stamp.insert(stamp, Arc::downgrade(&copy));
+        copy
+    }
+}
+
+impl Copies {
+    fn sweep(&mut self, bytes_max: usize, is_stored: impl Fn(MessageId) -> bool) {
+        let held = self.by_stamp.values().filter_map(|copy| copy.upgrade()?.get());
+        let mut bytes: usize = held.map(|payload| payload.len()).sum();
+        self.by_stamp.retain(|stamp, copy| {
+            let Some(copy) = copy.upgrade() else { return false };
+            let is_kept = bytes <= bytes_max || is_stored(stamp.id);
+            if !is_kept {
+                bytes -= lock(&copy.0).take().map_or(0, |payload| payload.len());
+            }
+            is_kept
+        });
+        self.bytes_since_sweep = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn shares_copies_and_revokes_the_oldest_evicted_one() {
+        let pool = PayloadPool::new(3 * SWEEP_BYTES);
+        let share = |number| {
+            let stamp = json!({ "time": number, "id": MessageId::new(1, 1, number) });
+            let stamp = serde_json::from_value(stamp).unwrap();
+            pool.share(stamp, &vec![0; SWEEP_BYTES], |id| id.sequence == 1)
+        };
+        let held = [1, 2, 3, 3, 4].map(share);
+        assert!(Arc::ptr_eq(&held[2], &held[3]));
+        assert_eq!(held.map(|copy| copy.get().is_some()), [true, false, true, true, true]);
+        share(5);
+        assert_eq!(lock(&pool.copies).by_stamp.len(), 1);
+    }
+}

@@ -1,0 +1,200 @@
+//! The routes that read messages and retained values.
+
+use std::time::Duration;
+
+use gossip_node::http::Request;
+use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
+use gossip_node::{Error, HANG_UP_INTERVAL, Reader};
+use gossip_protocol::{Connectivity, Cursor, StartAt};
+use schemars::JsonSchema;
+use serde_json::json;
+
+use super::query::{DEFAULT_TIMEOUT, Query, body};
+use super::reply::{self, Refusal, Reply, Status};
+use super::{Api, pieces};
+use crate::api;
+use crate::cli::args::topics::Topics;
+use crate::cli::follow::cursor_format::{self, Contents, Since};
+use crate::cli::render::escape;
+use crate::cli::render::item::value_json;
+
+/// The least time that a read gives the node, and all that it waits with `from=now`.
+const READ_TIME_MIN: Duration = Duration::from_millis(50);
+
+/// A batch of a subscription.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "`read` writes it in pieces")]
+pub(super) struct Read {
+    /// The next messages and gaps, and any change of connectivity; empty after the timeout.
+    items: Vec<api::Followed>,
+    /// The body of the next request. Save it once all items are handled.
+    cursor: Contents,
+}
+
+/// What a subscription selects, and where it begins.
+struct Beginning {
+    topics: Topics,
+    start: StartAt,
+    since: Option<Since>,
+    /// The connectivity that the client knows.
+    caught_up: Option<bool>,
+}
+
+fn reader(
+    api: &Api,
+    query: &Query,
+    topics: &Topics,
+    start: StartAt,
+    since: Option<&Since>,
+) -> Result<Reader, Error> {
+    // The uptime of another host or boot means nothing here.
+    let since = since
+        .filter(|since| Some(&since.boot_id) == api.boot_id.as_ref())
+        .map(|since| Duration::from_micros(since.uptime_us))
+        .filter(|uptime| *uptime <= clock::uptime());
+    let is_prefix = topics.topic_prefix.is_some();
+    let mut reader =
+        api.node.shared_reader(&api.payloads, topics.start().cloned(), is_prefix, start, since)?;
+    if query.connectivity {
+        reader.report_connectivity();
+    }
+    Ok(reader)
+}
+
+fn connectivity_line(is_caught_up: bool) -> String {
+    reply::json(&if is_caught_up { api::Followed::CaughtUp } else { api::Followed::CutOff })
+}
+
+pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
+    let start = query.from.clone().unwrap_or(StartAt::Beginning);
+    let mut reader = reader(api, query, &query.topics, start, None)?;
+    Reply::stream(request, query.timeout, |to, wait| {
+        let (batch, shared) = reader.read_shared(wait).ok_or(Error::Stopped)?;
+        for item in &batch.items {
+            pieces::write_line(to, item, &shared)?;
+        }
+        if let Some(state) = batch.connectivity {
+            to.write_all(connectivity_line(state == Connectivity::CaughtUp).as_bytes())?;
+        }
+        Ok(!batch.items.is_empty() || batch.connectivity.is_some())
+    })
+}
+
+pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
+    let Beginning { topics, start, since, caught_up } = beginning(api, query, request)?;
+    // Until it has a cursor for "now", a client would lose messages with its connection.
+    let timeout = if start == StartAt::Now {
+        Duration::ZERO
+    } else {
+        query.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    };
+    let mut cursor =
+        if let StartAt::Cursor(saved) = &start { saved.clone() } else { Cursor::default() };
+    let mut reader = reader(api, query, &topics, start, since.as_ref())?;
+    let began = clock::monotonic();
+    let deadline = began + timeout.max(READ_TIME_MIN);
+    let left = || deadline.since(clock::monotonic());
+    let (items, shared, change) = loop {
+        let (batch, shared) =
+            reader.read_shared(left().min(HANG_UP_INTERVAL)).ok_or(Error::Stopped)?;
+        batch.items.iter().for_each(|item| cursor.advance(item));
+        cursor.extend(batch.skipped);
+        let state = batch.connectivity.map(|state| state == Connectivity::CaughtUp);
+        let change = state.filter(|_| state != caught_up);
+        let has_news = !batch.items.is_empty() || change.is_some();
+        // The check may take time, which a read that can be answered at once must not lose.
+        let has_left =
+            || began + HANG_UP_INTERVAL <= clock::monotonic() && request.client().has_left();
+        if has_news || left().is_zero() || has_left() {
+            break (batch.items, shared, change);
+        }
+    };
+    drop(reader);
+    let cursor = cursor_format::encode_with(&topics, &cursor, since.as_ref(), change.or(caught_up));
+    Reply::in_pieces(request, |to| {
+        write!(to, r#"{{"format":{},"items":["#, api::FORMAT)?;
+        let mut separator = "";
+        for item in &items {
+            to.write_all(separator.as_bytes())?;
+            pieces::write_item(to, item, &shared)?;
+            separator = ",";
+        }
+        if let Some(is_caught_up) = change {
+            write!(to, "{separator}{}", connectivity_line(is_caught_up).trim_end())?;
+        }
+        Ok(writeln!(to, r#"],"cursor":{}}}"#, cursor.trim_end())?)
+    })
+}
+
+fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginning, Refusal> {
+    let body = body(request, &api.documents, cursor_format::BYTES_MAX)?;
+    let body = body.as_ref();
+    let from = query.from.clone().unwrap_or(StartAt::Beginning);
+    if from == StartAt::Retained {
+        return Err(Status::UNPROCESSABLE.refuse(
+            "retained values have no cursor",
+            "only GET /v1/messages takes from=retained",
+        ));
+    }
+    if matches!(body.trim_ascii(), b"" | b"null") {
+        let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
+        let boot_id = api.boot_id.clone().filter(|_| from == StartAt::Now);
+        let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
+        return Ok(Beginning { topics: query.topics.clone(), start: from, since, caught_up: None });
+    }
+    let why = match cursor_format::decode_with(body) {
+        Ok(((topics, ..), _)) if query.topics.start().is_some() && topics != query.topics => {
+            format!("it follows {topics}, and has skipped all others")
+        }
+        Ok(((topics, cursor, since), caught_up)) => {
+            let caught_up = caught_up.filter(|_| query.connectivity);
+            return Ok(Beginning { topics, start: StartAt::Cursor(cursor), since, caught_up });
+        }
+        Err(error) => error.to_string(),
+    };
+    Err(Status::UNPROCESSABLE.refuse("the body is not a usable cursor", why))
+}
+
+pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
+    api.node.wait_caught_up_for(&request.client(), query.timeout.unwrap_or(CATCH_UP_TIMEOUT))?;
+    let check = || match api.node.unknown_retained(query.topic())?.first() {
+        Some(topic) => {
+            let why = format!("the node lacks {}", Topics::explain_unknown(topic).0);
+            Err(Status::UNAVAILABLE.refuse("cannot list all values", why))
+        }
+        None => Ok(()),
+    };
+    check()?;
+    let node = api.node.info()?.node;
+    let empty = api::RetainedList {
+        node,
+        caught_up: true,
+        unknown_topics: Vec::new(),
+        retained_values: Vec::new(),
+    };
+    Reply::in_pieces(request, |to| {
+        // The values are the document's last field.
+        const END: &str = "]}\n";
+        to.write_all(reply::json(&empty).trim_end_matches(END).as_bytes())?;
+        let mut last = None;
+        loop {
+            let (values, shared) =
+                api.node.retained_page(&api.payloads, query.topic(), last.clone())?;
+            if values.is_empty() {
+                break;
+            }
+            for value in values {
+                if last.is_some() {
+                    to.write_all(b",")?;
+                }
+                let json = escape::json(&json!(value_json(&value)));
+                let payload = shared.get(&value.stamp).map(AsRef::as_ref);
+                pieces::write(to, json.trim_end().as_bytes(), payload)?;
+                last = Some(value.topic);
+            }
+        }
+        // A value may have become unknown during the listing.
+        check()?;
+        Ok(to.write_all(END.as_bytes())?)
+    })
+}
