@@ -24,12 +24,16 @@ def call(path: str, body: bytes | None = None) -> Any:
 
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # PID 1 has no default handler.
 cache, config, cursor = {"user:42": "stale", "user:43": "fresh"}, {}, None
+caught_up = False
 while True:
     try:
-        batch = call("reads?from=now", json.dumps(cursor).encode())
+        # The timeout is below that of `call`, and below httpx's default of 5 s.
+        batch = call("reads?from=now&connectivity=true&timeout=3s", json.dumps(cursor).encode())
         for item in batch["items"]:
             if item["event"] == "gap":  # Any key may have changed.
                 cache.clear()
+            elif item["event"] in ("cut_off", "caught_up"):
+                caught_up = item["event"] == "caught_up"
             elif item["topic"] == "cache":
                 cache.pop(item["text"], None)
         cursor = batch["cursor"]
@@ -37,7 +41,9 @@ while True:
             values = call("retained?topic-prefix=config/&timeout=100ms")["retained_values"]
             config = {value["topic"]: value["text"] for value in values}
         members = [it["name"] for it in call("members")["members"] if it["state"] == "alive"]
-        print(json.dumps({"cache": cache, "config": config, "members": members}), flush=True)
+        # While the node is cut off, invalidations may be missing, so serve nothing from the cache.
+        state = {"caught_up": caught_up, "cache": cache if caught_up else {}}
+        print(json.dumps({**state, "config": config, "members": members}), flush=True)
     except (OSError, HTTPException) as error:  # The cursor continues after the node's restart.
         print(json.dumps({"waiting": str(error)}), flush=True)
         time.sleep(1)

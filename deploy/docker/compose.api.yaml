@@ -18,6 +18,8 @@ services:
   app:
     image: python:3-slim
     command: [python3, /cache.py]
+    # Compose then stops the application first, so it can send while it drains.
+    depends_on: [node]
     environment:
       # Any of the nodes: a cursor is valid at all of them.
       API_URL: http://node:7080

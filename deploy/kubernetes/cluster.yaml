@@ -35,6 +35,8 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: gossip }
+      # For `kubectl exec` and `logs`, once the pod also has an application.
+      annotations: { kubectl.kubernetes.io/default-container: gossip }
     spec:
       automountServiceAccountToken: false
       # Services named gossip-* would otherwise add GOSSIP_* variables.

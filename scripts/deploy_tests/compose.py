@@ -271,7 +271,10 @@ def check_application(project: Project) -> None:
         log = attempt("docker", "logs", "--tail=1", app)
         state = json.loads(log.stdout or "{}")
         has_members = len(state.pop("members", [])) == len(nodes)
-        check(has_members and state == expected, f"the example shows {log.stdout}{log.stderr}")
+        check(
+            has_members and state == {**expected, "caught_up": True},
+            f"the example shows {log.stdout}{log.stderr}",
+        )
 
     # The values of the rolling restart have left no room for a setting.
     gossip(nodes[0], "send-message", "local", "--retain", "--clear", "--topic=0")
@@ -282,6 +285,12 @@ def check_application(project: Project) -> None:
         gossip(node, "send-message", "local", "--topic=cache", cache.popitem()[0])
         eventually(lambda: check_state({"cache": cache, "config": config}))
     check(not run("docker", "logs", nodes[0]), "the node prints events")
+
+    step("the application stops before its nodes")
+    project.compose("stop")
+    states = [container["State"] for container in inspect(app, *nodes)]
+    ends = [state["FinishedAt"].removesuffix("Z") for state in states]
+    check(ends[0] == min(ends), f"the application and the nodes ended at {ends}")
 
 
 def test(lab: Lab) -> None:

@@ -241,12 +241,16 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     pods = plane.await_pods("app.kubernetes.io/name=gossip", 5)
     check_admission(plane, pods[0])
 
-    step("the patch adds an application that cannot read the key")
+    step("the patch adds an application that cannot read the key, and that its node outlives")
     patch = ["patch", "statefulset", "gossip", f"--patch-file={DEPLOY}/kubernetes/api-patch.yaml"]
     patched = json.loads(
-        plane.kubectl(*patch, "--dry-run=server", "--warnings-as-errors", "-ojson")
+        plane.kubectl(*patch, "--type=json", "--dry-run=server", "--warnings-as-errors", "-ojson")
     )
-    specs = patched["spec"]["template"]["spec"]["containers"]
+    pod_spec = patched["spec"]["template"]["spec"]
+    [sidecar] = pod_spec["initContainers"]
+    check(sidecar["restartPolicy"] == "Always", "the node is not a native sidecar")
+    check(sidecar["startupProbe"]["httpGet"] == sidecar["livenessProbe"]["httpGet"], "wrong probe")
+    specs = [sidecar, *pod_spec["containers"]]
     mounts = [{mount["name"] for mount in spec["volumeMounts"]} for spec in specs]
     check(mounts == [{"key", "data", "token"}, {"token", "app"}], f"they mount {mounts}")
 

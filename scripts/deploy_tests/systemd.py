@@ -64,6 +64,17 @@ Environment=XDG_RUNTIME_DIR=/run/user/1000
 ExecStart=/usr/lib/systemd/systemd --user
 """,
 }
+# An application that sends while it stops, ordered as in docs/deployment.md.
+APPLICATION = """\
+[Unit]
+Requires=gossip.service
+After=gossip.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+User=gossip
+ExecStop=/usr/local/bin/gossip send-message local farewell --replicas 1 --timeout 60s
+"""
 # systemd mounts the container's own cgroups, and sets up the mount namespaces of services.
 BOOT = (
     "--cap-add=SYS_ADMIN",
@@ -176,10 +187,15 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     for host in hosts:
         eventually(partial(host.run, "alice", "gossip check-node"))
 
-    step("a killed node is restarted, and a bad configuration ends in `failed`")
-    deb.run("root", "systemctl kill --signal=KILL gossip")
+    step("an application stops before its node")
+    tarball.write("root", "/etc/systemd/system/app.service", APPLICATION)
+    tarball.run("root", "systemctl start app")
     tarball.run("root", "systemctl stop gossip")
     tarball.await_state("root", "gossip", ActiveState="inactive", ExecMainStatus=0)
+    tarball.await_state("root", "app", ActiveState="inactive", Result="success")
+
+    step("a killed node is restarted, and a bad configuration ends in `failed`")
+    deb.run("root", "systemctl kill --signal=KILL gossip")
     # An address that the host lacks may appear later, so these two are retried a few times.
     tarball.write("root", "/etc/gossip/node.env", f"GOSSIP_LISTEN={ABSENT}\n")
     tarball.run("root", "systemctl start --no-block gossip")
