@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
+use std::thread;
 use std::time::Duration;
 
 use super::costs::timed;
@@ -12,7 +13,7 @@ use crate::environment::Site;
 use crate::gossip_hosts::Nodes;
 use crate::namespace;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
-use crate::system::Children;
+use crate::system::{self, Children};
 use crate::testbed::{self, Testbed};
 
 const TOKEN: &str = "a token for the bench";
@@ -20,10 +21,17 @@ const PORT: u16 = 7080;
 const SENDS: usize = 2_000;
 /// With those sends, they fit the default retention.
 const BACKLOG: usize = 90_000;
+/// The connections of a bulk send, and the most that the API serves.
+const POOL: usize = 8;
+const CLIENTS: usize = 256;
+const SENT: &[u8] = br#"{"format":1,"id""#;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    if !["api/send", "api/follow"].iter().any(|name| site.options.wants_slow(name)) {
+    if !["api/send", "api/bulk", "api/follow", "api/memory"]
+        .iter()
+        .any(|name| site.options.wants_slow(name))
+    {
         return Ok(());
     }
     if site.options.inside.is_none() {
@@ -31,19 +39,26 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     }
     fs::write(site.state_home.join("token"), TOKEN)?;
     let (testbed, mut sends, mut follows) = (Testbed::bridged(2)?, Vec::new(), Vec::new());
+    let options = format!("--api {PORT} --api-token-file ../token");
+    let mut bulks = Vec::new();
     for _ in 0..site.options.rounds_or(3, 1) {
-        let mut nodes =
-            Nodes::join(site, &testbed, &format!("--api {PORT} --api-token-file ../token"))?;
+        let mut nodes = Nodes::join(site, &testbed, &options)?;
         sends.push(send(&nodes, &connect(&testbed, 1)?)?);
         nodes.send_texts(BACKLOG as u64, PAYLOAD.len())?;
         nodes.wait_for([2], (BACKLOG + 2 * SENDS) as u64)?.ok_or("the messages did not arrive")?;
         follows.push(follow(&nodes, &connect(&testbed, 2)?)?);
+        bulks.push(bulk(&nodes, &testbed)?);
     }
-    for (name, unit, rounds) in
-        [("api/send", "µs", sends), ("api/follow", MESSAGES_PER_SECOND, follows)]
-    {
+    for (name, unit, rounds) in [
+        ("api/send", "µs", sends),
+        ("api/bulk", MESSAGES_PER_SECOND, bulks),
+        ("api/follow", MESSAGES_PER_SECOND, follows),
+    ] {
         let (http, command) = rounds.into_iter().unzip();
         report.add(name.into(), unit, http, command);
+    }
+    if site.options.wants_slow("api/memory") {
+        memory(&Nodes::join(site, &testbed, &options)?, &testbed, report)?;
     }
     Ok(())
 }
@@ -58,18 +73,79 @@ fn send(nodes: &Nodes<'_>, mut http: &TcpStream) -> Outcome<Round> {
     let (mut stdin, stdout) =
         pipe.0[0].stdin.take().zip(pipe.0[0].stdout.take()).ok_or("no pipes")?;
     let (mut ids, mut responses) = (BufReader::new(stdout), BufReader::new(http));
-    let (request, line) = (request("POST", &PAYLOAD), [&PAYLOAD[..], b"\n"].concat());
+    let (request, line) = (request("POST /v1/messages?", &PAYLOAD), [&PAYLOAD[..], b"\n"].concat());
     let micros = |to: &mut dyn Write, bytes: &[u8], from: &mut dyn BufRead, start: &[u8]| {
         let exchange = || to.write_all(bytes).map(|()| skip_lines(from, start, 1))?;
         timed(exchange).map(|(seconds, ())| seconds * 1e6)
     };
     let both = |_| {
         Ok((
-            micros(&mut http, &request, &mut responses, br#"{"format":1,"id""#)?,
+            micros(&mut http, &request, &mut responses, SENT)?,
             micros(&mut stdin, &line, &mut ids, b"")?,
         ))
     };
     (0..SENDS).map(both).collect()
+}
+
+/// Sends as fast as a pool of connections can, and then as the pipe can.
+fn bulk(nodes: &Nodes<'_>, testbed: &Testbed) -> Outcome<Round> {
+    let request = request("POST /v1/messages?", &PAYLOAD);
+    let over_http = timed(|| at_once(testbed, POOL, SENDS, &request, SENT))?.0;
+    let lines = [&PAYLOAD[..], b"\n"].concat().repeat(BACKLOG);
+    let mut command = nodes.command(1, "send-message local - -q")?;
+    let mut pipe = Children(vec![command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
+    let piped = timed(|| {
+        pipe.0[0].stdin.take().ok_or("no pipe")?.write_all(&lines)?;
+        Ok(pipe.0[0].wait()?.success().then_some(()).ok_or("the pipe failed")?)
+    })?
+    .0;
+    Ok((vec![(POOL * SENDS) as f64 / over_http], vec![BACKLOG as f64 / piped]))
+}
+
+/// Reports the node's peak memory after each kind of request, beside that with only a full store.
+fn memory(nodes: &Nodes<'_>, testbed: &Testbed, report: &mut Report) -> Outcome<()> {
+    let peak = || {
+        system::memory_peak(nodes.pids()[0])
+            .map(|bytes| vec![vec![bytes / f64::from(1 << 20)]])
+            .ok_or("the node has stopped")
+    };
+    let payload = vec![0xff; 4 << 20];
+    let post = request("POST /v1/messages?", &payload);
+    at_once(testbed, 1, 17, &post, SENT)?;
+    at_once(testbed, 1, 1, &request("POST /v1/messages?retain=true&topic=a&", &payload), SENT)?;
+    let before = peak()?;
+    // An empty chunk ends a complete answer.
+    for (name, request, end) in [
+        ("list", request("GET /v1/retained?", &[]), &b"0\r\n"[..]),
+        ("read", request("POST /v1/reads?topic=a&", &[]), b"0\r\n"),
+        ("post", post, SENT),
+    ] {
+        at_once(testbed, CLIENTS, 1, &request, end)?;
+        report.add(format!("api/memory/{name}"), "MiB", peak()?, before.clone());
+    }
+    Ok(())
+}
+
+/// Has each client send `request` `count` times, and read up to a line that begins with `end`.
+fn at_once(
+    testbed: &Testbed,
+    clients: usize,
+    count: usize,
+    request: &[u8],
+    end: &[u8],
+) -> Outcome<()> {
+    let streams = (0..clients).map(|_| connect(testbed, 1)).collect::<Outcome<Vec<_>>>()?;
+    let succeeds = |mut stream: &TcpStream| {
+        let mut responses = BufReader::new(stream);
+        (0..count).all(|_| {
+            stream.write_all(request).is_ok() && skip_lines(&mut responses, end, 1).is_ok()
+        })
+    };
+    let all_succeeded = thread::scope(|scope| {
+        let threads = Vec::from_iter(streams.iter().map(|stream| scope.spawn(|| succeeds(stream))));
+        threads.into_iter().all(|thread| thread.join().unwrap_or(false))
+    });
+    Ok(all_succeeded.then_some(()).ok_or("a request failed")?)
 }
 
 /// Reads stored messages, so that no publisher limits the rate.
@@ -80,7 +156,7 @@ fn follow(nodes: &Nodes<'_>, mut http: &TcpStream) -> Outcome<Round> {
         skip_lines(&mut lines, start, 1)?;
         Ok(vec![BACKLOG as f64 / timed(|| skip_lines(&mut lines, start, BACKLOG))?.0])
     };
-    http.write_all(&request("GET", &[]))?;
+    http.write_all(&request("GET /v1/messages?", &[]))?;
     let over_http = rate(&mut http)?;
     let mut command = nodes.command(2, "follow-messages local --json -q --timeout 60s")?;
     let mut follower = Children(vec![command.stdout(Stdio::piped()).spawn()?]);
@@ -93,10 +169,10 @@ fn connect(testbed: &Testbed, host: u8) -> Outcome<TcpStream> {
     Ok(stream)
 }
 
-fn request(method: &str, body: &[u8]) -> Vec<u8> {
+/// `start` is the request line up to where another parameter may follow.
+fn request(start: &str, body: &[u8]) -> Vec<u8> {
     let headers = format!("Authorization: Bearer {TOKEN}\r\nContent-Length: {}", body.len());
-    [format!("{method} /v1/messages?timeout=60s HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes(), body]
-        .concat()
+    [format!("{start}timeout=60s HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes(), body].concat()
 }
 
 /// Reads past `count` lines that begin with `start`.

@@ -236,6 +236,27 @@ fn stalled_follower_holds_up_nobody_and_gets_a_gap() {
     ask(&lab, "POST /v1/reads?topic=other", &cursor, 422);
 }
 
+/// Each client stalls within another message, and together they exceed what answers may hold.
+#[test]
+fn stalled_answer_breaks_off_when_its_memory_is_needed() {
+    let lab = lab();
+    let _node = serve(
+        &lab,
+        "--events off --limit text-bytes-max=2000000 --limit retained-bytes-max=33000000",
+    );
+    let stall = |topic| {
+        ask(&lab, &format!("POST /v1/messages?topic={topic}"), &"x".repeat(2_000_000), 200);
+        let stream = open(&lab, &format!("POST /v1/reads?topic={topic}"), AUTHORIZED, "");
+        stream.peek(&mut [0]).unwrap();
+        stream
+    };
+    let streams = Vec::from_iter((0..38).map(stall));
+    let is_complete =
+        |index: usize| std::io::read_to_string(&streams[index]).unwrap().ends_with("\r\n0\r\n\r\n");
+    // The node has evicted all but the last 16 messages.
+    assert_eq!([0, 15, 37].map(is_complete), [false, true, true]);
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn full_disk_has_its_own_statuses() {
