@@ -104,7 +104,6 @@ impl Broadcast {
         self.strategy =
             Instance::new(config.spreading.strategy.instantiate(config.spreading.rounds));
         self.recovery.acks.are_implicit = self.strategy.handlers.acknowledges_with_copies();
-        self.recovery.replies.trusts_queue = self.strategy.handlers.has_one_parent();
         self.signals.on_strategy_changed();
     }
 
@@ -318,8 +317,14 @@ impl Broadcast {
 
     /// Handles a request for these messages.
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        let unsent =
-            self.recovery.on_want(fx, &mut self.store, &mut self.links, &self.transport, from, ids);
+        let unsent = self.recovery.on_want(
+            fx,
+            &mut self.store,
+            &mut self.links,
+            (&self.transport, &self.strategy),
+            from,
+            ids,
+        );
         // Report the age of the requested messages that were evicted, or are old and were not sent.
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.on_want(&mut cx, from.node, ids, &unsent);

@@ -25,6 +25,7 @@ use super::copies::LinkCopies;
 use super::flow_control::FlowControl;
 use super::links::Links;
 use super::store::{AckLevel, Slot, Store};
+use super::strategy::Instance;
 use super::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -172,13 +173,13 @@ impl Recovery {
         fx: &mut Effects,
         store: &mut Store,
         links: &mut Links,
-        transport: &Transport,
+        (transport, strategy): (&Transport, &Instance),
         from: Sender,
         ranges: &[IdRange],
     ) -> Vec<IdRange> {
         probes::on_answer(fx, store, links, from);
         let propagation =
-            Propagation { store, links, transport, is_flooding: self.acks.are_implicit };
+            Propagation { store, links, transport, strategy, is_flooding: self.acks.are_implicit };
         let (lost, unsent) = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
         unsent

@@ -214,6 +214,13 @@ pub trait Strategy: Debug + Send {
     /// Returns whether the other end of an eager link counts on that link alone. It then gets the
     /// payloads of late copies too, and the chunks of medium messages unasked. Not a stable API.
     #[doc(hidden)]
+    fn peer_has_one_parent(&self, link: LinkId) -> bool {
+        let _ = link;
+        false
+    }
+
+    /// Returns the same about this node. Not a stable API.
+    #[doc(hidden)]
     fn has_one_parent(&self) -> bool {
         false
     }

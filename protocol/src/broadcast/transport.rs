@@ -359,6 +359,11 @@ impl Channel {
         self.flight.on_short_sent(now, bytes);
     }
 
+    /// Whether a large upload is in progress, behind which a pushed message would block the queue.
+    pub(super) fn has_bulk(&self) -> bool {
+        self.uploads.has_bulk()
+    }
+
     /// Sends the chunks of the last pushed message, and returns whether another may follow.
     pub(super) fn may_push(&mut self, fx: &mut Effects, payloads: &mut dyn Payloads) -> bool {
         self.uploads.finish_push(fx, self.node, &mut self.flight, payloads)

@@ -1,8 +1,10 @@
 //! With a tree per sender, a stream crosses the wire about once per host.
 
+use gossip_protocol::Effect;
 use gossip_sim::simulator::Checks;
 
 use super::*;
+use crate::harness::on_all_links;
 
 const TREE: &str = "tree:roots=separate";
 
@@ -97,4 +99,27 @@ fn cluster_moves_to_it_and_back_node_by_node() {
         }
     }
     assert!(finish(&mut simulation, 480, 1_250).0 < secs(2));
+}
+
+#[test]
+fn reordered_chunks_stall_no_message() {
+    let mut simulation = trees(6, millis(20)).start();
+    simulation.set_faults(on_all_links(Effect { jitter: millis(5), ..Effect::default() }));
+    for sent in 0..300 {
+        send(&mut simulation, 1, 3_000);
+        simulation.run_for(millis(20)).unwrap();
+        assert!(sent <= 75 || simulation.reached(MessageId::new(1, 1, sent - 75)) == 6, "{sent}");
+    }
+}
+
+#[test]
+fn short_message_passes_a_large_upload() {
+    let mut setup = Setup::line(2, LAN).uplinks(Shaper::new(1_000_000, 20_000));
+    setup.options.spreading.strategy = TREE.parse().unwrap();
+    let mut simulation = setup.start();
+    send(&mut simulation, 1, 10);
+    send(&mut simulation, 1, 2 * MIB);
+    simulation.run_for(secs(5)).unwrap();
+    let [.., short] = [2_000, 2_000, 10].map(|bytes| send(&mut simulation, 1, bytes));
+    assert!(time_to_all(&mut simulation, short, secs(1)).is_some());
 }

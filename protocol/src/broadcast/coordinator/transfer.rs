@@ -195,9 +195,15 @@ impl Broadcast {
     }
 
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
-        self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
         if self.downloads.as_ref().is_some_and(|all| all.is_waiting_for(chunk.id, from.node)) {
             self.start_downloads(fx, Some((chunk.id, from.node)));
+        }
+        // A pushed chunk may overtake its manifest. Without an acknowledgement, it is sent again.
+        let is_early = self.strategy.handlers.has_one_parent()
+            && self.downloads.as_mut().and_then(|all| all.get_mut(chunk.id)).is_none()
+            && !self.store.knows(chunk.id);
+        if !is_early {
+            self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
         }
         let downloads = self.downloads.as_mut();
         let (stored_bytes, wants_more) =

@@ -21,7 +21,6 @@ use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
-use crate::ids::NodeId;
 use crate::ids::link::{LinkId, Sender};
 
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
@@ -54,13 +53,6 @@ impl Broadcast {
 
     fn payloads(&mut self) -> AllPayloads<'_> {
         AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() }
-    }
-
-    /// Returns whether a peer gets the chunks of a payload of `bytes` without asking for them.
-    fn pushes_chunks(&self, fx: &Effects, to: NodeId, bytes: usize) -> bool {
-        bytes <= WHOLE_BYTES_MAX
-            && self.strategy.handlers.has_one_parent()
-            && fx.sessions.supports(to, SEARCHES) == Some(true)
     }
 
     /// Takes a copy out of its message's counts while it waits for a session, which may never come,
@@ -99,8 +91,9 @@ impl Broadcast {
         // Copies are acknowledged only with repair on, and only on real links. A *virtual* link
         // leads to a node that need not be a neighbour.
         let expects_ack = repair && copy.link.virtual_peer().is_none();
+        let has_one_parent = self.strategy.handlers.peer_has_one_parent(copy.link);
         let is_late = expects_ack
-            && match self.strategy.handlers.has_one_parent() {
+            && match has_one_parent {
                 true => !self.strategy.handlers.is_eager(copy.id, copy.link),
                 false => fx.now.since(copy.since) > LATE_AFTER,
             };
@@ -119,6 +112,10 @@ impl Broadcast {
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
         let is_repair = false;
+        let bytes = rumor.payload.len();
+        let takes_push = has_one_parent
+            && bytes <= WHOLE_BYTES_MAX
+            && fx.sessions.supports(to, SEARCHES) == Some(true);
         let form = if copy.is_bare || on_link.peer_has_payload(repair) {
             Some(Form::Bare)
         } else {
@@ -136,17 +133,14 @@ impl Broadcast {
             {
                 Form::Bare
             }
-            Some(Form::Manifest) if is_late && self.pushes_chunks(fx, to, rumor.payload.len()) => {
-                Form::Bare
-            }
+            Some(Form::Manifest) if is_late && takes_push => Form::Bare,
             Some(form) => form,
         };
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
         // differ between messages, so such a copy cannot be part of a run.
         let may_start_run =
             !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
-        let bytes = rumor.payload.len();
-        let is_pushed = form == Form::Manifest && self.pushes_chunks(fx, to, bytes);
+        let is_pushed = form == Form::Manifest && takes_push && !channel.has_bulk();
         if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
             return None;
         }

@@ -12,6 +12,7 @@ use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::copies::Ack;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{Record, Store};
+use crate::broadcast::strategy::Instance;
 use crate::broadcast::transport::Transport;
 use crate::broadcast::transport::form::{self, Form};
 use crate::datagram::frame::{Frame, Rumor};
@@ -39,8 +40,6 @@ pub(crate) struct Replies {
     /// The entries of all queues, to detect repeated requests.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
     stuck: StuckMessages,
-    /// Whether a queued copy will leave with its payload however late it is, and so needs no reply.
-    pub(in crate::broadcast) trusts_queue: bool,
 }
 
 /// Why a requested message cannot reach a peer without chunk support.
@@ -56,6 +55,7 @@ pub(super) struct Propagation<'a> {
     pub(super) store: &'a Store,
     pub(super) links: &'a Links,
     pub(super) transport: &'a Transport,
+    pub(super) strategy: &'a Instance,
     pub(super) is_flooding: bool,
 }
 
@@ -80,8 +80,12 @@ impl Replies {
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let (mut lost, mut in_transit) = (0, Vec::new());
         let is_needed = |id: &MessageId| {
+            // A child's queued copy leaves with its payload, however late it is.
+            let strategy = &propagation.strategy.handlers;
+            let is_child =
+                strategy.peer_has_one_parent(from.link) && strategy.is_eager(*id, from.link);
             let is_queued = || Some(store.get(*id)?.copies.get(from.link)?.ack == Ack::Queued);
-            let fate = match self.trusts_queue && is_queued() == Some(true) {
+            let fate = match is_child && is_queued() == Some(true) {
                 true => Some(Fate::InTransit),
                 false => fate_of_copy(fx, store, links, from, *id),
             };
@@ -237,7 +241,7 @@ fn may_arrive_otherwise(
     peer: Sender,
     id: MessageId,
 ) -> bool {
-    let Propagation { store, links, transport, is_flooding } = propagation;
+    let Propagation { store, links, transport, is_flooding, .. } = propagation;
     let Some(record) = store.get(id) else { return false };
     // The message has already been exchanged with this peer or offered to it, so it was not
     // skipped.

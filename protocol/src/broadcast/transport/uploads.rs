@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::chunk_set::ChunkSet;
 use super::flight::{Chunks, Flight};
+use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::transfer::{
     CHUNK_BYTES, CHUNK_OVERHEAD_BYTES, Chunk, ChunkRange, TransferFrame,
@@ -45,8 +46,7 @@ struct Upload {
     unsent: ChunkSet,
     /// The number of its packets that are neither acknowledged nor lost.
     packets: u32,
-    /// If it was pushed, the acknowledged chunks. The peer drops those that overtake their manifest.
-    pushed: Option<ChunkSet>,
+    is_pushed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +55,12 @@ pub(super) struct Uploads(VecDeque<Upload>);
 impl Uploads {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn has_bulk(&self) -> bool {
+        self.0
+            .iter()
+            .any(|upload| upload.unsent.len() as usize > WHOLE_BYTES_MAX.div_ceil(CHUNK_BYTES))
     }
 
     pub(super) fn contains(&self, id: MessageId) -> bool {
@@ -66,9 +72,6 @@ impl Uploads {
         if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
             // A repeated request can only remove chunks. Those that it names and that are not in
             // `unsent` are in flight.
-            for range in upload.pushed.iter().flat_map(ChunkSet::ranges) {
-                upload.unsent.insert_range(range);
-            }
             upload.unsent.intersect(&set);
             return Some(false);
         }
@@ -77,7 +80,7 @@ impl Uploads {
         }
         let order = now + DELAY_PER_CHUNK * set.len();
         let index = self.0.partition_point(|upload| upload.order <= order);
-        self.0.insert(index, Upload { id, order, unsent: set, packets: 0, pushed: None });
+        self.0.insert(index, Upload { id, order, unsent: set, packets: 0, is_pushed: false });
         Some(true)
     }
 
@@ -87,7 +90,7 @@ impl Uploads {
             == Some(true)
             && let Some(upload) = self.0.iter_mut().rfind(|upload| upload.id == id)
         {
-            upload.pushed = Some(ChunkSet::of(count, &[]));
+            upload.is_pushed = true;
         }
     }
 
@@ -102,29 +105,29 @@ impl Uploads {
     ) -> bool {
         self.send(fx, to, flight, payloads);
         self.0.len() < UPLOADS_MAX - UPLOADS_MAX / 4
-            && self.0.iter().all(|upload| upload.pushed.is_none() || upload.unsent.is_empty())
+            && self.0.iter().all(|upload| !upload.is_pushed || upload.unsent.is_empty())
     }
 
     pub(super) fn cancel(&mut self, id: MessageId) {
         self.0.retain(|upload| upload.id != id);
     }
 
-    pub(super) fn on_acked(&mut self, (id, range): Chunks) {
-        self.on_resolved(id, |upload| {
-            upload.pushed.iter_mut().for_each(|acked| acked.insert_range(range))
-        });
+    pub(super) fn on_acked(&mut self, (id, _): Chunks) {
+        self.on_resolved(id, None);
     }
 
     pub(super) fn on_lost(&mut self, (id, range): Chunks) {
-        self.on_resolved(id, |upload| upload.unsent.insert_range(range));
+        self.on_resolved(id, Some(range));
     }
 
-    /// Takes one packet of a message out of flight.
-    fn on_resolved(&mut self, id: MessageId, record: impl FnOnce(&mut Upload)) {
+    /// Takes one packet of a message out of flight, and queues its `lost` chunks again.
+    fn on_resolved(&mut self, id: MessageId, lost: Option<ChunkRange>) {
         let Some(index) = self.0.iter().position(|upload| upload.id == id) else { return };
         let upload = &mut self.0[index];
         upload.packets = upload.packets.saturating_sub(1);
-        record(upload);
+        if let Some(range) = lost {
+            upload.unsent.insert_range(range);
+        }
         if upload.packets == 0 && upload.unsent.is_empty() {
             self.0.remove(index);
         }

@@ -42,13 +42,22 @@ pub(super) struct SenderTrees {
     timeouts: GraftTimeouts,
     optimisation: u32,
     trees: BTreeMap<Origin, Tree>,
-    /// When each parent last delivered a copy, of any sender.
-    heard_at: BTreeMap<LinkId, Monotonic>,
+    peers: BTreeMap<LinkId, Peer>,
     /// The senders that may have more to announce, and when they next may.
     unannounced: BTreeSet<Origin>,
     announce_at: Monotonic,
     /// The earliest deadline of a [`Wait`].
     due: Due,
+}
+
+/// What is known about a link, for all senders.
+#[derive(Debug, Default)]
+struct Peer {
+    /// When it last delivered a copy as a parent, and when it was last told that it is one.
+    heard_at: Option<Monotonic>,
+    told_at: Option<Monotonic>,
+    /// Whether it has said the same or pruned the link, which a node that still floods never does.
+    has_one_parent: bool,
 }
 
 /// This node's place in one sender's tree. Messages are named by their sequence numbers.
@@ -81,6 +90,7 @@ struct Wait {
     up_to: u64,
     since: Monotonic,
     due: Monotonic,
+    /// The rounds of requests since the first missing message last changed.
     requests: usize,
 }
 
@@ -91,7 +101,7 @@ impl SenderTrees {
             timeouts,
             optimisation,
             trees: BTreeMap::new(),
-            heard_at: BTreeMap::new(),
+            peers: BTreeMap::new(),
             unannounced: BTreeSet::new(),
             announce_at: Monotonic(0),
             due: Due::default(),
@@ -114,12 +124,22 @@ impl SenderTrees {
         tree
     }
 
+    fn peer(&mut self, cx: &Context<'_>, link: LinkId) -> &mut Peer {
+        if !self.peers.contains_key(&link) {
+            self.peers.retain(|link, _| cx.has_link(*link));
+        }
+        self.peers.entry(link).or_default()
+    }
+
     /// Relays a new message, or a run that begins with it.
     fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
         let id = message.id();
         let tree = self.tree(cx, id);
         for link in cx.links().filter(|link| Some(*link) != from && !tree.lazy.contains(link)) {
             cx.send_copy(link, id);
+        }
+        if tree.latest == 0 {
+            tree.settled = tree.settled.min(id.sequence - 1);
         }
         tree.latest = tree.latest.max(id.sequence);
         tree.hops = message.hops();
@@ -150,9 +170,14 @@ impl SenderTrees {
         let tree = self.tree(cx, about.id);
         let is_shorter = optimisation > 0
             && about.value.saturating_add(1 + optimisation) <= tree.hops
+            && cx.now().monotonic.since(tree.grafted_at) >= timeout
             && !cx.is_known(about.id);
-        // An announcement from the parent shows that it has missed a graft.
-        if is_shorter || tree.parent == Some(from) {
+        if is_shorter {
+            let id = MessageId { sequence: tree.latest, ..about.id };
+            tree.graft(cx, from, About { id, value: GRAFT_AND_CONTINUE });
+            tree.grafted_at = cx.now().monotonic;
+        } else if tree.parent == Some(from) {
+            // It has missed a graft.
             tree.graft(cx, from, about.id.into());
         }
         match tree.announcers.iter_mut().find(|(link, _)| *link == from) {
@@ -173,8 +198,11 @@ fn ids_after(origin: Origin, last: u64) -> impl Iterator<Item = MessageId> {
 impl Tree {
     /// Ends the wait if its messages have arrived, and begins one for any that were announced since.
     fn update_wait(&mut self, cx: &Context<'_>, origin: Origin, timeout: Duration) -> Option<Wait> {
-        self.settled +=
-            ids_after(origin, self.settled).take_while(|id| cx.is_known(*id)).count() as u64;
+        let arrived = ids_after(origin, self.settled).take_while(|id| cx.is_known(*id)).count();
+        self.settled += arrived as u64;
+        if let Some(wait) = self.wait.as_mut().filter(|_| arrived > 0) {
+            wait.requests = 0;
+        }
         self.announcers
             .retain(|(link, about)| about.id.sequence > self.settled && cx.has_link(*link));
         self.wait.take_if(|wait| wait.up_to <= self.settled || self.announcers.is_empty());
@@ -194,7 +222,7 @@ impl Tree {
         let now = cx.now().monotonic;
         let (link, About { id: announced, .. }) =
             self.announcers[wait.requests % self.announcers.len()];
-        if now.since(self.grafted_at) >= CALM_TIME {
+        if wait.since.since(self.grafted_at) >= CALM_TIME {
             self.doublings = 0;
         }
         let patience = timeouts.first() * (1 << self.doublings);
@@ -210,7 +238,10 @@ impl Tree {
         let has_grafted = needs_graft || self.grafted_at >= wait.since;
         let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.from_parent) };
         if wait.requests > self.announcers.len() {
-            self.settled = self.settled.max(last);
+            self.settled = self.settled.max(last.min(self.latest));
+            self.announcers.retain(|(_, about)| about.id.sequence > last);
+            self.wait = Some(Wait { due: now + timeouts.retry(), requests: 0, ..wait });
+            return;
         }
         let last = if needs_graft { announced.sequence } else { last.min(announced.sequence) };
         let ids = ids_after(announced.origin, self.settled).take_while(|id| id.sequence <= last);
@@ -258,8 +289,11 @@ impl Strategy for SenderTrees {
         }
         if tree.parent == Some(from) {
             tree.from_parent = tree.from_parent.max(message.id().sequence);
-            if self.heard_at.insert(from, cx.now().monotonic).is_none() {
-                self.heard_at.retain(|link, _| cx.has_link(*link));
+            let (now, peer) = (cx.now().monotonic, self.peer(cx, from));
+            peer.heard_at = Some(now);
+            if peer.told_at.is_none_or(|at| now.since(at) >= LAG_MAX) {
+                peer.told_at = Some(now);
+                cx.signal_list(from, SignalKind::NEWS, &[message.id().into()]);
             }
             return;
         }
@@ -273,6 +307,9 @@ impl Strategy for SenderTrees {
     }
 
     fn on_signal(&mut self, cx: &mut Context<'_>, from: LinkId, signal: &Signal<'_>) {
+        if matches!(signal.kind(), SignalKind::NEWS | SignalKind::PRUNE) {
+            self.peer(cx, from).has_one_parent = true;
+        }
         for about in signal.about() {
             match signal.kind() {
                 SignalKind::PRUNE => _ = self.tree(cx, about.id).lazy.insert(from),
@@ -303,8 +340,8 @@ impl Strategy for SenderTrees {
         for (origin, tree) in self.trees.iter_mut().filter(|(_, tree)| tree.wait.is_some()) {
             let wait = tree.update_wait(cx, *origin, self.timeouts.first());
             if let Some(wait) = wait.filter(|wait| wait.due <= now) {
-                let heard_at = tree.parent.and_then(|parent| self.heard_at.get(&parent));
-                let silence = heard_at.map_or(Duration::MAX, |at| now.since(*at));
+                let heard_at = tree.parent.and_then(|parent| self.peers.get(&parent)?.heard_at);
+                let silence = heard_at.map_or(Duration::MAX, |at| now.since(at));
                 tree.on_overdue(cx, wait, silence, &self.timeouts);
             }
             tree.wait.inspect(|wait| self.due.at(wait.due));
@@ -325,13 +362,17 @@ impl Strategy for SenderTrees {
         let is_expected = |tree: &&Tree| tree.parent != Some(offered_on);
         let tree = self.trees.get(&origin).filter(is_expected);
         let parent = tree.and_then(|tree| tree.parent);
-        let heard_at = parent.and_then(|parent| self.heard_at.get(&parent));
-        heard_at.is_some_and(|at| now.since(*at) < LAG_MAX)
+        let heard_at = parent.and_then(|parent| self.peers.get(&parent)?.heard_at);
+        heard_at.is_some_and(|at| now.since(at) < LAG_MAX)
             && tree.is_some_and(|tree| now.since(tree.used_at) < EXPECTED_FOR)
     }
 
     fn has_one_parent(&self) -> bool {
         true
+    }
+
+    fn peer_has_one_parent(&self, link: LinkId) -> bool {
+        self.peers.get(&link).is_some_and(|peer| peer.has_one_parent)
     }
 
     fn takes_runs(&self) -> bool {
