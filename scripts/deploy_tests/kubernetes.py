@@ -241,19 +241,6 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     pods = plane.await_pods("app.kubernetes.io/name=gossip", 5)
     check_admission(plane, pods[0])
 
-    step("the patch adds an application that cannot read the key, and that its node outlives")
-    patch = ["patch", "statefulset", "gossip", f"--patch-file={DEPLOY}/kubernetes/api-patch.yaml"]
-    patched = json.loads(
-        plane.kubectl(*patch, "--type=json", "--dry-run=server", "--warnings-as-errors", "-ojson")
-    )
-    pod_spec = patched["spec"]["template"]["spec"]
-    [sidecar] = pod_spec["initContainers"]
-    check(sidecar["restartPolicy"] == "Always", "the node is not a native sidecar")
-    check(sidecar["startupProbe"]["httpGet"] == sidecar["livenessProbe"]["httpGet"], "wrong probe")
-    specs = [sidecar, *pod_spec["containers"]]
-    mounts = [{mount["name"] for mount in spec["volumeMounts"]} for spec in specs]
-    check(mounts == [{"key", "data", "token"}, {"token", "app"}], f"they mount {mounts}")
-
     step("their containers form a cluster and answer the probes over IPv4 and IPv6")
     service = pods[0]["spec"]["subdomain"]
     check(plane.get("service", service)["spec"]["clusterIP"] == "None", "no headless Service")
@@ -277,6 +264,22 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     for pod, address in zip(pods, addresses, strict=True):
         plane.set_status(pod, {"podIP": address, "podIPs": [{"ip": address}]})
     eventually(lambda: check_published(plane, service, addresses))
+
+
+def test_patches(plane: ControlPlane) -> None:
+    step("the patches add an application that cannot read the key, and that its node outlives")
+    plane.kubectl("set", "image", "statefulset/gossip", "gossip=gossip:custom")
+    patch = ["patch", "statefulset", "gossip", "--warnings-as-errors", "--patch-file"]
+    plane.kubectl(*patch, DEPLOY / "kubernetes/api-patch.yaml")
+    plane.kubectl(*patch, DEPLOY / "kubernetes/sidecar-patch.yaml", "--type=json")
+    pod_spec = plane.get("statefulset", "gossip")["spec"]["template"]["spec"]
+    [sidecar] = pod_spec["initContainers"]
+    check(sidecar["image"] == "gossip:custom", "the node has lost its image")
+    check(sidecar["restartPolicy"] == "Always", "the node is not a native sidecar")
+    check(sidecar["startupProbe"]["httpGet"] == sidecar["livenessProbe"]["httpGet"], "wrong probe")
+    specs = [sidecar, *pod_spec["containers"]]
+    mounts = [{mount["name"] for mount in spec["volumeMounts"]} for spec in specs]
+    check(mounts == [{"key", "data", "token"}, {"token", "app"}], f"they mount {mounts}")
 
 
 def test_job(lab: Lab, plane: ControlPlane) -> None:
@@ -315,6 +318,7 @@ def test(lab: Lab) -> None:
             plane.kubectl("label", "namespace", "test", *modes)
             eventually(lambda: plane.get("serviceaccount", "default"))
             test_cluster(lab, plane, stack)
+            test_patches(plane)
             test_job(lab, plane)
         except CheckError:
             for log in directory.glob("*.log"):
