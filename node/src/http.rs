@@ -32,6 +32,8 @@ const BACKLOG: i32 = 4_096;
 /// Linux doubles this. It would otherwise grow each buffer to megabytes, which count against a
 /// container's memory limit.
 const SOCKET_BUFFER_BYTES: usize = 128 << 10;
+/// So many connections are exempt from that cap, which slows a distant client.
+const UNCAPPED_CONNECTIONS: usize = 32;
 /// How long a connection is sure to keep its slot before its first request, and after a response.
 const FIRST_GRACE: Duration = Duration::from_secs(5);
 const IDLE_GRACE: Duration = Duration::from_secs(1);
@@ -134,10 +136,7 @@ impl Server {
         refusal: fn(&str) -> String,
         handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<Self> {
-        let socket = SockRef::from(&listener);
-        socket.set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
-        socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
-        socket.listen(BACKLOG)?;
+        SockRef::from(&listener).listen(BACKLOG)?;
         let policy = Policy {
             timeout: Duration::from_secs(30),
             keep_alive: Some(Duration::from_secs(300)),
@@ -158,6 +157,11 @@ impl Server {
         let shared = Arc::clone(&slots);
         let on_connection = move |stream| {
             let slot = shared.take(policy.keep_alive.map_or(Duration::ZERO, |_| policy.timeout));
+            if limits.connections_max - shared.free() > UNCAPPED_CONNECTIONS {
+                // These fail only if the client has hung up.
+                let _ = SockRef::from(&stream).set_send_buffer_size(SOCKET_BUFFER_BYTES);
+                let _ = SockRef::from(&stream).set_recv_buffer_size(SOCKET_BUFFER_BYTES);
+            }
             let write_timeout = policy.keep_alive.unwrap_or(policy.timeout);
             let Ok(connection) = Connection::new(stream, write_timeout, shared.is_crowded()) else {
                 return;

@@ -81,6 +81,10 @@ impl Slots {
         Some(Slot { slots: Arc::clone(self), number: state.taken_total })
     }
 
+    pub(super) fn free(&self) -> usize {
+        lock(&self.state).free
+    }
+
     pub(super) fn is_crowded(&self) -> bool {
         clock::monotonic() < lock(&self.state).crowded_until
     }

@@ -179,6 +179,20 @@ fn burst_waits_its_turn_and_displaces_an_idle_connection() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn only_further_connections_have_capped_buffers() {
+    let server = server_with(UNCAPPED_CONNECTIONS + 1, |request| {
+        let socket = SockRef::from(&request.connection.client.stream);
+        let sizes = [socket.send_buffer_size()?, socket.recv_buffer_size()?];
+        let is_capped = sizes == [2 * SOCKET_BUFFER_BYTES; 2];
+        request.respond(if is_capped { "201 Capped" } else { "200 OK" }, &[], "")
+    });
+    let first = [GET; UNCAPPED_CONNECTIONS].map(|request| send(&server, request));
+    assert_eq!(first.each_ref().map(status), ["200"; UNCAPPED_CONNECTIONS]);
+    assert_eq!(status(&send(&server, GET)), "201");
+}
+
+#[test]
 fn wait_for_a_slot_ends_at_its_timeout_or_with_the_server() {
     let slots = Slots::new(0);
     assert!(slots.take(Duration::from_millis(1)).is_none());

@@ -244,6 +244,9 @@ fn stalled_answer_breaks_off_when_its_memory_is_needed() {
         &lab,
         "--events off --limit text-bytes-max=2000000 --limit retained-bytes-max=33000000",
     );
+    // The socket buffers of the first connections could take a whole message.
+    let _uncapped =
+        ["GET /v1/messages?topic=quiet"; 32].map(|line| open(&lab, line, AUTHORIZED, ""));
     let stall = |topic| {
         ask(&lab, &format!("POST /v1/messages?topic={topic}"), &"x".repeat(2_000_000), 200);
         let stream = open(&lab, &format!("POST /v1/reads?topic={topic}"), AUTHORIZED, "");
