@@ -118,7 +118,7 @@ pub(super) const STALL_MIN: Duration = Duration::from_secs(300);
 /// guarantees.md: nodes "report a crash after about 5 s", such as that of the last holder.
 ///
 /// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
-/// them, for at most 5 s from the start of the catch-up."
+/// them, for at most 5 s from its first link."
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 /// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
 /// and the topic, for one message.

@@ -189,3 +189,9 @@ fn chunks_without_a_holder_delay_no_gap() {
 fn full_ledger_does_not_shorten_a_mark() {
     run(1_798_689_591_024, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// Followers waited for the history when the node reached its minimum of members, long after its start.
+#[test]
+fn wait_for_the_history_counts_from_the_first_link() {
+    run(1_798_692_782_045, &[&ALL, &BUSY[..7]].concat());
+}

@@ -47,6 +47,9 @@ impl Broadcast {
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.update_sparing(&fx.config);
         if !self.catch_up.is_done() {
+            if self.history.began.is_none() && self.links.alive().next().is_some() {
+                self.history.began = Some(fx.now);
+            }
             self.owed = owed;
             self.send_owed(fx, members);
             return Vec::new();
@@ -63,7 +66,6 @@ impl Broadcast {
 
     fn send_owed(&mut self, fx: &mut Effects, members: &dyn Members) {
         let Some(attempt) = self.catch_up.attempt() else { return };
-        self.history.began.get_or_insert(fx.now);
         let is_new = self.owed.is_none();
         let owed = self.owed.get_or_insert_default();
         let mut to_compare = Vec::new();

@@ -15,7 +15,7 @@ pub(crate) struct History {
     pub(crate) knows_stamps: bool,
     /// Whether it last caught up by taking itself for the whole cluster.
     pub(crate) was_alone: bool,
-    /// When the node first began to catch up.
+    /// When the node first had a live neighbour.
     pub(super) began: Option<Monotonic>,
     /// The store's index when it had first caught up with a neighbour.
     pub(super) end: Option<u64>,

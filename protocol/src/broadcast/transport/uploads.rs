@@ -47,6 +47,8 @@ struct Upload {
     /// The number of its packets that are neither acknowledged nor lost.
     packets: u32,
     is_pushed: bool,
+    /// Whether a request followed the push. It may have overtaken the cancellation of early chunks.
+    ignores_cancel: bool,
 }
 
 #[derive(Debug, Default)]
@@ -73,6 +75,7 @@ impl Uploads {
             // A repeated request can only remove chunks. Those that it names and that are not in
             // `unsent` are in flight.
             upload.unsent.intersect(&set);
+            upload.ignores_cancel = upload.is_pushed;
             return Some(false);
         }
         if self.0.len() >= UPLOADS_MAX {
@@ -80,7 +83,10 @@ impl Uploads {
         }
         let order = now + DELAY_PER_CHUNK * set.len();
         let index = self.0.partition_point(|upload| upload.order <= order);
-        self.0.insert(index, Upload { id, order, unsent: set, packets: 0, is_pushed: false });
+        self.0.insert(
+            index,
+            Upload { id, order, unsent: set, packets: 0, is_pushed: false, ignores_cancel: false },
+        );
         Some(true)
     }
 
@@ -109,7 +115,7 @@ impl Uploads {
     }
 
     pub(super) fn cancel(&mut self, id: MessageId) {
-        self.0.retain(|upload| upload.id != id);
+        self.0.retain_mut(|upload| upload.id != id || std::mem::take(&mut upload.ignores_cancel));
     }
 
     pub(super) fn on_acked(&mut self, (id, _): Chunks) {
