@@ -138,13 +138,17 @@ impl Seeds {
             self.polls_left -= 1;
             let Some(index) = self.list.iter().position(is_unlinked) else { continue };
             let seed = &mut self.list[index];
+            // On a long path, a seed that answered last time is given the time to do so again.
+            let is_live = seed.node.is_some() && seed.pending.is_none() && !seed.is_self;
+            let rtt = fx.sessions.overall_rtt().smoothed().filter(|_| is_live);
+            let timeout = ANSWER_TIMEOUT.max(rtt.unwrap_or_default() * 2);
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
                 (derive(fx, "gossip-network 2026 discover nonce v1", self.nonces), fx.now)
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
-            self.next_poll = fx.now + if is_isolated { Duration::ZERO } else { ANSWER_TIMEOUT };
+            self.next_poll = fx.now + if is_isolated { Duration::ZERO } else { timeout };
             self.list.rotate_left(index + 1);
         }
         Some(if self.polls_left > 0 { self.next_poll } else { self.next_round })

@@ -195,3 +195,15 @@ fn full_ledger_does_not_shorten_a_mark() {
 fn wait_for_the_history_counts_from_the_first_link() {
     run(1_798_692_782_045, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// One replayed datagram arrived early, and its RTT kept a window at the minimum for 12 s.
+#[test]
+fn one_short_rtt_does_not_shrink_the_window() {
+    run(1_798_692_782_224, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// With an RTT above 300 ms, each round polled further seeds before the first could answer.
+#[test]
+fn distant_seeds_are_polled_one_at_a_time() {
+    run(1_798_692_782_291, &[&ALL, &BUSY[..7]].concat());
+}

@@ -61,6 +61,8 @@ pub(super) struct Delay {
     /// The baseline RTT; `None` before the first sample.
     base: Option<Duration>,
     latest: Duration,
+    /// Whether the last sample was far below the baseline. The first of such samples is ignored.
+    was_far_below: bool,
     /// The smoothed difference between consecutive samples.
     jitter: Duration,
     /// The latest samples, and how many were taken since the last reduction.
@@ -80,6 +82,12 @@ impl Delay {
     /// Takes an RTT sample. `is_current` is whether its packet was sent after the last reduction of
     /// the window.
     pub(super) fn on_sample(&mut self, sample: Duration, host_wait: Duration, is_current: bool) {
+        // One packet that took a shortcut would make the path's real RTT look like a queue.
+        let is_far_below = self.samples_ever >= INITIAL_SAMPLES
+            && self.base.is_some_and(|base| sample + self.target().max(base / 8) < base);
+        if !std::mem::replace(&mut self.was_far_below, is_far_below) && is_far_below {
+            return;
+        }
         // A wait longer than the RTT comes from a clock step. No report may lower the baseline.
         let host_wait = if host_wait > sample { Duration::ZERO } else { host_wait };
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
