@@ -13,10 +13,10 @@ use gossip_protocol::{
     Query, Refused, RetainError, SecurityStatus, StartAt, Statistics, Status, Survey, Topic,
 };
 
+use crate::catch_up_goal::Goal;
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
 use crate::runtime::admission::{Submission, WaitPolicy};
-use crate::runtime::catch_up::Goal;
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;

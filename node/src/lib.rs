@@ -102,6 +102,7 @@
 
 mod addresses;
 mod builder;
+mod catch_up_goal;
 pub mod control;
 pub mod discovery;
 mod handle;
@@ -112,6 +113,7 @@ mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
 mod payload_pool;
+mod raw_batch;
 mod requester;
 mod retained;
 pub mod runtime;

@@ -75,10 +75,12 @@ mod tasks;
 
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
-use admission::Admission;
-use catch_up::CatchUpWaits;
 #[doc(hidden)]
-pub use catch_up::{CATCH_UP_TIMEOUT, UNORDERED_WRITE};
+pub use crate::catch_up_goal::UNORDERED_WRITE;
+use admission::Admission;
+#[doc(hidden)]
+pub use catch_up::CATCH_UP_TIMEOUT;
+use catch_up::CatchUpWaits;
 use clock::{Clock, SleepDetector};
 use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};

@@ -10,8 +10,8 @@ use futures_util::{FutureExt, StreamExt};
 use gossip_protocol::{Batch, Connectivity, Gap, Item, Message, MessageId, StartAt, members};
 
 use super::{Error, Handle, panicked};
+use crate::catch_up_goal::Goal;
 use crate::runtime::caller::Caller;
-use crate::runtime::catch_up::Goal;
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;

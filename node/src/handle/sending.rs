@@ -6,9 +6,10 @@ use std::time::Duration;
 use gossip_protocol::{MessageId, Monotonic, NodeOptions, Refused, RetainError, Topic};
 
 use super::{Error, RELAYS};
+use crate::catch_up_goal::{Goal, Outcome, UNORDERED_WRITE};
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
 use crate::runtime::caller::Caller;
-use crate::runtime::catch_up::{self, Goal, Outcome, UNORDERED_WRITE};
+use crate::runtime::catch_up;
 use crate::runtime::{clock, replicas};
 
 impl Caller<'_> {

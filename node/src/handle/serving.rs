@@ -7,11 +7,12 @@ use std::time::Duration;
 use gossip_protocol::{Message, MessageId, StartAt, Topic};
 
 use super::{Error, Handle};
+use crate::catch_up_goal::{Goal, Outcome};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::requester::Requester;
 use crate::retained;
 use crate::runtime::caller::Caller;
-use crate::runtime::catch_up::{self, Goal, Outcome};
+use crate::runtime::catch_up;
 use crate::runtime::clock;
 use crate::runtime::readers::Reader;
 

@@ -8,33 +8,12 @@ use gossip_protocol::{Connectivity, Monotonic, Node};
 
 use super::caller::Caller;
 use super::command_queue::ANSWER_TIMEOUT;
+use crate::catch_up_goal::{Goal, Outcome};
 use crate::control::Unanswered;
 
 /// How long to wait for a node to catch up, unless the caller says. A new cluster waits up to 30 s
 /// for running members, if many of its seeds are silent. Not a stable API.
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
-
-/// The warning for a retained value that was accepted without the cluster's stamp. Not a stable API.
-pub const UNORDERED_WRITE: &str =
-    "the node has not caught up with its cluster, so a value that was set elsewhere may win";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Reached,
-    TimedOut,
-    /// The node no longer holds retained sends for [`Goal::MayRetain`].
-    Waived,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Goal {
-    CaughtUp,
-    /// A retained send would win over all earlier values, or be refused because the node stops.
-    KnowsStamps,
-    /// The same, but for at most the discovery time after the node's first such wait. The value is
-    /// sent in either case.
-    MayRetain,
-}
 
 /// Waits up to `timeout` for the node to reach `goal`.
 pub(crate) async fn wait(

@@ -7,7 +7,7 @@
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -18,6 +18,7 @@ use super::Runtime;
 use super::socket::SEND_FLAGS;
 use crate::addresses::canonical;
 use crate::control::Unanswered;
+use crate::sync::lock;
 
 /// How long a caller waits for the socket loop.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,12 +47,8 @@ pub(crate) struct CommandQueue {
     /// Whether commands may be waiting. While this is set, a new command sends no further wake-up.
     waiting: AtomicBool,
     is_stopped: AtomicBool,
-    /// Holds the node after the loop has stopped, so that subscriptions can finish reading. The
-    /// channel acts as a lock: a reader takes the node and puts it back.
-    stopped_node: (Sender<Box<Node>>, Receiver<Box<Node>>),
-    /// Whether the loop has left its node in `stopped_node`. An empty channel does not show this,
-    /// because a reader may have taken the node.
-    has_stopped_node: AtomicBool,
+    /// Holds the node after the loop has stopped, so that subscriptions can finish reading.
+    stopped_node: Mutex<Option<Box<Node>>>,
 }
 
 /// Omits the stopped node, because logging a handle would otherwise print every retained payload.
@@ -86,8 +83,7 @@ impl CommandQueue {
             addr,
             waiting: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
-            stopped_node: bounded(1),
-            has_stopped_node: AtomicBool::new(false),
+            stopped_node: Mutex::new(None),
         });
         (Arc::clone(&queue), Commands { queue, _socket: socket })
     }
@@ -213,13 +209,7 @@ impl CommandQueue {
 
     /// Calls `read` with the node once the loop has stopped. Returns `None` if the loop panicked.
     pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        let (return_to, take) = &self.stopped_node;
-        let has_node = self.has_stopped_node.load(Ordering::SeqCst);
-        let node = has_node.then(|| take.recv_timeout(ANSWER_TIMEOUT).ok()).flatten()?;
-        let result = read(&node);
-        // There is only one node, so the channel has room.
-        let _ = return_to.try_send(node);
-        Some(result)
+        lock(&self.stopped_node).as_deref().map(read)
     }
 
     /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
@@ -243,8 +233,7 @@ impl Commands {
 
     /// Closes the queue, and leaves `node` to the subscriptions that have not finished reading.
     pub(super) fn close(self, node: Node) {
-        let is_kept = self.queue.stopped_node.0.try_send(Box::new(node)).is_ok();
-        self.queue.has_stopped_node.store(is_kept, Ordering::SeqCst);
+        *lock(&self.queue.stopped_node) = Some(Box::new(node));
     }
 }
 

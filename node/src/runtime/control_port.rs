@@ -22,11 +22,12 @@ use gossip_protocol::{
 
 use super::activity::Recorder;
 use super::admission::{Submission, WaitPolicy};
-use super::catch_up::{self, Goal, Outcome};
+use super::catch_up;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, members, replicas};
+use crate::catch_up_goal::{Goal, Outcome};
 use crate::control::activity::ACTIVITY;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;

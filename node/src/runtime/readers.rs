@@ -15,6 +15,7 @@ use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::control::Unanswered;
 use crate::payload_pool::{PayloadPool, SharedPayloads};
+use crate::raw_batch::RawBatch;
 use crate::retained::SeenValues;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
@@ -43,41 +44,6 @@ pub struct Reader {
     returned: Receiver<(Subscription, RawBatch)>,
     /// The loop holds a weak reference to this, to detect that the reader has been dropped.
     alive: Arc<()>,
-}
-
-/// A batch whose items may be encoded; see [`Node::read_encoded`].
-#[derive(Debug, Default)]
-pub(crate) struct RawBatch {
-    /// The items in wire format. If there are any, `batch.items` is empty.
-    pub(crate) encoded_items: Vec<u8>,
-    pub(crate) batch: Batch,
-    shared: SharedPayloads,
-}
-
-impl RawBatch {
-    fn read(
-        now: Now,
-        node: &Node,
-        subscription: &mut Subscription,
-        pool: Option<&PayloadPool>,
-    ) -> Self {
-        let Some(pool) = pool else { return node.read(now, subscription).into() };
-        let mut shared = SharedPayloads::new();
-        let batch = node.read_with(now, subscription, |stamp, payload| {
-            pool.copy(node, stamp, payload, &mut shared)
-        });
-        Self { shared, ..batch.into() }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.encoded_items.is_empty() && self.batch.is_empty() && self.batch.unknown.is_none()
-    }
-}
-
-impl From<Batch> for RawBatch {
-    fn from(batch: Batch) -> Self {
-        Self { batch, ..Self::default() }
-    }
 }
 
 /// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.

@@ -15,6 +15,7 @@ use gossip_protocol::{
 };
 
 use super::{IDLE_TIMEOUT, SUBSCRIBER_TIMEOUT, Service};
+use crate::catch_up_goal::{Goal, Outcome, UNORDERED_WRITE};
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::payloads::{
@@ -24,10 +25,9 @@ use crate::control::payloads::{
 };
 use crate::control::{RESPONSE_BYTES_MAX, Request, Response, Unanswered, frame};
 use crate::listener::timed;
+use crate::raw_batch::RawBatch;
 use crate::runtime::admission::Admitted;
-use crate::runtime::catch_up::{Goal, Outcome, UNORDERED_WRITE};
 use crate::runtime::clock;
-use crate::runtime::readers::RawBatch;
 
 /// How long a request waits for a permit before the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
