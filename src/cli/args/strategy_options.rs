@@ -99,7 +99,11 @@ pub(crate) fn check_available(network: &str) -> Result<(), Error> {
 pub(crate) fn listing() -> String {
     let one = |choice: StrategyChoice| {
         let (name, about, lines) = (choice.name(), choice.summary(), choice.parameters());
-        let lines: String = lines.iter().map(|line| format!("      {line}\n")).collect();
+        let line = |(values, meaning): (&String, &str)| match meaning {
+            "" => format!("      {values}\n"),
+            _ => format!("      {values}: {meaning}\n"),
+        };
+        let lines: String = lines.iter().zip(choice.meanings()).map(line).collect();
         format!("  {name}\n      {about}\n{lines}")
     };
     format!(

@@ -145,6 +145,13 @@ impl StrategyChoice {
         self.settings().map(|(parameter, _)| parameter.describe()).collect()
     }
 
+    /// Returns the meaning of each parameter, which may be empty. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn meanings(&self) -> Vec<&'static str> {
+        self.settings().map(|(parameter, _)| parameter.about).collect()
+    }
+
     /// Describes the parameters as the fields of a form. Not a stable API.
     #[doc(hidden)]
     #[must_use]

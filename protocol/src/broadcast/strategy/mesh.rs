@@ -40,18 +40,33 @@ pub(super) fn factory() -> Factory {
     let summary = "forward to mesh neighbours, and announce to the others (gossipsub)";
     Factory::new("mesh", summary, |settings| {
         let ms = Duration::from_millis;
-        let degree = settings.integer("degree", 6, 1..=1_000);
+        let degree = settings.about("mesh neighbours to aim for").integer("degree", 6, 1..=1_000);
         Mesh {
             degree: degree as usize,
             // Unless low <= degree <= high, heartbeats would graft and prune in turn.
-            low: settings.integer_clamped("low", 4, 1..=1_000, 1..=degree) as usize,
-            high: settings.integer_clamped("high", 12, 1..=1_000, degree..=1_000) as usize,
-            lazy: settings.integer("lazy", 6, 0..=1_000) as usize,
+            low: settings.about("with fewer, a node grafts links").integer_clamped(
+                "low",
+                4,
+                1..=1_000,
+                1..=degree,
+            ) as usize,
+            high: settings.about("with more, a node prunes links").integer_clamped(
+                "high",
+                12,
+                1..=1_000,
+                degree..=1_000,
+            ) as usize,
+            lazy: settings.about("other neighbours to announce to").integer("lazy", 6, 0..=1_000)
+                as usize,
             heartbeats: Rounds::starting_at_once(
-                settings.duration("heartbeat", ms(1_000), ms(10)..=ms(60_000)),
+                settings.about("time between announcements").duration(
+                    "heartbeat",
+                    ms(1_000),
+                    ms(10)..=ms(60_000),
+                ),
                 settings.round_phase(),
             ),
-            large: settings.choice("large", LARGE),
+            large: settings.about("how large payloads travel").choice("large", LARGE),
             declines: Declines::default(),
             members: BTreeSet::new(),
             pruned: BTreeMap::new(),

@@ -33,18 +33,25 @@ pub(super) fn factory() -> Factory {
         let ms = Duration::from_millis;
         // Each mode maps to whether the node pushes and whether it pulls.
         let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
-        let (pushes, pulls) = settings.choice("mode", modes);
+        let (pushes, pulls) =
+            settings.about("send news, ask for it, or both").choice("mode", modes);
         // A pulling node starts its rounds even without a message.
         let new_rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
         Mongering {
             pushes,
             pulls,
-            by_coin: settings.choice("stop", [("counter", false), ("coin", true)]),
-            feedback: settings.boolean("feedback", true),
-            digest: settings.boolean("digest", false),
-            k: settings.integer("k", 1, 1..=1_000),
+            by_coin: settings
+                .about("after k rounds, or with probability 1/k")
+                .choice("stop", [("counter", false), ("coin", true)]),
+            feedback: settings.about("count only redundant rounds").boolean("feedback", true),
+            digest: settings.about("requests list what a node has").boolean("digest", false),
+            k: settings.about("rounds until a node stops").integer("k", 1, 1..=1_000),
             rounds: new_rounds(
-                settings.duration("round", ms(100), ms(1)..=ms(60_000)),
+                settings.about("time between contacts").duration(
+                    "round",
+                    ms(100),
+                    ms(1)..=ms(60_000),
+                ),
                 settings.round_phase(),
             ),
             rumors: BTreeMap::new(),

@@ -42,13 +42,25 @@ pub(super) fn factory() -> Factory {
             ("separate", Roots::Separate),
         ];
         let tree = PlumTree {
-            prune_after: settings.integer("prune-after", 1, 1..=100),
-            timeouts: GraftTimeouts::new(
-                settings.duration_or_auto("graft-timeout", timeouts()),
-                settings.duration_or_auto("graft-retry", timeouts()),
+            prune_after: settings.about("duplicates in a row that prune a link").integer(
+                "prune-after",
+                1,
+                1..=100,
             ),
-            optimisation: settings.integer("optimisation", 0, 0..=1_000),
-            roots: settings.choice("roots", roots),
+            timeouts: GraftTimeouts::new(
+                settings
+                    .about("wait for an announced message")
+                    .duration_or_auto("graft-timeout", timeouts()),
+                settings
+                    .about("wait before asking another node")
+                    .duration_or_auto("graft-retry", timeouts()),
+            ),
+            optimisation: settings.about("hops that a new path must save; 0 is off").integer(
+                "optimisation",
+                0,
+                0..=1_000,
+            ),
+            roots: settings.about("whether senders share a tree").choice("roots", roots),
             shared: Tree::default(),
             trees: BTreeMap::new(),
             announced: BTreeMap::new(),

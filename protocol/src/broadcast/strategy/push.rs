@@ -10,7 +10,8 @@ use super::{Context, CopyKind, Factory, LinkId, Message, Strategy};
 /// The default fanout of 3 is the usual textbook value. It reaches most nodes, but not all.
 pub(super) fn factory() -> Factory {
     Factory::new("push", "forward each new message to a few random neighbours", |settings| Push {
-        fanout: settings.integer("fanout", 3, 1..=1_000) as usize,
+        fanout: settings.about("nodes that each node tells").integer("fanout", 3, 1..=1_000)
+            as usize,
     })
 }
 

@@ -30,9 +30,17 @@ pub(super) fn factory() -> Factory {
     Factory::new("push-pull", summary, |settings| {
         let ms = Duration::from_millis;
         PushPull {
-            count_max: settings.integer("counter", 3, 1..=100),
+            count_max: settings.about("count at which a rumor is old").integer(
+                "counter",
+                3,
+                1..=100,
+            ),
             rounds: Rounds::starting_at_once(
-                settings.duration("round", ms(100), ms(1)..=ms(60_000)),
+                settings.about("time between contacts").duration(
+                    "round",
+                    ms(100),
+                    ms(1)..=ms(60_000),
+                ),
                 settings.round_phase(),
             ),
             spread: BTreeMap::new(),

@@ -34,6 +34,8 @@ pub struct Settings<'a> {
     /// The value of each parameter, in the order of declaration and encoded as `Values` describes.
     pub(super) values: [u32; PARAMETERS_MAX],
     phase: RoundPhase,
+    /// The meaning of the next parameter.
+    about: &'static str,
 }
 
 #[derive(Debug)]
@@ -49,7 +51,7 @@ impl<'a> Settings<'a> {
     /// `declared`.
     pub(super) fn declaring(declared: &'a mut Vec<Parameter>) -> Self {
         let values = [0; PARAMETERS_MAX];
-        Self { mode: Mode::Declaring(declared), values, phase: RoundPhase::default() }
+        Self { mode: Mode::Declaring(declared), values, phase: RoundPhase::default(), about: "" }
     }
 
     pub(super) fn reading(
@@ -57,7 +59,13 @@ impl<'a> Settings<'a> {
         values: [u32; PARAMETERS_MAX],
         phase: RoundPhase,
     ) -> Self {
-        Self { mode: Mode::Reading(parameters), values, phase }
+        Self { mode: Mode::Reading(parameters), values, phase, about: "" }
+    }
+
+    /// Says in a few words what the next parameter means, for the help and the playground.
+    pub fn about(&mut self, meaning: &'static str) -> &mut Self {
+        self.about = meaning;
+        self
     }
 
     /// Reads an integer within `range`.
@@ -156,7 +164,8 @@ impl<'a> Settings<'a> {
             Mode::Declaring(declared) => {
                 // An empty list of names accepts no value, so the default is found invalid.
                 let values = default.and(values()).unwrap_or(Values::Names(Vec::new()));
-                declared.push(Parameter { name, default: default.unwrap_or(0), values });
+                let about = std::mem::take(&mut self.about);
+                declared.push(Parameter { name, about, default: default.unwrap_or(0), values });
                 None
             }
             Mode::Reading(_) => self.index_of(name).map(|index| self.values[index]),
@@ -174,6 +183,8 @@ impl<'a> Settings<'a> {
 #[derive(Debug)]
 pub(super) struct Parameter {
     pub(super) name: &'static str,
+    /// Its meaning, which may be empty.
+    pub(super) about: &'static str,
     pub(super) default: u32,
     pub(super) values: Values,
 }
@@ -182,6 +193,7 @@ pub(super) struct Parameter {
 #[derive(Debug, Serialize)]
 pub(super) struct Field {
     name: &'static str,
+    about: &'static str,
     value: String,
     /// The accepted values in words.
     accepts: String,
@@ -193,17 +205,17 @@ pub(super) struct Field {
 
 impl Parameter {
     pub(super) fn field(&self, value: u32) -> Field {
-        let Self { name, values, .. } = self;
+        let Self { name, about, values, .. } = self;
         let (range, choices) = match values {
             Values::Integers(min, max) => (Some((*min, *max)), Vec::new()),
             Values::Names(names) => (None, names.clone()),
             _ => (None, Vec::new()),
         };
-        Field { name, value: values.text(value), accepts: values.describe(), range, choices }
+        Field { name, about, value: values.text(value), accepts: values.describe(), range, choices }
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { name, values, default } = self;
+        let Self { name, values, default, .. } = self;
         format!("{name} {} (default {})", values.describe(), values.text(*default))
     }
 
