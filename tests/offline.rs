@@ -35,6 +35,7 @@ fn offline_playground_works() {
     for (hand, size, scheme) in [
         (Hand::Pointer("mouse"), (1100, 700), "light"),
         (Hand::Keyboard, (800, 700), "dark"),
+        (Hand::Pointer("touch"), (390, 664), "light"),
         (Hand::Pointer("touch"), (390, 844), "light"),
     ] {
         let touch = json!({ "enabled": matches!(hand, Hand::Pointer("touch")) });

@@ -23,7 +23,7 @@ pub(super) struct Feed {
     layout: Layout,
     /// Increases with each change of the layout, from 1.
     layout_version: u64,
-    /// Idle datagrams count towards no figure, so missing them is not worth a remark.
+    /// Idle datagrams count towards no exact figure, so missing them is not worth a remark.
     idle: Ring,
     datagrams: Ring,
     /// All other events.

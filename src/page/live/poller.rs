@@ -103,7 +103,8 @@ impl Poller {
         // The record does not have the strategy of nodes that were started by hand.
         if record.kind.is_some() {
             let strategy = StrategyText(record.settings.spreading.strategy).into();
-            feed.push(at, Change::Strategy { strategy });
+            // It changed after the previous round, and messages since then may have used it.
+            feed.push(feed.until, Change::Strategy { strategy });
         }
         Duration::from_millis(milliseconds.into())
     }

@@ -39,6 +39,13 @@ const FIGURES = {
   fanout: ({ run }) => Number(parseStrategy(run.strategy).values.fanout),
   loss: ({ model, time }) => model.faultsAt(time).find((it) => it.fault === "effect")?.effect.loss,
   theory: ({ theory }) => theory?.coverage,
+  logNodes: ({ run }) => Math.log(run.nodes),
+  /** The probability that push picks every node, if misses are rare and independent. */
+  allReached: ({ run }) => {
+    const others = run.nodes - 1;
+    const missed = (1 - Number(parseStrategy(run.strategy).values.fanout) / others) ** others;
+    return (1 - missed) ** others;
+  },
   // The moment.
   node: ({ nodes }) => nodes[0],
   peer: ({ nodes }) => nodes[1],
@@ -72,7 +79,10 @@ const FIGURES = {
 };
 
 /** @type {Record<string, (value: number) => string>} The figures that are not plain numbers. */
-const FORMATS = { loss: percent, theory: percent, coverage: percent, silence: span, sinceAction: span, took: span, bytes: kilobytes };
+const FORMATS = {
+  loss: percent, theory: percent, coverage: percent, silence: span, sinceAction: span, took: span, bytes: kilobytes,
+  logNodes: (value) => value.toFixed(1), allReached: (value) => percent(Math.round(value * 10) / 10),
+};
 
 /**
  * @param {string} reference A figure's name, after `b.` for the second pane.

@@ -10,7 +10,8 @@ const FACTS = {
   "node has origin": "origin",
   "node has": "has the message",
   "node has repaired": "has it by repair",
-  "node down": "crashed",
+  // A real node may also have been removed, or stopped with its network.
+  get "node down"() { return document.body.dataset.source === "live" ? "not running" : "crashed"; },
   "node paused": "paused",
   ...Object.fromEntries(Object.entries(MARKS).map(([name, { words }]) => [name, words])),
   tree: "who told whom",

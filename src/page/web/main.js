@@ -394,7 +394,7 @@ export class Page {
       setAttribute(pane.root, "aria-current", String(!lesson && panes.length > 1 && pane === focused));
     }
     element("coverage").hidden = messages.length === 0 || (this.mode !== "explore" && lesson?.story.chart !== "coverage");
-    drawCurves(this.models, panes.map((pane) => pane.drawHeading(panes, view.time)), view);
+    drawCurves(this.models, panes.map((pane) => pane.drawHeading(panes, view)), view);
     lesson?.drawCharts(view.time);
   }
 

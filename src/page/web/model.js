@@ -89,6 +89,8 @@ export const covers = (ranges, node) => ranges.length === 0 || ranges.some(([fir
 
 /** The frames that count as a copy. A manifest starts the transfer of a long payload. */
 const COPY_KINDS = ["copy", "manifest", "bare-copy"];
+/** A pull request and its reply. */
+const POLLING_KINDS = ["call", "reply"];
 
 /**
  * @param {Cost} cost
@@ -123,11 +125,11 @@ export class Model {
   messages = new Map();
   /** @type {Map<string, {at: number, kind: string}[]>} The copies of each message. They may be reported before any receipt. */
   copies = new Map();
-  /** @type {Datagram[]} All datagrams but idle ones. */
+  /** @type {Datagram[]} All datagrams but idle ones, and the polling since the first message. */
   costs = [];
   /** @type {Cost} The totals of those that were forgotten. */
-  forgotten = { datagrams: 0, bytes: 0, payload: 0, signal: 0, repair: 0 };
-  /** @type {Datagram[]} The pull requests. They count as idle traffic, since they need no message. */
+  forgotten = { datagrams: 0, bytes: 0, payload: 0, signal: 0, repair: 0, polling: 0 };
+  /** @type {Datagram[]} The pull requests. The engine counts them as idle traffic, since they need no message. */
   requests = [];
   /** @type {Map<string, Belief[]>} By node and peer. Only the simulator reports them. */
   beliefs = new Map();
@@ -179,6 +181,7 @@ export class Model {
       case "datagram":
         this.longestFlight = Math.max(this.longestFlight, event.arrives - event.at);
         if (event.purpose !== "idle") insert(this.costs, event);
+        else if (this.messages.size > 0 && event.frames.some(({ kind }) => POLLING_KINDS.includes(kind))) insert(this.costs, { ...event, purpose: "polling" });
         for (const { kind, ids } of event.frames) {
           if (kind === "call") insert(this.requests, event);
           if (COPY_KINDS.includes(kind)) for (const id of ids) insert(listOf(this.copies, id), { at: event.at, kind });
@@ -250,6 +253,18 @@ export class Model {
 
   /** @type {(time: number) => string | undefined} */
   strategy = (time) => latest(this.strategies, time)?.strategy;
+
+  /**
+   * The strategies that have spread a message, in order. Without a message, the current one.
+   * @param {string} id
+   * @param {number} time
+   */
+  strategiesOf(id, time) {
+    const sent = this.messages.get(id)?.sent ?? time;
+    const lastCopy = latest(this.copies.get(id), time)?.at ?? sent;
+    const later = this.strategies.filter(({ at }) => sent < at && at <= lastCopy);
+    return [this.strategy(sent) ?? "strategy unknown", ...later.map(({ strategy }) => strategy)];
+  }
 
   /** @type {(time: number) => Message[]} Oldest first. */
   messagesAt = (time) => [...this.messages.values()].filter(({ sent }) => sent <= time).sort((a, b) => a.sent - b.sent);

@@ -84,12 +84,12 @@ export class Pane {
   }
 
   /**
-   * What describes this network, starting with its strategy.
-   * @param {number} time
+   * What describes this network, starting with the strategy of the message that is shown.
+   * @param {View} view
    */
-  traits(time) {
+  traits({ message, time }) {
     const { run, source: { model, layout } } = this;
-    const strategy = strategyText(model.strategy(time) ?? "strategy unknown");
+    const strategy = model.strategiesOf(message, time).map((text) => strategyText(text)).join(", then ");
     if (!run) return [strategy, counted(layout.nodes.length, "real node")];
     return [
       strategy, run.partners === "everybody" ? "random partners" : run.file?.particulars.file ?? run.topology, counted(run.nodes, "node"),
@@ -100,14 +100,18 @@ export class Pane {
   /**
    * Names the pane by its strategy and by what sets it apart, and returns that name.
    * @param {Pane[]} panes
-   * @param {number} time
+   * @param {View} view
    */
-  drawHeading(panes, time) {
-    const traits = this.traits(time);
-    const shared = traits.slice(1).filter((trait) => panes.every((pane) => pane.traits(time).includes(trait)));
+  drawHeading(panes, view) {
+    const traits = this.traits(view);
+    const shared = traits.slice(1).filter((trait) => panes.every((pane) => pane.traits(view).includes(trait)));
     const heading = this.label ?? traits.filter((trait) => !shared.includes(trait)).join(", ");
     setText(this.part("h2"), heading);
     setText(this.part(".about"), shared.join(" · "));
+    const { model } = this.source;
+    const next = model.strategy(view.time) ?? "";
+    this.part(".upcoming").hidden = !next || next === model.strategiesOf(view.message, view.time).at(-1);
+    setText(this.part(".upcoming"), `Send a message to see ${strategyText(next)}`);
     return heading;
   }
 
@@ -126,15 +130,16 @@ export class Pane {
     const bound = (since = 0) => (model.missedAt.datagrams >= since ? "≥ " : "");
     const { have, repaired, nodes, fraction, isExact } = model.coverage(id, time);
     show("coverage", `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}`, repaired > 0 ? `${repaired} by repair` : "");
-    const round = roundLength(model.strategy(time) ?? "");
+    const round = roundLength(model.strategy(sent ?? time) ?? "");
     const end = Math.min(time, fraction === 1 ? model.receipts(id, time)[have - 1].at : model.activeUntil);
     const requests = model.isReported ? 0 : model.requestCount(sent ?? time, time);
     show("round", plain(Math.ceil((end - (sent ?? end)) / round)) + (fraction === 1 ? ", done" : ""), requests > 0 ? counted(requests, "request") : "");
     const { copies, payloads } = model.copyCount(id, time);
     show("copies", bound(sent) + plain(copies), payloads < copies ? `${plain(payloads)} with payload` : "");
     const cost = model.cost(time);
-    const purposes = ["payload", "signal", "repair"].filter((it) => cost[it] > 0).map((it) => `${plain(cost[it])} ${it}`);
-    show("cost", `${bound()}${counted(cost.datagrams, "datagram")}, ${kilobytes(cost.bytes)}`, purposes.join(" + ") + (requests > 0 ? ", without requests" : ""));
+    const purposes = ["payload", "signal", "repair", "polling"].filter((it) => cost[it] > 0).map((it) => `${plain(cost[it])} ${it}`);
+    // Polling by real nodes can go unreported without notice.
+    show("cost", `${model.isReported && cost.polling > 0 ? "≥ " : bound()}${counted(cost.datagrams, "datagram")}, ${kilobytes(cost.bytes)}`, purposes.join(" + "));
     for (const name of COUNTERS) this.part(`.${name}`).hidden = !wanted.includes(name) || (name === "round" && !round);
   }
 }

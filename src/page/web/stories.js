@@ -70,6 +70,7 @@ export const STORIES = [
       { at: { on: "datagram", mark: "duplicate" }, text: "Nobody knows who else was picked. Node {node} picks node {peer}, which gets the message from another node first. Such duplicates grow more common as the message spreads." },
       { at: { on: "quiet" }, highlight: "lacking", answers: true, text: "It ends at {have} of {nodes} nodes, and theory predicts {theory}. Nothing was lost: by chance, none of the {copies} copies went to these {lacking} nodes." },
       { at: { on: "quiet" }, highlight: "lacking", value: 3, slides: true, text: "Move the slider. Fanout {fanout} takes {copies} copies and misses {lacking} of the nodes. A higher fanout makes a miss less likely, but each step up costs another copy per node and gains less." },
+      { at: { on: "quiet" }, highlight: "lacking", value: 5, text: "Each run is one draw. Fanout {fanout} misses {lacking} here, but in theory reaches everybody in about {allReached} of runs. So each of n nodes must tell a little more than ln n others (ln {nodes} is {logNodes}). Even then, it is never certain." },
     ],
   },
   {

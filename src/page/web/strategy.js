@@ -1,6 +1,6 @@
 // The engine's registry of strategies, and their texts such as `push:fanout=2`.
 
-/** @typedef {{name: string, value: string, accepts: string, range: [number, number] | null, choices: string[]}} Field */
+/** @typedef {{name: string, about: string, value: string, accepts: string, range: [number, number] | null, choices: string[]}} Field */
 /** @typedef {{name: string, summary: string, fields: Field[]}} Form A strategy with its defaults. */
 
 /** @type {Form[]} It is filled from the engine's first answer. */

@@ -31,7 +31,7 @@ export class StrategyForm {
     setOptions(this.list, [...names].map((it) => [it, it || "unknown"]), name);
     setValue(this.list, name);
     setText(this.summary, summary);
-    setChildren(this.fields, name, () => fields.map((field) => create("label", field.name, this.control(field))));
+    setChildren(this.fields, name, () => fields.map((field) => create("label", field.name, this.control(field), create("small", field.about))));
     for (const list of this.fields.querySelectorAll("select")) setValue(list, values[list.name]);
     for (const box of this.fields.querySelectorAll("input")) {
       if (box !== document.activeElement) box.value = values[box.name];

@@ -33,10 +33,11 @@ pub(crate) fn tunes_a_run(page: &Page) {
     page.browser.click_on(".strategy [value='push']");
     page.until_text("#strategies p", "push".parse::<StrategyChoice>().unwrap().summary());
     page.browser.fill("[name=fanout]", &format!("1{ENTER}"));
-    page.until_text(".pane h2", "push:fanout=1");
+    page.until_text(".upcoming", "push:fanout=1");
     page.send(1, "plum");
     page.until_text("#commands", "plum");
     page.seek(15_000);
+    page.until_text(".pane h2", "push:fanout=1");
     page.until_text(".coverage", "16 of 16");
     let repaired = page.browser.eval("return document.querySelectorAll('.pane .repaired').length");
     page.until_text(".coverage dd + dd", &repaired.to_string());
@@ -47,6 +48,34 @@ pub(crate) fn tunes_a_run(page: &Page) {
     page.until_text("#commands", "--loss 100%");
     page.seek(6_000);
     page.until_text(".coverage", ", 1 of 16");
+}
+
+/// A heading names the strategies that spread the message, and not one that was chosen afterwards.
+pub(crate) fn headings_match_results(page: &Page) {
+    let switching_at = |time: u32| {
+        json!({ "topology": "circular", "nodes": 12, "actions": [
+            { "at-ms": 2100, "do": "send", "node": 1, "text": "fig" },
+            { "at-ms": time, "do": "set-strategy", "strategy": "push:fanout=7" },
+        ] })
+    };
+    page.go(&fragment_for(&json!([switching_at(4_000), switching_at(2_250)])));
+    page.seek(5_000);
+    page.until_text(".upcoming:not([hidden])", "fanout=7");
+    page.browser.until("document.querySelector('.pane h2').textContent === 'flood'");
+    page.browser
+        .until("/flood.*fanout=7/.test(document.querySelector('.pane + .pane h2').textContent)");
+}
+
+pub(crate) fn cost_includes_pull_requests(page: &Page) {
+    page.go(&fragment_for(&json!([{
+        "topology": "circular", "nodes": 6, "repair": false,
+        "strategy": "mongering:mode=pull,feedback=no,digest=yes,k=20,round=250ms",
+        "actions": [{ "at-ms": 2100, "do": "send", "node": 1, "text": "fig" }],
+    }])));
+    // Six nodes ask in each of 20 rounds.
+    page.seek(7_100);
+    page.until_text(".round dd + dd", "120");
+    page.browser.until("parseInt(document.querySelector('.cost dd').textContent) > 120");
 }
 
 /// A crash changes no link until a neighbour suspects it, and Space then repeats no action.

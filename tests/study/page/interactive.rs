@@ -13,6 +13,8 @@ fn served_playground_works() {
     let page = Page::open(&served.url);
     plays_everything(&page);
     exploring::tunes_a_run(&page);
+    exploring::headings_match_results(&page);
+    exploring::cost_includes_pull_requests(&page);
     exploring::separates_facts_from_beliefs(&page);
     exploring::opens_a_released_link(&page);
     // `tests/offline.rs` reads all stories.
@@ -53,6 +55,10 @@ fn live_network_works() {
     page.until_text("#missed", "missed");
     // Node 1 sent one message before the burst, so the latest is its 1,001st.
     page.until_text("#message", "1.1001");
+    lab.ok("remove-node 7");
+    page.until_count(".pane .node.down", 1);
+    page.until_count("#legend .node.down", 1);
+    assert!(!page.browser.text("legend").contains("crash"));
     served.interrupt();
     page.until_text("#notice", "has ended");
     page.finish();
