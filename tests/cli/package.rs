@@ -35,7 +35,10 @@ fn packages_install_run_and_uninstall() {
     };
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
     let packages = lab.directory().join("made");
-    run(&format!("{} {} {}", script.display(), packages.display(), env!("CARGO_BIN_EXE_gossip")));
+    let playground = lab.directory().join("page.html");
+    fs::write(&playground, "<!doctype html>").unwrap();
+    let inputs = format!("{} {}", env!("CARGO_BIN_EXE_gossip"), playground.display());
+    run(&format!("{} {} {inputs}", script.display(), packages.display()));
     let package = |suffix: &str| {
         let has_suffix = |path: &PathBuf| path.to_string_lossy().ends_with(suffix);
         files(&packages).into_iter().find(has_suffix).unwrap()
@@ -56,6 +59,7 @@ fn packages_install_run_and_uninstall() {
         "completions/gossip",
         "_gossip",
         "gossip.lua",
+        "playground.html",
         "sysusers.d/gossip.conf",
     ] {
         assert!(installed.iter().any(|path| path.ends_with(file)), "{file}: {installed:?}");
@@ -72,6 +76,7 @@ fn packages_install_run_and_uninstall() {
     fs::create_dir(&unpacked).unwrap();
     run(&format!("tar -C {} -xzf {}", unpacked.display(), package(".tar.gz").display()));
     assert_units_start(&unpacked, "/usr/local/bin/gossip");
+    assert!(unpacked.join("share/gossip-network/playground.html").exists());
     let program = unpacked.join("bin/gossip");
     assert!(run(&format!("{} simulate -n 100", program.display())).contains("coverage"));
     for file in run(&format!("tar -tzf {}", package(".tar.gz").display())).lines() {
