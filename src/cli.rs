@@ -113,6 +113,22 @@ struct Global {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Start a network of nodes, one process each
+    #[command(after_help = start_network::EXAMPLES)]
+    #[command(override_usage = start_network::USAGE)]
+    StartNetwork(start_network::Args),
+    /// Broadcast a message from one node
+    #[command(after_help = send_message::EXAMPLES)]
+    SendMessage(send_message::Args),
+    /// List a node's messages and the paths they took
+    #[command(after_help = get_messages::EXAMPLES)]
+    GetMessages(get_messages::Args),
+    /// Show how a message spread and what it cost
+    #[command(after_help = trace_message::EXAMPLES)]
+    TraceMessage(trace_message::Args),
+    /// Stop a network and all its nodes
+    #[command(after_help = stop_network::EXAMPLES)]
+    StopNetwork,
     /// Explore a simulated network in the browser
     #[command(after_help = open_playground::EXAMPLES)]
     #[command(override_usage = open_playground::USAGE)]
@@ -120,10 +136,6 @@ enum Command {
     /// Watch and change a running network in the browser
     #[command(after_help = open_network::EXAMPLES)]
     OpenNetwork(page_server::PageOptions),
-    /// Start a network of nodes, one process each
-    #[command(after_help = start_network::EXAMPLES)]
-    #[command(override_usage = start_network::USAGE)]
-    StartNetwork(start_network::Args),
     /// Summarise the health of each network
     #[command(after_help = status::EXAMPLES)]
     Status(cluster_view::SurveyOptions),
@@ -139,15 +151,6 @@ enum Command {
     /// Change the broadcast strategy of all nodes
     #[command(after_help = set_strategy::EXAMPLES)]
     SetStrategy(set_strategy::Args),
-    /// Stop a network and all its nodes
-    #[command(after_help = stop_network::EXAMPLES)]
-    StopNetwork,
-    /// Broadcast a message from one node
-    #[command(after_help = send_message::EXAMPLES)]
-    SendMessage(send_message::Args),
-    /// List a node's messages and the paths they took
-    #[command(after_help = get_messages::EXAMPLES)]
-    GetMessages(get_messages::Args),
     /// List a node's retained values
     #[command(after_help = get_retained::EXAMPLES)]
     GetRetained(get_retained::Args),
@@ -157,9 +160,6 @@ enum Command {
     /// Wait until a message has reached the nodes
     #[command(after_help = wait_message::EXAMPLES)]
     WaitMessage(wait_message::Args),
-    /// Show how a message spread and what it cost
-    #[command(after_help = trace_message::EXAMPLES)]
-    TraceMessage(trace_message::Args),
     /// Show a network's settings and nodes
     #[command(after_help = show_network::EXAMPLES)]
     ShowNetwork(show_network::Args),

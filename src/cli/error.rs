@@ -22,11 +22,13 @@ mod usage;
 
 /// A command's error: what happened, why, what to do next, and the exit code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("error: {}\n  why:  {}\n  next: {}", line(.what), line(.why), line(.next))]
+#[error("error: {}\n{}  next: {}", line(.what), self.why_line(), line(.next))]
 pub struct Error {
     kind: Kind,
     what: String,
     why: String,
+    /// Whether `why` only restates `what`. JSON has it even then.
+    is_obvious: bool,
     next: String,
     /// The messages that may have spread despite the error.
     message_ids: Vec<MessageId>,
@@ -51,7 +53,7 @@ impl Error {
         next: impl Into<String>,
     ) -> Self {
         let (what, why, next) = (what.into(), why.into(), next.into());
-        Self { kind: Kind::Failed, what, why, next, message_ids: Vec::new() }
+        Self { kind: Kind::Failed, what, why, is_obvious: false, next, message_ids: Vec::new() }
     }
 
     /// Creates a usage error (exit code 2).
@@ -67,6 +69,15 @@ impl Error {
     pub(super) fn printed_by_child(code: i32) -> Self {
         let kind = if code == Kind::Usage as i32 { Kind::Usage } else { Kind::Failed };
         Self { kind, ..Self::failed("", "", "") }
+    }
+
+    /// Omits the reason from the text, because it would repeat the error.
+    pub(super) fn obvious(self) -> Self {
+        Self { is_obvious: true, ..self }
+    }
+
+    fn why_line(&self) -> String {
+        if self.is_obvious { String::new() } else { format!("  why:  {}\n", line(&self.why)) }
     }
 
     /// Replaces the advice of a usage error.
@@ -104,7 +115,7 @@ impl Error {
     }
 
     /// Writes the error to stderr with control characters escaped: as JSON if `is_for_program` is
-    /// true, and otherwise as three lines.
+    /// true, and otherwise as text.
     pub fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
@@ -147,6 +158,7 @@ impl Error {
             kind: if left { Kind::ReaderLeft } else { Kind::Failed },
             what: "cannot write the result".into(),
             why: reason(error),
+            is_obvious: false,
             next: "check where stdout is redirected, and that there is free space".into(),
             message_ids: Vec::new(),
         }

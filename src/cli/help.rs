@@ -8,31 +8,19 @@ use topics::TOPICS;
 use super::render::columns::wrap;
 use super::{Cli, Error, output};
 
+mod compact;
 pub(crate) mod completions;
 pub(crate) mod hints;
 pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 9] = [
+const GROUPS: [(&str, &[&str]); 10] = [
+    ("Basics", &["start-network", "send-message", "get-messages", "trace-message", "stop-network"]),
     ("Browser", &["open-playground", "open-network"]),
-    (
-        "Networks",
-        &[
-            "start-network",
-            "status",
-            "list-networks",
-            "wait-network",
-            "rewire-network",
-            "set-strategy",
-            "stop-network",
-        ],
-    ),
-    (
-        "Messages",
-        &["send-message", "get-messages", "get-retained", "follow-messages", "wait-message"],
-    ),
-    ("Inspect", &["trace-message", "show-network", "list-peers", "watch-network", "plot-network"]),
+    ("Networks", &["status", "list-networks", "wait-network", "rewire-network", "set-strategy"]),
+    ("Messages", &["get-retained", "follow-messages", "wait-message"]),
+    ("Inspect", &["show-network", "list-peers", "watch-network", "plot-network"]),
     ("Members", &["list-members", "follow-members", "set-tags", "forget-member"]),
     ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
     ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
@@ -53,11 +41,11 @@ const GROUPS: [(&str, &[&str]); 9] = [
 /// Examples for the top-level help.
 const EXAMPLES: &str = "\
 Examples:
-  gossip open-playground
   gossip start-network circular --num-nodes=32
   gossip send-message 8 banana
   gossip trace-message last --html spread.html
   gossip partition-network 1-16 17-32
+  gossip open-playground
   gossip simulate random 5 -n 10000";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
@@ -100,6 +88,9 @@ const TWO_COLUMN_WIDTH_MIN: usize = 60;
 /// The maximum width of help, however wide the terminal is.
 const WIDTH_MAX: usize = 100;
 
+/// For help whose lists are laid out here instead of by clap.
+const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}{after-help}";
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// A command, or one of the topics: topologies, strategies, limits, experiments
@@ -132,7 +123,7 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
         let is_rare = is_rare || option.is_hide_short_help_set();
         option.hide_short_help(is_rare).hide_possible_values(name_lists_values)
     };
-    // `-h` shows only the first examples; `--help` shows the full text.
+    // `-h` shows only the first examples; the man page shows the full text.
     let explained = |command: Command| {
         let command = command.mut_args(option);
         let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -152,7 +143,7 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
     let (short, long) = (short(width), long(&all, width));
     all.term_width(width)
         .override_usage("gossip COMMAND [OPTIONS]")
-        .help_template("{about}\n\n{usage-heading} {usage}{after-help}")
+        .help_template(TEMPLATE)
         .after_help(short)
         .after_long_help(long)
 }
@@ -177,6 +168,10 @@ pub(super) fn parse<T: Into<OsString>>(
     let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
     // Every start of the program pays for the layout, so skip help that cannot be shown.
     let mut command = command_with_help_of(|name| arguments.iter().any(|word| word == name));
+    let is_help = |word: &str| word.len() > 2 && "--help".starts_with(word);
+    if arguments.iter().filter_map(|word| word.to_str()).any(is_help) {
+        command = compact::applied(command, output::width().min(WIDTH_MAX));
+    }
     let matches = command.try_get_matches_from_mut(arguments)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
@@ -257,7 +252,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             format!("unknown help topic '{}'", topic.unwrap_or_default()),
             "no command or topic has this name",
             "`gossip --help` lists all commands and topics",
-        )),
+        )
+        .obvious()),
     }
 }
 

@@ -28,6 +28,29 @@ fn command_help_fits_50_lines() {
 }
 
 #[test]
+fn long_help_is_compact_and_lists_every_option() {
+    let lab = Lab::new();
+    for command in <gossip::cli::Cli as clap::CommandFactory>::command().get_subcommands() {
+        let help = lab.ok(&format!("{command} --help"));
+        assert!(help.lines().count() <= 125, "{command}: {} lines", help.lines().count());
+        let listed = command.get_arguments().filter(|option| !option.is_hide_set());
+        for long in listed.filter_map(clap::Arg::get_long) {
+            assert!(help.contains(&format!(" --{long}")), "{command} --{long}");
+        }
+    }
+}
+
+#[test]
+fn strategy_parameters_have_meanings() {
+    let help = Lab::new().ok("help strategies");
+    for name in gossip_sim::playground::strategy_names() {
+        for meaning in name.parse::<gossip_protocol::StrategyChoice>().unwrap().meanings() {
+            assert!(!meaning.is_empty() && help.contains(meaning), "{name}: {meaning}");
+        }
+    }
+}
+
+#[test]
 fn help_fits_100_columns() {
     let lab = Lab::new();
     let pages = ["topologies", "strategies", "limits", "experiments"].map(str::to_owned);

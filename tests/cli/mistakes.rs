@@ -72,6 +72,24 @@ fn mistakes_get_advice() {
 }
 
 #[test]
+fn only_listed_names_are_suggested() {
+    let lab = Lab::new();
+    let error = |line| lab.run(line).fails_usage(line);
+    assert!(!error("start-network --topology circular").contains("--o"));
+    assert!(!error("simulate --netwrok a").contains("--network"));
+    assert!(error("status --netwrok a").contains("--network"));
+    assert!(error("restructure").contains("rewire-network"));
+}
+
+#[test]
+fn only_json_has_an_obvious_reason() {
+    let lab = Lab::new();
+    assert!(!lab.run("bananas").stderr.contains("why:"));
+    let document: Value = serde_json::from_str(&lab.run("--json bananas").stderr).unwrap();
+    assert_ne!(document["why"].as_str().unwrap(), "");
+}
+
+#[test]
 fn invalid_value_explains_its_format() {
     let lab = Lab::new();
     let line = "run-node 1 --listen 127.0.0.1:7001 --key-file key --peer 2@localhost:7002";

@@ -52,6 +52,19 @@ fn results_fit_40_columns() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn paths_are_shortened_only_for_a_terminal() {
+    let lab = Lab::new();
+    lab.start("line -n 10 --overlay fixed");
+    lab.ok("send-message 1 apple");
+    lab.ok("wait-message last");
+    for (rest, overlong) in [("", 0), ("--all-paths", 1), ("| cat", 1)] {
+        let long = overlong_lines(&lab, 40, &format!("gossip get-messages 10 {rest}"));
+        assert_eq!(long.len(), overlong, "{rest}: {long:?}");
+    }
+}
+
+#[test]
 fn node_colours_match_across_outputs() {
     let lab = Lab::new();
     lab.start("circular -n 3");

@@ -289,13 +289,28 @@ impl Run {
         let start = stderr.find("error: ").unwrap_or_else(|| panic!("{what}: {self:?}"));
         let error = &stderr[start..];
         let lines: Vec<&str> = error.lines().collect();
-        assert_eq!(lines.len(), 3, "{what}: {error}");
-        assert!(lines[1].starts_with("  why:  ") && lines[2].starts_with("  next: "), "{error}");
+        let is_obvious = code == 2 && OBVIOUS_ERRORS.iter().any(|part| lines[0].contains(part));
+        let next = match lines[1..] {
+            [why, next] if why.starts_with("  why:  ") => next,
+            [next] if is_obvious => next,
+            _ => panic!("{what}: {error}"),
+        };
+        assert!(next.starts_with("  next: "), "{error}");
         // Neither a raw OS error nor `Debug` output may reach the user.
         assert!(!error.contains("os error") && !error.contains(" { "), "{error}");
         error.to_owned()
     }
 }
+
+/// The only errors that need no reason, because it would repeat them.
+const OBVIOUS_ERRORS: [&str; 6] = [
+    "unknown command",
+    "unknown help topic",
+    "unknown or ambiguous option",
+    "missing value for",
+    "' was given more than once",
+    "' cannot be used with '",
+];
 
 /// Converts an error printed with `--json` to its three-line text form.
 fn json_error_as_text(stderr: &str) -> Option<String> {

@@ -11,7 +11,7 @@ use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::message_options::selector;
 use crate::cli::render::payload::Payload;
 use crate::cli::render::time::{self, Detail, TimeZone};
-use crate::cli::render::{Style, count, escape};
+use crate::cli::render::{Style, columns, count, escape};
 use crate::cli::{Error, Global, args, output};
 use crate::network::messages::{self, Retained};
 use crate::network::trace::{self, Selector};
@@ -45,7 +45,7 @@ pub(crate) struct Args {
     /// Show only the shortest paths; -pp the longest; -p -pp (or -ppp) both
     #[arg(short = 'p', action = clap::ArgAction::Count)]
     paths: u8,
-    /// Show all stored paths (the default) and the number of dropped ones
+    /// Show all stored paths (the default), and do not shorten them to fit a terminal
     #[arg(short = 'A', long)]
     all_paths: bool,
     /// Show the send time; -tt adds the date and latency; -ttt the full timestamp
@@ -175,8 +175,17 @@ fn show(
     }
     let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
     let style = output::style();
-    let shown = messages.iter().map(|it| text((it, is_remote(it)), paths, detail, &zone, style));
-    output::result(&shown.collect::<String>())
+    let within = |width| -> String {
+        let one = |message| text((message, is_remote(message)), paths, detail, &zone, style, width);
+        messages.iter().map(one).collect()
+    };
+    let width = if args.all_paths { usize::MAX } else { columns::max_width() };
+    let shown = within(width);
+    output::result(&shown)?;
+    if width < usize::MAX && shown != within(usize::MAX) {
+        output::hint("--all-paths shows the paths in full");
+    }
+    Ok(())
 }
 
 /// A line for the message, and under it one for each of its paths.
@@ -193,6 +202,7 @@ fn text(
     detail: Detail,
     zone: &TimeZone,
     style: Style,
+    width: usize,
 ) -> String {
     let mut parts = vec![style.bold(&info.id.to_string())];
     if detail != Detail::None {
@@ -206,7 +216,8 @@ fn text(
     let mut text = parts.join("  ") + "\n";
     for path in paths.select_from(&info.paths) {
         let hops = style.dim(&format!("({})", count(path.hops, "hop")));
-        text.push_str(&format!("    {}  {hops}\n", path_text(path, style)));
+        let room = width.saturating_sub(columns::display_width(&format!("      {hops}")));
+        text.push_str(&format!("    {}  {hops}\n", path_text(path, style, room)));
     }
     let dropped = paths_dropped(info);
     if dropped > 0 {
@@ -223,9 +234,13 @@ fn paths_dropped(info: &MessageInfo) -> u64 {
 }
 
 /// `8 ➜ 9 ➜ 10`; `…` stands where a long path was cut.
-fn path_text(path: &PathInfo, style: Style) -> String {
+fn path_text(path: &PathInfo, style: Style, room: usize) -> String {
     let hop = |node: &Option<NodeId>| node.map_or("…".into(), |node| style.node(node));
-    path.path.iter().map(hop).collect::<Vec<_>>().join(" ➜ ")
+    // A cut stands for several nodes, so a count would be too low.
+    let is_cut = path.path.contains(&None);
+    let gap =
+        |count| if is_cut { "…".into() } else { style.dim(&format!("… {count} more …")) };
+    columns::elided(&path.path.iter().map(hop).collect::<Vec<_>>(), " ➜ ", room, gap)
 }
 
 /// The JSON document.
@@ -409,7 +424,14 @@ mod tests {
     }
 
     fn shown(paths: Paths, detail: Detail) -> String {
-        text((&retained(banana()), false), paths, detail, &TimeZone::UTC, Style::default())
+        text(
+            (&retained(banana()), false),
+            paths,
+            detail,
+            &TimeZone::UTC,
+            Style::default(),
+            usize::MAX,
+        )
     }
 
     #[test]
@@ -431,6 +453,7 @@ mod tests {
                 Detail::None,
                 &TimeZone::UTC,
                 Style::default(),
+                usize::MAX,
             );
             text.lines().last().unwrap().trim().to_owned()
         };

@@ -42,7 +42,7 @@ Create the key file with `gossip new-key`. The first example is the same on ever
 the seeds. The other commands also work with nodes started this way on this machine. Events go to
 stdout, and the log goes to stderr.
 
-On Ctrl-C, the node hands over its own unacknowledged messages, and leaves the network. If it
+On Ctrl-C, the node hands over all messages that it stores, and leaves the network. If it
 cannot and has no --data-dir, it names them and exits with 1.
 
 Each option of this command can be set in the environment: GOSSIP_NODE for the number, GOSSIP_JOIN

@@ -233,7 +233,7 @@ fn of_bounds(Bounds { min, max }: Bounds, nodes: u32, why: NoBounds) -> Error {
             "raise --max-peers by one".into(),
         ),
     };
-    Error { kind, what: format!("cannot give each node {peers}"), why, next, message_ids: vec![] }
+    Error { kind, ..Error::failed(format!("cannot give each node {peers}"), why, next) }
 }
 
 #[cfg(test)]

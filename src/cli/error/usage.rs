@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use std::net::AddrParseError;
 use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 
-use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
 
 use super::Error;
 use crate::cli::help;
@@ -21,7 +21,8 @@ impl Error {
         {
             return None;
         }
-        let root = &help::command();
+        let mut root = help::command();
+        root.build();
         let words: Vec<String> =
             arguments.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
         let at = words.iter().position(|word| root.find_subcommand(word).is_some());
@@ -29,13 +30,13 @@ impl Error {
         let words = at.map_or(&[][..], |at| &words[at + 1..]);
         let rejected = Rejected { error, command, words };
         Some(match error.kind() {
-            K::InvalidSubcommand => rejected.unknown_command(root),
+            K::InvalidSubcommand => rejected.unknown_command(&root),
             K::MissingSubcommand => Self::usage(
                 "no command was given",
                 "options require a command",
                 "`gossip --help` lists all commands; `gossip -V` shows the version",
             ),
-            K::UnknownArgument => rejected.unexpected_argument(),
+            K::UnknownArgument => rejected.unexpected_argument(&root),
             K::InvalidValue | K::ValueValidation => rejected.invalid_value(),
             K::TooManyValues => rejected.unexpected_value(),
             K::MissingRequiredArgument => rejected.missing_argument(),
@@ -103,9 +104,10 @@ impl Rejected<'_> {
             None => "`gossip --help` lists all commands".into(),
         };
         Error::usage(format!("unknown command '{typed}'"), "no command has this name", next)
+            .obvious()
     }
 
-    fn unexpected_argument(&self) -> Error {
+    fn unexpected_argument(&self, root: &Command) -> Error {
         let (typed, name) = (self.context(ContextKind::InvalidArg), self.name());
         let what = format!("unexpected argument '{typed}'");
         if let Some(rest) = typed.strip_prefix('-') {
@@ -113,15 +115,21 @@ impl Rejected<'_> {
                 let why = "negative numbers are not allowed here; a leading dash starts an option";
                 return Error::usage(what, why, format!("remove the dash: {rest}"));
             }
-            let next = match self.context(ContextKind::SuggestedArg).as_str() {
-                "" => self.help(),
-                similar => format!("did you mean {similar}? {}", self.help()),
+            // Clap also suggests hidden options and aliases.
+            let similar = self.context(ContextKind::SuggestedArg);
+            let options = self.command.unwrap_or(root).get_arguments();
+            let mut listed =
+                options.filter(|option| !option.is_hide_set()).filter_map(Arg::get_long);
+            let next = match listed.find(|long| similar.strip_prefix("--") == Some(long)) {
+                Some(long) => format!("did you mean --{long}? {}", self.help()),
+                None => self.example(),
             };
             return Error::usage(
                 format!("unknown or ambiguous option '{typed}'"),
                 format!("it does not match exactly one option of {name}"),
                 next,
-            );
+            )
+            .obvious();
         }
         let next = match (name, self.words) {
             ("send-message", [node, text @ ..]) => {
@@ -144,7 +152,7 @@ impl Rejected<'_> {
             (Some(source), _) => explain(source),
             (None, _) if value.is_empty() => {
                 let what = format!("missing value for '{argument}'");
-                return Error::usage(what, "it requires a value", self.example());
+                return Error::usage(what, "it requires a value", self.example()).obvious();
             }
             (None, Some(values)) => format!("expected one of {values}"),
             (None, None) => "it is not one of the possible values".into(),
@@ -186,10 +194,10 @@ impl Rejected<'_> {
             [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| self.context(kind));
         if argument == other {
             let what = format!("'{argument}' was given more than once");
-            return Error::usage(what, "it cannot be repeated", "remove all but one");
+            return Error::usage(what, "it cannot be repeated", "remove all but one").obvious();
         }
         let what = format!("'{argument}' cannot be used with '{other}'");
-        Error::usage(what, "they are mutually exclusive", "remove one of them")
+        Error::usage(what, "they are mutually exclusive", "remove one of them").obvious()
     }
 }
 
@@ -235,7 +243,7 @@ fn likely(typed: &str, all: &Command, similar: &[String]) -> Option<String> {
     let names = all.get_subcommands().map(Command::get_name).enumerate();
     let (_, best) = names.max_by_key(|(at, name)| (common(name), alike(name), Reverse(*at)))?;
     match common(best) {
-        (0, _) => similar.last().cloned(),
+        (0, _) => Some(all.find_subcommand(similar.last()?)?.get_name().to_owned()),
         _ => Some(best.to_owned()),
     }
 }

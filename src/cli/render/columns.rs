@@ -101,6 +101,27 @@ pub(crate) fn display_width(text: &str) -> usize {
     first.width() + styled.map(UnicodeWidthStr::width).sum::<usize>()
 }
 
+/// Joins items. If they exceed `room`, the `gap` for their count replaces some before the last.
+pub(crate) fn elided(
+    items: &[String],
+    joiner: &str,
+    room: usize,
+    gap: impl Fn(usize) -> String,
+) -> String {
+    let whole = items.join(joiner);
+    let [first, middle @ .., last] = items else { return whole };
+    if middle.is_empty() || display_width(&whole) <= room {
+        return whole;
+    }
+    let mut used = display_width(&[first.as_str(), &gap(middle.len()), last].join(joiner));
+    let fitting = middle.iter().take_while(|item| {
+        used += display_width(item) + display_width(joiner);
+        used <= room
+    });
+    let kept = fitting.count();
+    [items[..=kept].join(joiner).as_str(), &gap(middle.len() - kept), last].join(joiner)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,7 @@
 use gossip_sim::analysis::trace::{Branch, Trace, Tree};
 use gossip_sim::topology::file::Labels;
 
-use super::columns::display_width;
+use super::columns::{display_width, elided};
 use super::time::{TimeZone, span_of_us};
 use super::{Style, escape};
 use crate::network::cluster::Names;
@@ -157,32 +157,12 @@ impl<'a> Drawn<'a> {
 
     /// Formats several nodes on one line, eliding the middle if they do not fit.
     fn listed(&self, nodes: &[usize], joiner: &str, ending: &str, room: usize) -> String {
-        let branches: Vec<&Branch> = nodes.iter().map(|at| &self.tree.branches[*at]).collect();
-        let plain = |branch: &Branch| display_width(&self.node(branch));
-        let joined = display_width(joiner);
-        let ending = (ending, display_width(ending));
-        let whole: usize = branches.iter().map(|branch| plain(branch) + joined).sum();
-        let shown = |branches: &[&Branch]| {
-            branches.iter().map(|branch| self.node(branch)).collect::<Vec<_>>().join(joiner)
-        };
-        let [first, middle @ .., last] = branches.as_slice() else {
-            return shown(&branches) + ending.0;
-        };
-        if self.view.full || middle.is_empty() || whole - joined + ending.1 <= room {
-            return shown(&branches) + ending.0;
-        }
-        // Reserve space for the first node, the last node and the elision.
-        let gap = display_width(&format!("… {} more …", middle.len()));
-        let mut used = plain(first) + plain(last) + gap + 2 * joined + ending.1;
-        let fits = middle.iter().take_while(|branch| {
-            used += plain(branch) + joined;
-            used <= room
-        });
-        let head = 1 + fits.count();
-        let left_out = branches.len() - head - 1;
-        let gap = self.view.style.dim(&format!("… {left_out} more …"));
-        let parts = [shown(&branches[..head]), gap, self.node(last)];
-        parts.join(joiner) + ending.0
+        let nodes: Vec<String> =
+            nodes.iter().map(|at| self.node(&self.tree.branches[*at])).collect();
+        let room =
+            if self.view.full { usize::MAX } else { room.saturating_sub(display_width(ending)) };
+        elided(&nodes, joiner, room, |count| self.view.style.dim(&format!("… {count} more …")))
+            + ending
     }
 
     fn node(&self, branch: &Branch) -> String {
