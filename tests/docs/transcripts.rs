@@ -42,13 +42,21 @@ struct Step {
     output: Vec<String>,
 }
 
-/// Parses a document's `console` blocks.
+/// The pages that a reader follows in order, so that the commands in their `sh` blocks run too.
+const TUTORIALS: [&str; 3] = ["docs/tour.md", "docs/exercises.md", "docs/custom-strategy.md"];
+
+/// Parses a document's `console` blocks, and a tutorial's other commands, which must succeed.
 fn steps(document: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let mut in_transcript = false;
-    for line in document.lines() {
+    let mut in_script = false;
+    for line in read(document).lines() {
         if line.starts_with("```") {
             in_transcript = line == "```console";
+            in_script = line == "```sh" && TUTORIALS.contains(&document);
+        } else if in_script && !line.starts_with("cargo ") {
+            let output = vec!["...".into(), "succeeded".into()];
+            steps.push(Step { command: format!("{line} && echo succeeded"), output });
         } else if in_transcript && let Some(command) = line.strip_prefix("$ ") {
             steps.push(Step { command: command.into(), output: Vec::new() });
         } else if in_transcript && let Some(step) = steps.last_mut() {
@@ -68,7 +76,8 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
         None => (line.to_owned(), false),
     };
     let line = line
-        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"));
+        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"))
+        .replace("--world both", &format!("--world both --ports-origin {origin}"));
     let script = if is_hush {
         line.replacen("gossip", &format!("'{}'", example("hush").display()), 1)
     } else {
@@ -224,7 +233,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
         let (name, file) = block.split_once('\n').unwrap();
         fs::write(lab.directory().join(name), file.split("```").next().unwrap()).unwrap();
     }
-    let steps = steps(&text);
+    let steps = steps(document);
     assert!(steps.len() >= commands_min, "{document} shows {} commands", steps.len());
     let mut needs_sleep = false;
     for Step { command, output } in steps {
@@ -233,6 +242,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
             .iter()
             .any(|verb| command.contains(verb));
         needs_sleep |= DELAYED_EFFECT.iter().any(|verb| command.contains(verb));
+        needs_sleep &= !command.contains("stop-network");
         if is_query && needs_sleep {
             needs_sleep = false;
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
