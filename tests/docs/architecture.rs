@@ -341,13 +341,11 @@ fn only_platform_reads_proc() {
 }
 
 #[test]
-fn only_the_http_server_uses_locks() {
-    let exempt =
-        ["http", "payload_pool.rs", "sync.rs"].map(|path| root().join("node/src").join(path));
+fn pure_modules_use_no_locks() {
     let locks = ["Mutex", "RwLock", "RefCell", "Condvar"];
     let found: Vec<String> = code_sources()
         .iter()
-        .filter(|source| !exempt.iter().any(|path| source.path.starts_with(path)))
+        .filter(|source| source.is_pure())
         .filter(|source| words(&source.code()).any(|word| locks.contains(&word)))
         .map(|source| source.path.display().to_string())
         .collect();
