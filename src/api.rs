@@ -1,7 +1,7 @@
 //! The documents that `--json` prints, and their schema.
 //!
 //! Only types listed in `documents!` can be printed, so the schema is always complete. Their doc
-//! comments become the descriptions in the schema and in `docs/json.md`.
+//! comments become the descriptions in the schema.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;

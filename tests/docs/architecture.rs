@@ -398,11 +398,7 @@ fn no_american_spelling_or_placeholders() {
             found.push(source.path.display().to_string());
         }
     }
-    let in_docs = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let others =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "protocol/README.md", "scripts/README.md"];
-    let documents = in_docs.chain(others.map(|name| root().join(name)));
-    for document in documents.filter(|path| path.extension().is_some_and(|end| end == "md")) {
+    for document in crate::transcripts::documents().iter().map(|name| root().join(name)) {
         if fs::read_to_string(&document).unwrap().to_lowercase().contains(american) {
             found.push(document.display().to_string());
         }

@@ -36,98 +36,19 @@ fn is_deprecated(field: &Value) -> bool {
     field["deprecated"] == true
 }
 
-/// Describes a type in words, such as `list of integer or null`.
-fn describe_type(schema: &Value) -> String {
-    if let Some(name) = ref_name(schema) {
-        return format!("[{name}](#{})", name.to_lowercase());
-    }
-    if let Some(only) = schema.get("const") {
-        return format!("`{only}`");
-    }
-    // Describes the items of a list or map. Parentheses distinguish `list of (integer or null)`
-    // from `list of integer or null`.
-    let describe_nested = |schema: &Value| match describe_type(schema) {
-        text if text.contains(" or ") && !text.starts_with("list of (") => {
-            format!("({text})")
-        }
-        text => text,
-    };
-    let describe_named = |name: &str| match (name, schema.get("prefixItems")) {
-        ("array", Some(items)) => format!("pair of {}", describe_nested(&items[0])),
-        ("array", None) => format!("list of {}", describe_nested(&schema["items"])),
-        ("object", _) => format!("{} by name", describe_nested(&schema["additionalProperties"])),
-        _ => name.to_owned(),
-    };
-    types(schema)
-        .map(describe_named)
-        .chain(alternatives(schema).map(describe_type))
-        .collect::<Vec<_>>()
-        .join(" or ")
-}
-
-/// The first paragraph of a description, without rustdoc syntax.
-fn description(schema: &Value) -> String {
-    let text = schema["description"].as_str().unwrap_or_default().split("\n\n").next().unwrap();
-    let replacements = [
-        ("\n", " "),
-        ("`None`", "`null`"),
-        ("(super::file)", ""),
-        ("[`", "`"),
-        ("`]", "`"),
-        ("|", "\\|"),
-    ];
-    replacements.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
-}
-
-/// The Markdown section for one named type. It has a table of fields for a struct and a table of
-/// alternatives for an enum. A type with neither is described in one line.
-fn section((name, schema): (&String, &Value)) -> String {
-    let field_row = |(name, field): (&String, &Value)| {
-        let is_required =
-            schema["required"].as_array().is_some_and(|all| all.iter().any(|it| it == name));
-        let optional_mark = if is_required || is_deprecated(field) { "" } else { " (optional)" };
-        format!("| `{name}`{optional_mark} | {} | {} |\n", describe_type(field), description(field))
-    };
-    let alternative_row = |alternative: &Value| {
-        let mut fields: Vec<_> = entries(&alternative["properties"]).collect();
-        // List the tag, which is the constant field, first.
-        fields.sort_by_key(|(_, field)| field.get("const").is_none());
-        let fields = fields.iter().map(|(name, field)| {
-            let note = match description(field).trim_end_matches('.') {
-                "" => String::new(),
-                text => format!(" ({text})"),
-            };
-            format!("`{name}`: {}{note}", describe_type(field))
-        });
-        // An alternative without fields is a constant, such as a string.
-        let parts: Vec<String> =
-            fields.chain(alternative.get("const").map(|_| describe_type(alternative))).collect();
-        format!("| {} | {} |\n", parts.join("<br>"), description(alternative))
-    };
-    let tables: [(&str, String); 2] = [
-        (
-            "| Field | Type | Meaning |\n|---|---|---|",
-            entries(&schema["properties"]).map(field_row).collect(),
-        ),
-        ("| One of | Meaning |\n|---|---|", alternatives(schema).map(alternative_row).collect()),
-    ];
-    let tables = tables.iter().filter(|(_, rows)| !rows.is_empty());
-    let tables: String = tables.map(|(head, rows)| format!("\n{head}\n{rows}")).collect();
-    let body =
-        if tables.is_empty() { format!("Type: {}.\n", describe_type(schema)) } else { tables };
-    format!("\n### {name}\n\n{}\n{body}", description(schema))
+fn description(schema: &Value) -> &str {
+    schema["description"].as_str().unwrap_or_default()
 }
 
 #[test]
 fn json_docs_are_up_to_date() {
     let schema = json_schema();
     let document_row = |document: &Value| {
-        format!("| {} | {} |\n", document["title"].as_str().unwrap(), describe_type(document))
+        format!("| {} | `{}` |\n", document["title"].as_str().unwrap(), ref_name(document).unwrap())
     };
     let rows: String = alternatives(&schema).map(document_row).collect();
-    let sections: String = entries(&schema["$defs"]).map(section).collect();
     let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
-    generated::assert_up_to_date("docs/json.md", &format!("{head}\n{rows}\n## Types\n{sections}"));
+    generated::assert_up_to_date("docs/json.md", &format!("{head}\n{rows}"));
 
     // One line per type keeps the file short, and a diff still shows which type changed.
     let schema_line = |(name, value): (&String, &Value)| format!("\"{name}\": {value}");

@@ -20,18 +20,29 @@ fn read(document: &str) -> String {
     fs::read_to_string(root().join(document)).unwrap()
 }
 
-/// The files in `docs`.
+/// The files in `docs` and its folders.
 fn docs_files() -> Vec<PathBuf> {
-    let entries = fs::read_dir(root().join("docs")).unwrap();
-    entries.map(|entry| entry.unwrap().path()).collect()
+    fn files(path: PathBuf) -> Vec<PathBuf> {
+        let Ok(entries) = fs::read_dir(&path) else { return vec![path] };
+        entries.flat_map(|entry| files(entry.unwrap().path())).collect()
+    }
+    files(root().join("docs"))
 }
 
 /// Every document, by its path from the root of the repository.
-fn documents() -> Vec<String> {
+pub(crate) fn documents() -> Vec<String> {
     let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
     let pages = docs_files().into_iter().filter(is_document);
-    let others =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "protocol/README.md", "scripts/README.md"];
+    let others = [
+        "README.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "benches/README.md",
+        "deploy/README.md",
+        "protocol/README.md",
+        "scripts/README.md",
+        "tests/README.md",
+    ];
     let relative = |path: PathBuf| path.strip_prefix(root()).unwrap().to_str().unwrap().to_owned();
     pages.map(relative).chain(others.map(str::to_owned)).collect()
 }
@@ -397,17 +408,17 @@ fn mentioned_paths_exist() {
     }
 }
 
-/// The README must link to every page in `docs`, and some document must use every other file there.
+/// The index must link to every page in `docs`, and some document must use every other file there.
 #[test]
 fn no_orphaned_pages_or_images() {
-    let index = targets(&read("README.md"));
+    let index = targets(&read("docs/README.md"));
     let all: Vec<String> =
         documents().iter().flat_map(|document| targets(&read(document))).collect();
     for path in docs_files() {
-        let name = path.file_name().unwrap().to_str().unwrap();
+        let name = path.strip_prefix(root().join("docs")).unwrap().to_str().unwrap();
         let is_document = name.ends_with(".md");
-        let is_listed = !is_document || index.contains(&format!("docs/{name}"));
-        assert!(is_listed, "README.md does not list {name}");
+        let is_listed = !is_document || name == "README.md" || index.iter().any(|to| to == name);
+        assert!(is_listed, "docs/README.md does not list {name}");
         assert!(
             is_document || all.iter().any(|to| to.ends_with(name)),
             "{name} is not used by any document"
