@@ -1,4 +1,4 @@
-//! The `gossip` program with one more strategy, explained in `docs/custom-strategy.md`.
+//! The `gossip` program with one more strategy, explained in `docs/study/custom-strategy.md`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -4,7 +4,7 @@
 -- hand it to tshark: `tshark -X lua_script:scripts/gossip.lua -r FILE`. It was tried with Wireshark
 -- 3.4, 4.0 and 4.4, whose Lua is 5.2 or 5.4. For root, 4.4 and later run only scripts in the global folder.
 --
--- Read it beside docs/wire-format.md and protocol/src/datagram (header.rs, discovery.rs, frame.rs,
+-- Read it beside docs/internals/wire-format.md and protocol/src/datagram (header.rs, discovery.rs, frame.rs,
 -- extension.rs, transfer.rs). It has their order: how numbers are
 -- written, the parts of frames, the frames, the datagram; then all that Wireshark is told. Each
 -- frame is described once, in the table `frames`; its fields, its bytes and its place in the tree

@@ -7,7 +7,7 @@
 //! - [`gossip_protocol`] is the sans-IO node that both drive.
 //!
 //! To study a broadcast strategy of your own, implement [`strategy::Strategy`] and call
-//! [`main_with`]. `docs/custom-strategy.md` is the tutorial, and `docs/architecture.md` has
+//! [`main_with`]. `docs/study/custom-strategy.md` is the tutorial, and `docs/internals/architecture.md` has
 //! the module map.
 
 mod api;

@@ -1,5 +1,5 @@
 # A cluster as a StatefulSet. It needs a Secret with the key and a default storage class; see
-# docs/deployment.md.
+# docs/operate/deployment.md.
 #
 #   gossip new-key cluster.key
 #   kubectl create secret generic gossip --from-file=cluster.key

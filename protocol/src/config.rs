@@ -1,6 +1,6 @@
 //! Node configuration: identity, limits and timing, with their defaults and validation.
 //!
-//! The tables of `docs/limits.md` are generated from the field docs of [`Limits`] and [`Timing`].
+//! The tables of `docs/reference/limits.md` are generated from the field docs of [`Limits`] and [`Timing`].
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! get back datagrams and events, so the same code runs on UDP, in a simulator and under a fuzzer.
 //! For a ready-made UDP driver, use the `gossip-network-node` crate.
 //!
-//! The repository's `docs/glossary.md` defines terms such as *copy*, *sender* and *stamp*.
+//! The repository's `docs/reference/glossary.md` defines terms such as *copy*, *sender* and *stamp*.
 //!
 //! # Driving a node
 //!

@@ -253,7 +253,7 @@ def roll_without_disks(project: Project) -> None:
     for topic, value in values.items():
         send = f"gossip send-message local --retain --topic {topic} --file - --replicas 2"
         run("docker", "exec", "-i", nodes[0], *send.split(), "--timeout=100s", stdin=value)
-    # The procedure of docs/deployment.md.
+    # The procedure of docs/operate/deployment.md.
     for node in nodes:
         run("docker", "restart", node)
         gossip(node, "check-node", "--caught-up", "--timeout=100s")

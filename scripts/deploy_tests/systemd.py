@@ -64,7 +64,7 @@ Environment=XDG_RUNTIME_DIR=/run/user/1000
 ExecStart=/usr/lib/systemd/systemd --user
 """,
 }
-# An application that sends while it stops, ordered as in docs/deployment.md.
+# An application that sends while it stops, ordered as in docs/operate/deployment.md.
 APPLICATION = """\
 [Unit]
 Requires=gossip.service
@@ -144,7 +144,7 @@ class Host:
 
 
 def start_service(host: Host, key: str) -> None:
-    """The commands of docs/deployment.md."""
+    """The commands of docs/operate/deployment.md."""
     host.write("root", "/tmp/cluster.key", key)
     host.run("root", "systemd-sysusers")
     host.run("root", "install -D -o gossip -m 400 /tmp/cluster.key /etc/gossip/cluster.key")

@@ -3,7 +3,7 @@
 //! The simulator runs the same [`gossip_protocol::Node`] as a real process, including its wire
 //! format, on a virtual clock in one thread. A run depends only on its inputs and seeds.
 //!
-//! The repository's `docs/glossary.md` defines terms such as *copy*, *gap* and *member*.
+//! The repository's `docs/reference/glossary.md` defines terms such as *copy*, *gap* and *member*.
 //!
 //! # Running an experiment
 //!

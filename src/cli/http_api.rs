@@ -1,4 +1,4 @@
-//! The HTTP API of `run-node`: a thin layer over the library's [`Handle`]. See `docs/http-api.md`.
+//! The HTTP API of `run-node`: a thin layer over the library's [`Handle`]. See `docs/embed/http-api.md`.
 //!
 //! This module admits requests and writes responses. [`routes`] says what each route takes and
 //! returns, from which both the checks of its parameters and the OpenAPI document are made.

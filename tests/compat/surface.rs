@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::harness::{Lab, finish};
 
 /// Expected differences from release d697a66. Where that release conflicts with 577b404, the
-/// program follows 577b404: see `docs/upgrading.md`.
+/// program follows 577b404: see `docs/operate/upgrading.md`.
 const D697A66_DIFFERENCES: [&str; 5] = [
     "plot-network: $.format is number, was string",
     "send-message 3 unnamed: exit code 0, was 1",

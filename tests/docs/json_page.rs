@@ -1,4 +1,4 @@
-//! Generates `docs/json.md` and `docs/json.schema.json`, and checks the schema's conventions.
+//! Generates `docs/reference/json.md` and `docs/reference/json.schema.json`, and checks the schema's conventions.
 //!
 //! Both are derived from the program's JSON Schema. Its top-level `anyOf` lists the documents that
 //! commands print, and `$defs` has the named types. A Rust enum appears as a list of alternatives,
@@ -48,7 +48,7 @@ fn json_docs_are_up_to_date() {
     };
     let rows: String = alternatives(&schema).map(document_row).collect();
     let head = "\n## Documents\n\n| Command | Prints |\n|---|---|";
-    generated::assert_up_to_date("docs/json.md", &format!("{head}\n{rows}"));
+    generated::assert_up_to_date("docs/reference/json.md", &format!("{head}\n{rows}"));
 
     // One line per type keeps the file short, and a diff still shows which type changed.
     let schema_line = |(name, value): (&String, &Value)| format!("\"{name}\": {value}");
@@ -56,7 +56,7 @@ fn json_docs_are_up_to_date() {
         entries(&schema).filter(|(name, _)| *name != "$defs").map(schema_line).collect();
     let types: Vec<String> = entries(&schema["$defs"]).map(schema_line).collect();
     let text = format!("{{\n{},\n\"$defs\": {{\n{}\n}}\n}}\n", head.join(",\n"), types.join(",\n"));
-    generated::assert_up_to_date("docs/json.schema.json", &text);
+    generated::assert_up_to_date("docs/reference/json.schema.json", &text);
 }
 
 /// The JSON type of a field's non-null values. It follows references, counts integers as numbers,
@@ -75,7 +75,7 @@ fn json_type<'a>(definitions: &'a Value, schema: &'a Value) -> &'a str {
 fn field_names_have_one_type() {
     let definitions = &json_schema()["$defs"];
     let mut types_by_field: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    // `docs/json.md` exempts these two types, whose keys name metrics and parameters.
+    // `docs/reference/json.md` exempts these two types, whose keys name metrics and parameters.
     let exempt = ["Figures", "Topology"];
     for (_, schema) in entries(definitions).filter(|(name, _)| !exempt.contains(&name.as_str())) {
         let variants = alternatives(schema).chain([schema]);

@@ -1,4 +1,4 @@
-//! Generates the reference tables of `docs/limits.md` from `Limits` and `Timing`.
+//! Generates the reference tables of `docs/reference/limits.md` from `Limits` and `Timing`.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ fn timings() -> Vec<Setting> {
         default: format_value(&json!(NodeOptions::default().discovery_time)),
         counter: None,
         description:
-            "How long [a new cluster waits](delivery.md#the-wait-of-a-new-cluster) for running \
+            "How long [a new cluster waits](../embed/delivery.md#the-wait-of-a-new-cluster) for running \
                       members to find it. At most 1h."
                 .into(),
     });
@@ -124,7 +124,7 @@ fn tables_are_up_to_date() {
         limits.iter().map(limit_row).collect::<String>(),
         timing.iter().map(timing_row).collect::<String>(),
     );
-    generated::assert_up_to_date("docs/limits.md", &tables);
+    generated::assert_up_to_date("docs/reference/limits.md", &tables);
 }
 
 #[test]

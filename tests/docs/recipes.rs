@@ -1,8 +1,8 @@
-//! Runs the scripts in `docs/recipes.md`.
+//! Runs the scripts in `docs/learn/recipes.md`.
 
 use crate::harness::{Lab, finish, namespace, path_to_program};
 
-const RECIPES: &str = include_str!("../../docs/recipes.md");
+const RECIPES: &str = include_str!("../../docs/learn/recipes.md");
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]

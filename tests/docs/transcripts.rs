@@ -54,7 +54,8 @@ struct Step {
 }
 
 /// The pages that a reader follows in order, so that the commands in their `sh` blocks run too.
-const TUTORIALS: [&str; 3] = ["docs/tour.md", "docs/exercises.md", "docs/custom-strategy.md"];
+const TUTORIALS: [&str; 3] =
+    ["docs/learn/tour.md", "docs/learn/exercises.md", "docs/study/custom-strategy.md"];
 
 /// Parses a document's `console` blocks, and a tutorial's other commands, which must succeed.
 fn steps(document: &str) -> Vec<Step> {
@@ -290,54 +291,54 @@ fn readme_transcripts() {
 
 #[test]
 fn tour_transcripts() {
-    check_transcripts("docs/tour.md", 40);
+    check_transcripts("docs/learn/tour.md", 40);
 }
 
 #[test]
 fn deployment_transcripts() {
-    check_transcripts("docs/deployment.md", 1);
+    check_transcripts("docs/operate/deployment.md", 1);
 }
 
 #[test]
 fn topologies_transcripts() {
-    check_transcripts("docs/topologies.md", 1);
+    check_transcripts("docs/study/topologies.md", 1);
 }
 
 #[test]
 fn simulator_transcripts() {
-    check_transcripts("docs/simulator.md", 4);
+    check_transcripts("docs/study/simulator.md", 4);
 }
 
 #[test]
 fn workloads_transcripts() {
-    check_transcripts("docs/workloads.md", 1);
+    check_transcripts("docs/study/workloads.md", 1);
 }
 
 #[test]
 fn experiments_transcripts() {
-    check_transcripts("docs/experiments.md", 6);
+    check_transcripts("docs/study/experiments.md", 6);
 }
 
 #[test]
 fn aggregation_transcripts() {
-    check_transcripts("docs/aggregation.md", 6);
+    check_transcripts("docs/study/aggregation.md", 6);
 }
 
 #[test]
 fn exercises_transcripts() {
-    check_transcripts("docs/exercises.md", 22);
+    check_transcripts("docs/learn/exercises.md", 22);
 }
 
 #[test]
 fn custom_strategy_transcripts() {
-    check_transcripts("docs/custom-strategy.md", 6);
+    check_transcripts("docs/study/custom-strategy.md", 6);
 }
 
 #[test]
 fn tutorial_includes_hush_example() {
     let example = read("examples/hush.rs");
     assert!(example.lines().count() < 80);
-    assert!(read("docs/custom-strategy.md").contains(&format!("```rust\n{example}```")));
+    assert!(read("docs/study/custom-strategy.md").contains(&format!("```rust\n{example}```")));
 }
 
 #[test]
@@ -429,7 +430,9 @@ fn no_orphaned_pages_or_images() {
 /// `scripts/pictures` inserts sample output between two HTML comments. Each sample must be there.
 #[test]
 fn generated_samples_are_present() {
-    for (document, name) in [("docs/tour.md", "trace"), ("docs/wireshark.md", "dissected")] {
+    for (document, name) in
+        [("docs/learn/tour.md", "trace"), ("docs/learn/wireshark.md", "dissected")]
+    {
         let text = read(document);
         let (_, from) = text.split_once(&format!("<!-- {name} -->\n```text\n")).unwrap();
         let (shown, _) = from.split_once(&format!("```\n<!-- /{name} -->")).unwrap();
@@ -439,7 +442,7 @@ fn generated_samples_are_present() {
 
 #[test]
 fn control_protocol_version_is_documented() {
-    let document = include_str!("../../docs/wire-format.md");
+    let document = include_str!("../../docs/internals/wire-format.md");
     let (_, section) = document.split_once("## Control port").unwrap();
     let version = gossip_node::control::VERSION.to_string();
     assert!(section.split(|c: char| !c.is_ascii_digit()).any(|it| it == version), "{version}");

@@ -1,4 +1,4 @@
-//! Black-box tests of the wire format against `docs/wire-format.md`.
+//! Black-box tests of the wire format against `docs/internals/wire-format.md`.
 //!
 //! The tests encode and decode datagrams from that document alone, without the crate's codec. A
 //! format change therefore fails here even if the encoder and decoder agree on it.
@@ -28,7 +28,7 @@ pub(crate) mod reference_codec;
 
 use reference_codec::{LAUNCH, Session, hex, key, varint};
 
-const DOCUMENT: &str = include_str!("../../docs/wire-format.md");
+const DOCUMENT: &str = include_str!("../../docs/internals/wire-format.md");
 /// For tests that run without and with encryption.
 const MODES: [Encryption; 2] = [Encryption::Off, Encryption::Required];
 

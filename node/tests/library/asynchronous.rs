@@ -88,7 +88,7 @@ async fn neither_a_wait_nor_the_last_drop_blocks() {
     second.shutdown().await.unwrap();
 }
 
-/// The recipe of docs/library.md.
+/// The recipe of docs/embed/library.md.
 #[tokio::test]
 async fn subscription_reports_a_partition() -> Result<(), Error> {
     let [a, b] = pair().await;

@@ -5,7 +5,7 @@
 //! message.
 //!
 //! Varints are those of bincode 2: one byte up to 250, or `fb`, `fc` or `fd` followed by 2, 4 or 8
-//! little-endian bytes. Lists and strings have a varint length prefix. `docs/wire-format.md` shows
+//! little-endian bytes. Lists and strings have a varint length prefix. `docs/internals/wire-format.md` shows
 //! complete datagrams, which tests check against this code.
 
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The contents of a cursor file, as described in `docs/following.md`.
+//! The contents of a cursor file, as described in `docs/embed/following.md`.
 
 use std::collections::BTreeSet;
 

@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn every_column_is_a_metric_and_is_documented() {
-        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/experiments.md");
+        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/study/experiments.md");
         let docs = std::fs::read_to_string(docs).unwrap();
         for column in columns() {
             assert!(metric(column.metric).is_some(), "{column:?}");

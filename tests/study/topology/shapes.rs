@@ -300,10 +300,10 @@ mod seeds {
     }
 }
 
-/// `docs/topologies.md` lists the same topologies and parameters as the help.
+/// `docs/study/topologies.md` lists the same topologies and parameters as the help.
 #[test]
 fn docs_describe_every_topology() {
-    let document = include_str!("../../../docs/topologies.md");
+    let document = include_str!("../../../docs/study/topologies.md");
     // Skip the rows of the document's other table, which lists options.
     let is_topology = |line: &&str| line.starts_with("| `") && !line.starts_with("| `--");
     let rows: Vec<&str> = document.lines().filter(is_topology).collect();

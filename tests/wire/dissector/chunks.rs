@@ -1,7 +1,7 @@
 //! The dissector's output for the frames that carry large messages.
 //!
 //! These are the extension kinds 3 (copy), 4 (announce), 5 (fetch), 6 (fetch reply), 7 (chunk),
-//! 8 (ping) and 9 (ack) of `docs/wire-format.md`. Kind 0 lists capabilities, and kind 1 is a query.
+//! 8 (ping) and 9 (ack) of `docs/internals/wire-format.md`. Kind 0 lists capabilities, and kind 1 is a query.
 //! In the frames below, `08 01 01` is the id of message 8.1.
 
 use super::examples::datagram;

@@ -1,4 +1,4 @@
-//! The dissector's output for the examples in `docs/wire-format.md`.
+//! The dissector's output for the examples in `docs/internals/wire-format.md`.
 //!
 //! Frames are written in hexadecimal, and their first byte is their kind. `09` (unlink) has no
 //! fields, so it serves wherever any valid frame will do. Message 8.1 is node 8's first message,

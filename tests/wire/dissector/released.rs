@@ -5,7 +5,7 @@
 //!
 //! - `fields.txt`: every field that the dissectors of d697a66 and 577b404 registered.
 //! - `wire1.pcap`: a ring of three d697a66 nodes starts, spreads "banana" from node 1, and stops.
-//! - `wire1-golden.txt`: the golden frames of d697a66's `docs/wire-format.md`, then eight that add
+//! - `wire1-golden.txt`: the golden frames of d697a66's `docs/internals/wire-format.md`, then eight that add
 //!   optional fields, IPv6 and large numbers. Each datagram, without its tag, is followed by the
 //!   values that d697a66's dissector reported for it, written as display filters.
 

@@ -21,7 +21,7 @@ use crate::harness::{Lab, TEST_TIMEOUT, finish, signal, wait_for};
 const NODES: u64 = 8;
 /// The number of links in a 3-regular graph of `NODES` nodes.
 const LINKS: u64 = NODES * 3 / 2;
-/// The test provokes the frame kinds below this number. `docs/wire-format.md` lists the kinds.
+/// The test provokes the frame kinds below this number. `docs/internals/wire-format.md` lists the kinds.
 const FRAME_KIND_COUNT: u32 = 17;
 
 /// The numbers of the frame kinds that the test names.

@@ -1,7 +1,7 @@
 //! Advertised addresses, and seed polls: a node sends a seed a `discover` datagram, and the seed
 //! replies with an `identity`.
 //!
-//! The node under test is node 9. `datagram(name)` returns an example from `docs/wire-format.md`.
+//! The node under test is node 9. `datagram(name)` returns an example from `docs/internals/wire-format.md`.
 
 use super::examples_shown::datagram;
 use super::*;

@@ -1,4 +1,4 @@
-//! Checks that the document, `docs/wire-format.md`, shows the same bytes that the tests use.
+//! Checks that the document, `docs/internals/wire-format.md`, shows the same bytes that the tests use.
 
 use super::*;
 
@@ -11,7 +11,7 @@ pub(super) fn is_documented(what: &str) -> bool {
 #[test]
 fn document_shows_every_example() {
     for frame in ALL {
-        assert!(is_documented(frame), "docs/wire-format.md does not show {frame}");
+        assert!(is_documented(frame), "docs/internals/wire-format.md does not show {frame}");
     }
 }
 

@@ -1,5 +1,5 @@
 //! The peer's end of a key exchange with the node under test. It uses the Noise library `snow`,
-//! configured from `docs/wire-format.md` alone.
+//! configured from `docs/internals/wire-format.md` alone.
 
 use gossip_protocol::testing::snow::params::{CipherChoice, DHChoice, HashChoice};
 use gossip_protocol::testing::snow::resolvers::{
@@ -17,7 +17,10 @@ const TAG_BYTES: usize = 16;
 
 /// Asserts that the document shows `text`, and returns `text`.
 pub(super) fn documented(text: &str) -> &str {
-    assert!(examples_shown::is_documented(text), "docs/wire-format.md does not show {text}");
+    assert!(
+        examples_shown::is_documented(text),
+        "docs/internals/wire-format.md does not show {text}"
+    );
     text
 }
 

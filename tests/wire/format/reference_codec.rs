@@ -1,6 +1,6 @@
 //! An independent encoder and decoder of datagrams, written from the document alone.
 //!
-//! The document is `docs/wire-format.md`. Every datagram starts with the magic `67c5`, the version
+//! The document is `docs/internals/wire-format.md`. Every datagram starts with the magic `67c5`, the version
 //! `02` and a form: `00` for a hello, `01` for a welcome, `02` for an opening, `03` in a session
 //! and `06` if encrypted.
 

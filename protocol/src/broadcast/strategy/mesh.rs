@@ -10,7 +10,7 @@
 //!
 //! To *graft* a link is to add it to the mesh, and to *prune* it is to remove it. An *announcement*
 //! names messages by id, and a node requests those that it lacks. Coverage is probabilistic;
-//! docs/strategies.md lists the differences from the specification.
+//! docs/study/strategies.md lists the differences from the specification.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
