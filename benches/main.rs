@@ -1,6 +1,6 @@
 //! Benchmarks `gossip` against a bare UDP forwarder on the same topologies.
 //!
-//! `scripts/bench` builds and runs it, and `docs/reference/bench.md` describes each measurement. Absolute
+//! `scripts/bench` builds and runs it, and `benches/README.md` describes each measurement. Absolute
 //! times are unreliable on a shared machine, so the two alternate round by round and are compared
 //! by ratio. This is a binary rather than a bench target because it measures the release build.
 //!
