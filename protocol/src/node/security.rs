@@ -26,8 +26,8 @@ impl Node {
         let Effects { config, sessions, .. } = &mut self.fx;
         // `scrubbed` zeroes the stack afterwards, so the key derivation leaves no secret there.
         let ring = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
-            let entropy = keyring::seed_entropy(&mut entropy, &config.start.nonce);
-            Box::new(Keyring::new(security, &config.key, entropy))
+            let entropy = || keyring::seed_entropy(&mut entropy, &config.start.nonce);
+            Keyring::new(security, &config.key, entropy)
         });
         sessions.set_keyring(config, ring);
         Ok(())
@@ -65,8 +65,8 @@ impl Node {
         let Effects { config, sessions, .. } = &mut self.fx;
         sessions.keyring.get_or_insert_with(|| {
             // Without encryption, the entropy is never used.
-            let entropy = keyring::seed_entropy(&mut [0; 32], &config.start.nonce);
-            Box::new(Keyring::new(&Security::default(), &config.key, entropy))
+            let entropy = || keyring::seed_entropy(&mut [0; 32], &config.start.nonce);
+            Keyring::new(&Security::default(), &config.key, entropy)
         })
     }
 

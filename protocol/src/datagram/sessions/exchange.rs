@@ -351,7 +351,7 @@ mod tests {
     impl End {
         fn new(entropy: u8) -> Self {
             let security = Security { encryption: Encryption::Transitional, ..Security::default() };
-            let ring = Keyring::new(&security, &KEY.0, Wiped(Key([entropy; 32])));
+            let ring = *Keyring::new(&security, &KEY.0, || Wiped(Key([entropy; 32])));
             Self { exchange: Exchange::default(), ring, rtt: RoundTrip::default() }
         }
 

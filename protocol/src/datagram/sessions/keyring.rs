@@ -48,16 +48,26 @@ pub(super) fn derive(context: &str, parts: &[&[u8]]) -> Wiped {
 
 impl Keyring {
     /// Creates a keyring that contains only `key`.
-    pub(crate) fn new(security: &Security, key: &Key, entropy: Wiped) -> Self {
-        let mut ring = Self {
+    ///
+    /// It is on the heap before any secret is derived. A later move would also copy its padding and
+    /// the unused bytes of each `None`, which can hold whatever a derivation left on the stack.
+    pub(crate) fn new(
+        security: &Security,
+        key: &Key,
+        entropy: impl FnOnce() -> Wiped,
+    ) -> Box<Self> {
+        let mut ring = Box::new(Self {
             security: security.clone(),
             keys: Vec::new(),
             last_serial: KeySerial::default(),
-            entropy,
+            entropy: Wiped(Key([0; 32])),
             key_error: None,
             key_exchanges: 0,
             dropped_clear: 0,
-        };
+        });
+        // Keeps the optimiser from postponing that move.
+        std::hint::black_box(&mut *ring);
+        ring.entropy = entropy();
         ring.keys = vec![ring.bind(key, KeySerial::default())];
         ring
     }
