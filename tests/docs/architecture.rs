@@ -341,13 +341,11 @@ fn only_platform_reads_proc() {
 }
 
 #[test]
-fn only_the_http_server_uses_locks() {
-    let exempt =
-        ["http", "payload_pool.rs", "sync.rs"].map(|path| root().join("node/src").join(path));
+fn pure_modules_use_no_locks() {
     let locks = ["Mutex", "RwLock", "RefCell", "Condvar"];
     let found: Vec<String> = code_sources()
         .iter()
-        .filter(|source| !exempt.iter().any(|path| source.path.starts_with(path)))
+        .filter(|source| source.is_pure())
         .filter(|source| words(&source.code()).any(|word| locks.contains(&word)))
         .map(|source| source.path.display().to_string())
         .collect();
@@ -400,11 +398,7 @@ fn no_american_spelling_or_placeholders() {
             found.push(source.path.display().to_string());
         }
     }
-    let in_docs = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let others =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "protocol/README.md", "scripts/README.md"];
-    let documents = in_docs.chain(others.map(|name| root().join(name)));
-    for document in documents.filter(|path| path.extension().is_some_and(|end| end == "md")) {
+    for document in crate::transcripts::documents().iter().map(|name| root().join(name)) {
         if fs::read_to_string(&document).unwrap().to_lowercase().contains(american) {
             found.push(document.display().to_string());
         }

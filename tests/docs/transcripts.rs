@@ -20,18 +20,29 @@ fn read(document: &str) -> String {
     fs::read_to_string(root().join(document)).unwrap()
 }
 
-/// The files in `docs`.
+/// The files in `docs` and its folders.
 fn docs_files() -> Vec<PathBuf> {
-    let entries = fs::read_dir(root().join("docs")).unwrap();
-    entries.map(|entry| entry.unwrap().path()).collect()
+    fn files(path: PathBuf) -> Vec<PathBuf> {
+        let Ok(entries) = fs::read_dir(&path) else { return vec![path] };
+        entries.flat_map(|entry| files(entry.unwrap().path())).collect()
+    }
+    files(root().join("docs"))
 }
 
 /// Every document, by its path from the root of the repository.
-fn documents() -> Vec<String> {
+pub(crate) fn documents() -> Vec<String> {
     let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
     let pages = docs_files().into_iter().filter(is_document);
-    let others =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "protocol/README.md", "scripts/README.md"];
+    let others = [
+        "README.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "benches/README.md",
+        "deploy/README.md",
+        "protocol/README.md",
+        "scripts/README.md",
+        "tests/README.md",
+    ];
     let relative = |path: PathBuf| path.strip_prefix(root()).unwrap().to_str().unwrap().to_owned();
     pages.map(relative).chain(others.map(str::to_owned)).collect()
 }
@@ -42,13 +53,22 @@ struct Step {
     output: Vec<String>,
 }
 
-/// Parses a document's `console` blocks.
+/// The pages that a reader follows in order, so that the commands in their `sh` blocks run too.
+const TUTORIALS: [&str; 3] =
+    ["docs/learn/tour.md", "docs/learn/exercises.md", "docs/study/custom-strategy.md"];
+
+/// Parses a document's `console` blocks, and a tutorial's other commands, which must succeed.
 fn steps(document: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let mut in_transcript = false;
-    for line in document.lines() {
+    let mut in_script = false;
+    for line in read(document).lines() {
         if line.starts_with("```") {
             in_transcript = line == "```console";
+            in_script = line == "```sh" && TUTORIALS.contains(&document);
+        } else if in_script && !line.starts_with("cargo ") {
+            let output = vec!["...".into(), "succeeded".into()];
+            steps.push(Step { command: format!("{line} && echo succeeded"), output });
         } else if in_transcript && let Some(command) = line.strip_prefix("$ ") {
             steps.push(Step { command: command.into(), output: Vec::new() });
         } else if in_transcript && let Some(step) = steps.last_mut() {
@@ -68,7 +88,8 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
         None => (line.to_owned(), false),
     };
     let line = line
-        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"));
+        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"))
+        .replace("--world both", &format!("--world both --ports-origin {origin}"));
     let script = if is_hush {
         line.replacen("gossip", &format!("'{}'", example("hush").display()), 1)
     } else {
@@ -224,7 +245,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
         let (name, file) = block.split_once('\n').unwrap();
         fs::write(lab.directory().join(name), file.split("```").next().unwrap()).unwrap();
     }
-    let steps = steps(&text);
+    let steps = steps(document);
     assert!(steps.len() >= commands_min, "{document} shows {} commands", steps.len());
     let mut needs_sleep = false;
     for Step { command, output } in steps {
@@ -233,6 +254,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
             .iter()
             .any(|verb| command.contains(verb));
         needs_sleep |= DELAYED_EFFECT.iter().any(|verb| command.contains(verb));
+        needs_sleep &= !command.contains("stop-network");
         if is_query && needs_sleep {
             needs_sleep = false;
             assert!(command.starts_with("sleep "), "{document} has to wait before `{command}`");
@@ -269,54 +291,54 @@ fn readme_transcripts() {
 
 #[test]
 fn tour_transcripts() {
-    check_transcripts("docs/tour.md", 40);
+    check_transcripts("docs/learn/tour.md", 40);
 }
 
 #[test]
 fn deployment_transcripts() {
-    check_transcripts("docs/deployment.md", 1);
+    check_transcripts("docs/operate/deployment.md", 1);
 }
 
 #[test]
 fn topologies_transcripts() {
-    check_transcripts("docs/topologies.md", 1);
+    check_transcripts("docs/study/topologies.md", 1);
 }
 
 #[test]
 fn simulator_transcripts() {
-    check_transcripts("docs/simulator.md", 4);
+    check_transcripts("docs/study/simulator.md", 4);
 }
 
 #[test]
 fn workloads_transcripts() {
-    check_transcripts("docs/workloads.md", 1);
+    check_transcripts("docs/study/workloads.md", 1);
 }
 
 #[test]
 fn experiments_transcripts() {
-    check_transcripts("docs/experiments.md", 6);
+    check_transcripts("docs/study/experiments.md", 6);
 }
 
 #[test]
 fn aggregation_transcripts() {
-    check_transcripts("docs/aggregation.md", 6);
+    check_transcripts("docs/study/aggregation.md", 6);
 }
 
 #[test]
 fn exercises_transcripts() {
-    check_transcripts("docs/exercises.md", 22);
+    check_transcripts("docs/learn/exercises.md", 22);
 }
 
 #[test]
 fn custom_strategy_transcripts() {
-    check_transcripts("docs/custom-strategy.md", 6);
+    check_transcripts("docs/study/custom-strategy.md", 6);
 }
 
 #[test]
 fn tutorial_includes_hush_example() {
     let example = read("examples/hush.rs");
     assert!(example.lines().count() < 80);
-    assert!(read("docs/custom-strategy.md").contains(&format!("```rust\n{example}```")));
+    assert!(read("docs/study/custom-strategy.md").contains(&format!("```rust\n{example}```")));
 }
 
 #[test]
@@ -387,17 +409,17 @@ fn mentioned_paths_exist() {
     }
 }
 
-/// The README must link to every page in `docs`, and some document must use every other file there.
+/// The index must link to every page in `docs`, and some document must use every other file there.
 #[test]
 fn no_orphaned_pages_or_images() {
-    let index = targets(&read("README.md"));
+    let index = targets(&read("docs/README.md"));
     let all: Vec<String> =
         documents().iter().flat_map(|document| targets(&read(document))).collect();
     for path in docs_files() {
-        let name = path.file_name().unwrap().to_str().unwrap();
+        let name = path.strip_prefix(root().join("docs")).unwrap().to_str().unwrap();
         let is_document = name.ends_with(".md");
-        let is_listed = !is_document || index.contains(&format!("docs/{name}"));
-        assert!(is_listed, "README.md does not list {name}");
+        let is_listed = !is_document || name == "README.md" || index.iter().any(|to| to == name);
+        assert!(is_listed, "docs/README.md does not list {name}");
         assert!(
             is_document || all.iter().any(|to| to.ends_with(name)),
             "{name} is not used by any document"
@@ -408,7 +430,9 @@ fn no_orphaned_pages_or_images() {
 /// `scripts/pictures` inserts sample output between two HTML comments. Each sample must be there.
 #[test]
 fn generated_samples_are_present() {
-    for (document, name) in [("docs/tour.md", "trace"), ("docs/wireshark.md", "dissected")] {
+    for (document, name) in
+        [("docs/learn/tour.md", "trace"), ("docs/learn/wireshark.md", "dissected")]
+    {
         let text = read(document);
         let (_, from) = text.split_once(&format!("<!-- {name} -->\n```text\n")).unwrap();
         let (shown, _) = from.split_once(&format!("```\n<!-- /{name} -->")).unwrap();
@@ -418,7 +442,7 @@ fn generated_samples_are_present() {
 
 #[test]
 fn control_protocol_version_is_documented() {
-    let document = include_str!("../../docs/wire-format.md");
+    let document = include_str!("../../docs/internals/wire-format.md");
     let (_, section) = document.split_once("## Control port").unwrap();
     let version = gossip_node::control::VERSION.to_string();
     assert!(section.split(|c: char| !c.is_ascii_digit()).any(|it| it == version), "{version}");
