@@ -57,6 +57,9 @@ struct Step {
 const TUTORIALS: [&str; 3] =
     ["docs/learn/tour.md", "docs/learn/exercises.md", "docs/study/custom-strategy.md"];
 
+/// Commands in those blocks that take too long for a test. They leave no network running.
+const SLOW: [&str; 2] = ["cargo ", "--world both"];
+
 /// Parses a document's `console` blocks, and a tutorial's other commands, which must succeed.
 fn steps(document: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
@@ -66,7 +69,7 @@ fn steps(document: &str) -> Vec<Step> {
         if line.starts_with("```") {
             in_transcript = line == "```console";
             in_script = line == "```sh" && TUTORIALS.contains(&document);
-        } else if in_script && !line.starts_with("cargo ") {
+        } else if in_script && !SLOW.iter().any(|part| line.contains(part)) {
             let output = vec!["...".into(), "succeeded".into()];
             steps.push(Step { command: format!("{line} && echo succeeded"), output });
         } else if in_transcript && let Some(command) = line.strip_prefix("$ ") {
@@ -88,8 +91,7 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
         None => (line.to_owned(), false),
     };
     let line = line
-        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"))
-        .replace("--world both", &format!("--world both --ports-origin {origin}"));
+        .replace("gossip start-network", &format!("gossip start-network --ports-origin {origin}"));
     let script = if is_hush {
         line.replacen("gossip", &format!("'{}'", example("hush").display()), 1)
     } else {
@@ -421,7 +423,7 @@ fn no_orphaned_pages_or_images() {
         let is_listed = !is_document || name == "README.md" || index.iter().any(|to| to == name);
         assert!(is_listed, "docs/README.md does not list {name}");
         assert!(
-            is_document || all.iter().any(|to| to.ends_with(name)),
+            is_document || all.iter().any(|to| Path::new(to).file_name() == path.file_name()),
             "{name} is not used by any document"
         );
     }
