@@ -130,7 +130,9 @@ export class Pane {
     const bound = (since = 0) => (model.missedAt.datagrams >= since ? "≥ " : "");
     const { have, repaired, nodes, fraction, isExact } = model.coverage(id, time);
     show("coverage", `${isExact ? "" : "≥ "}${percent(fraction)}, ${have} of ${nodes}`, repaired > 0 ? `${repaired} by repair` : "");
-    const round = roundLength(model.strategy(sent ?? time) ?? "");
+    // The rounds of different strategies cannot be added up.
+    const strategies = model.strategiesOf(id, time);
+    const round = roundLength(strategies.length === 1 ? strategies[0] : "");
     const end = Math.min(time, fraction === 1 ? model.receipts(id, time)[have - 1].at : model.activeUntil);
     const requests = model.isReported ? 0 : model.requestCount(sent ?? time, time);
     show("round", plain(Math.ceil((end - (sent ?? end)) / round)) + (fraction === 1 ? ", done" : ""), requests > 0 ? counted(requests, "request") : "");

@@ -207,3 +207,9 @@ fn one_short_rtt_does_not_shrink_the_window() {
 fn distant_seeds_are_polled_one_at_a_time() {
     run(1_798_692_782_291, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// Neighbours said that messages were coming, and then refused them as forgotten, again and again.
+#[test]
+fn forgotten_messages_are_not_promised() {
+    run(1_798_693_884_058, &[&ALL, &BUSY[..7]].concat());
+}

@@ -172,7 +172,7 @@ impl Broadcast {
         let onward = match step {
             SearchStep::Sought(ids) => SearchStep::Sought(self.answer(fx, from, ids)),
             SearchStep::Held(ids) | SearchStep::Coming(ids) => {
-                let lacking = self.lacking(ids);
+                let mut lacking = self.lacking(ids);
                 lacking.iter().for_each(|range| self.store.ledger.on_supplied(*range));
                 if matches!(step, SearchStep::Held(_)) {
                     let mut wanted = lacking.clone();
@@ -180,6 +180,7 @@ impl Broadcast {
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
                     self.recovery.repair.request(fx, &self.store, &self.links, from);
                 }
+                lacking.retain(|range| self.can_promise(range));
                 SearchStep::Coming(lacking)
             }
             SearchStep::Overdue(heads) => SearchStep::Overdue(self.mark_overdue(fx, heads)),
@@ -198,6 +199,11 @@ impl Broadcast {
             && self.store.ledger.stalled_since(range.origin).is_some_and(is_moving)
     }
 
+    /// A node refuses the messages that it has forgotten, so nobody may wait for them to come its way.
+    fn can_promise(&self, range: &IdRange) -> bool {
+        !self.store.ledger.may_have_forgotten(range.origin)
+    }
+
     fn lacking(&self, ids: &[IdRange]) -> Vec<IdRange> {
         one_packet(ids.iter().map(|range| self.store.known().missing_in(*range)))
     }
@@ -213,7 +219,7 @@ impl Broadcast {
         let (mut coming, mut onward) = (Vec::new(), Vec::new());
         for range in self.lacking(&sought) {
             let offered = self.first_offered(fx, range);
-            coming.extend(offered);
+            coming.extend(offered.filter(|ids| self.can_promise(ids)));
             let more =
                 offered.map_or(Some(range.more), |ids| (ids.first - range.first).checked_sub(1));
             onward.extend(more.map(|more| IdRange { more, ..range }));
