@@ -48,8 +48,9 @@ impl Simulation {
             };
             self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
         };
-        let neighbours = self.neighbours(member.id.0).into_iter();
-        let peers = neighbours.filter_map(|peer| self.members.get(peer as usize - 1));
+        let neighbours = self.neighbours(member.id.0);
+        // A member may run under another's number.
+        let peers = self.members.iter().filter(|peer| neighbours.contains(&peer.number.0));
         // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
         let (fresh, others): (Vec<_>, Vec<_>) =
             peers.partition(|peer| peer.node.as_ref().is_some_and(|node| !node.knows_stamps()));

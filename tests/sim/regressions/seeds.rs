@@ -6,7 +6,7 @@
 use gossip_sim::hostile::plan::draw::hazards::{ALL, BUSY};
 
 use crate::hazards::Hazard;
-use crate::run;
+use crate::{plan, run};
 
 /// The first ten hazards, except `hosts`.
 fn on_loopback() -> Vec<Hazard> {
@@ -212,4 +212,18 @@ fn distant_seeds_are_polled_one_at_a_time() {
 #[test]
 fn forgotten_messages_are_not_promised() {
     run(1_798_693_884_058, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// The tree's first RTT sample shortened the gap timeout, which ended before the search had begun.
+#[test]
+fn falling_strategy_delay_leaves_time_to_search() {
+    let mut plan = plan::random(1_798_695_005_652, &[&ALL, &BUSY[..7]].concat());
+    plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
+    plan.run_traced().1.unwrap();
+}
+
+/// A node caught up with a neighbour that had the number of a node in another partition.
+#[test]
+fn neighbour_under_a_taken_number_vouches() {
+    run(1_798_695_005_510, &[&ALL, &BUSY[..7]].concat());
 }

@@ -41,7 +41,7 @@ impl Broadcast {
         let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
         let rtt = rtts.max().unwrap_or_default();
         let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
-        timeout.saturating_add(self.strategy.max_delay())
+        timeout.saturating_add(self.strategy_delay(fx))
     }
 
     pub(super) fn retention_age(&self) -> Option<Duration> {

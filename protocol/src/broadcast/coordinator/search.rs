@@ -46,6 +46,8 @@ const TOKENS_MAX: usize = 1_024;
 pub(super) struct Search {
     /// When the node last looked for its own awaited messages.
     searched_at: Monotonic,
+    /// That time, plus the strategy's delay as it was then.
+    strategy_until: Monotonic,
     /// The first round since the node last had a live neighbour.
     pub(super) isolated_since: Option<Monotonic>,
     questions: Flooded,
@@ -100,16 +102,23 @@ impl Broadcast {
     pub(super) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
         let first = self.store.ledger.waiting_since()?;
         let searched_at = self.search.as_ref().map_or(Monotonic(0), |search| search.searched_at);
-        Some(searched_at.max(first) + self.round(self.gap_timeout(fx)))
+        Some(searched_at.max(first) + self.round(fx))
     }
 
-    fn round(&self, timeout: Duration) -> Duration {
-        timeout.saturating_sub(self.strategy.max_delay()) / ROUNDS
+    fn round(&self, fx: &Effects) -> Duration {
+        self.gap_timeout(fx).saturating_sub(self.strategy_delay(fx)) / ROUNDS
+    }
+
+    /// The time that the strategy gets before a search. It falls no faster than time passes, or a
+    /// lower RTT could end a wait before the node has asked anyone.
+    pub(super) fn strategy_delay(&self, fx: &Effects) -> Duration {
+        let earlier = self.search.as_ref().map(|search| search.strategy_until.since(fx.now));
+        self.strategy.max_delay().max(earlier.unwrap_or_default())
     }
 
     fn repeat_after(&self, fx: &Effects) -> Duration {
         let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
-        self.round(self.gap_timeout(fx)).min(REPEAT_AFTER_MAX.max(rtt / 2))
+        self.round(fx).min(REPEAT_AFTER_MAX.max(rtt / 2))
     }
 
     /// Runs a round if it is due, and gives up on the messages that have timed out.
@@ -117,7 +126,7 @@ impl Broadcast {
         let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
-        let round = self.round(timeout);
+        let round = self.round(fx);
         let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
         let awaits_neighbour = self.links.alive().next().is_none() && {
             let since = self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
@@ -131,8 +140,10 @@ impl Broadcast {
     /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
     fn search_awaited(&mut self, fx: &mut Effects, round: Duration, could_ask: bool) {
         // The strategy gets its own time to deliver a message first.
-        let mut timed = self.store.ledger.timed_ranges(fx.now - round - self.strategy.max_delay());
-        self.search.get_or_insert_default().searched_at = fx.now;
+        let delay = self.strategy_delay(fx);
+        let mut timed = self.store.ledger.timed_ranges(fx.now - round - delay);
+        let search = self.search.get_or_insert_default();
+        (search.searched_at, search.strategy_until) = (fx.now, fx.now + delay);
         timed.retain(|range| {
             let offered =
                 self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids));
