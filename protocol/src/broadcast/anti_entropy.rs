@@ -83,6 +83,8 @@ pub(crate) struct AntiEntropy {
 struct Comparison {
     /// The difference between the checksums that the last listing has dealt with.
     agreed: Checksum,
+    /// The ledger's count of relistings. `agreed` does not cover the ids of later ones.
+    relistings: u64,
     listing: Option<Listing>,
     /// Whether messages that a listing found may still be on their way.
     is_fetching: bool,
@@ -323,6 +325,10 @@ impl AntiEntropy {
         }
         let comparison = self.comparisons.entry(from).or_default();
         comparison.is_fetching &= cx.repair.is_fetching_from(from) || cx.repair.is_waiting();
+        if comparison.listing.is_none() && comparison.relistings != cx.store.ledger.relistings() {
+            comparison.relistings = cx.store.ledger.relistings();
+            comparison.agreed = Checksum::default();
+        }
         let Comparison { agreed, listing, .. } = *comparison;
         cx.fx.counters.summaries_differing += u64::from(difference != agreed);
         if cx.repair.is_fetching_from(from) {

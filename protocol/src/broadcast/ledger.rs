@@ -99,6 +99,7 @@ impl Ledger {
     /// Records messages that are stored from `slot` on, and whose highest stamp is `stamp`. Either
     /// all of them are unknown, or all are gone.
     pub(crate) fn insert(&mut self, now: Monotonic, ids: IdRange, slot: Slot, stamp: u64) {
+        self.count_relisting(ids.origin);
         let (was_known, given_up) = self.learn(now, ids, |entry| {
             let was_known = entry.known.contains(ids.first);
             entry.add_known(ids, stamp);

@@ -13,6 +13,12 @@ fn on_loopback() -> Vec<Hazard> {
     ALL.into_iter().take(10).filter(|hazard| hazard.name != "hosts").collect()
 }
 
+fn run_on_trees(seed: u64) {
+    let mut plan = plan::random(seed, &[&ALL, &BUSY[..7]].concat());
+    plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
+    plan.run_traced().1.unwrap();
+}
+
 /// The dead neighbours of a dead node were asked for links in turn, for ever.
 #[test]
 fn unanswered_stand_ins_are_not_asked_in_a_cycle() {
@@ -217,13 +223,17 @@ fn forgotten_messages_are_not_promised() {
 /// The tree's first RTT sample shortened the gap timeout, which ended before the search had begun.
 #[test]
 fn falling_strategy_delay_leaves_time_to_search() {
-    let mut plan = plan::random(1_798_695_005_652, &[&ALL, &BUSY[..7]].concat());
-    plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
-    plan.run_traced().1.unwrap();
+    run_on_trees(1_798_695_005_652);
 }
 
 /// A node caught up with a neighbour that had the number of a node in another partition.
 #[test]
 fn neighbour_under_a_taken_number_vouches() {
     run(1_798_695_005_510, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// Two neighbours got the same late message, and never compared its sender's evicted ids.
+#[test]
+fn sender_that_is_listed_again_is_compared_again() {
+    run_on_trees(1_798_697_473_119);
 }

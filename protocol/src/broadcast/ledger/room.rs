@@ -26,6 +26,8 @@ pub(super) struct Room {
     forgotten: u64,
     /// The number of senders after the last scan.
     scanned_len: usize,
+    /// How often a stored message has put an unlisted sender's gone ids back on the list.
+    relistings: u64,
 }
 
 impl Ledger {
@@ -107,6 +109,21 @@ impl Ledger {
         self.known().between(first, end).filter(move |range| {
             self.entry(range.origin).is_some_and(|it| !it.is_idle() || it.gone_version > unlisted)
         })
+    }
+
+    /// Call this before a message of the sender is stored.
+    pub(super) fn count_relisting(&mut self, origin: Origin) {
+        if let Some(room) = &mut self.room
+            && let Some(entry) = self.entries.get(origin)
+        {
+            let is_unlisted = entry.is_idle() && entry.gone_version <= room.unlisted;
+            room.relistings += u64::from(is_unlisted && !entry.known.ranges().is_empty());
+        }
+    }
+
+    /// Returns a number that changes when ids are listed again, which the checksum does not show.
+    pub(crate) fn relistings(&self) -> u64 {
+        self.room.as_ref().map_or(0, |room| room.relistings)
     }
 
     /// Returns whether this node or another has stopped listing a sender.
