@@ -212,7 +212,9 @@ mod tests {
         file.save_after(&after(1), || Err(Errno::INVAL)).unwrap();
         file.save_after(&after(2), || Err(Errno::IO)).unwrap_err();
         file.save_after(&after(2), || Ok(())).unwrap_err();
-        drop(file);
+        // Dropping it is not enough while the child process of another test shares the descriptor.
+        let CursorFile { _lock: lock, .. } = &file;
+        lock.unlock().unwrap();
         assert_eq!(CursorFile::open(&path, &Topics::default()).unwrap().1, Some(after(1)));
     }
 
