@@ -284,6 +284,9 @@ impl Broadcast {
 
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        for range in ids.iter().filter(|range| range.last().is_some()) {
+            self.store.ledger.on_supplied(*range);
+        }
         // The peer repeats its probe for what is left out.
         let is_coming =
             |range: &IdRange| self.strategy.handlers.is_coming(range.origin, from.link, fx.now);

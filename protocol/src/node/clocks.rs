@@ -160,7 +160,8 @@ impl Node {
         if peer.due > fx.now {
             return;
         }
-        peer.due = fx.now + RETRY_INTERVAL;
+        let rtt = fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default();
+        peer.due = fx.now + RETRY_INTERVAL + rtt;
         let is_far_ahead = broadcast.stamps.lead(fx.now()).is_some_and(|it| it > CLOCK_TOLERANCE);
         match fx.sessions.supports(link.node, CLOCKS) {
             None => fx.send(link.node, &fx.capability_probe()),
@@ -189,9 +190,11 @@ impl Node {
         {
             let ClockReading { wall, asked_at, .. } = reading;
             let previous = peer.sample.replace(Sample { wall, asked_at, replied_at: fx.now });
-            if asked_at >= clocks.jumped_at {
-                // Stagger each peer's second request over the interval, so that later ones do not
-                // coincide. Link ids are mostly consecutive.
+            let previous = previous.filter(|sample| sample.asked_at >= clocks.jumped_at);
+            let answers_retry = previous.is_some_and(|sample| sample.replied_at > asked_at);
+            if asked_at >= clocks.jumped_at && !answers_retry {
+                // After a start or a jump, stagger the next requests over the interval, so that later
+                // ones do not coincide. Link ids are mostly consecutive.
                 let rank = 1 + peer.link.0 as usize % peer_count;
                 let fraction =
                     if previous.is_none() { rank as f64 / peer_count as f64 } else { 1.0 };

@@ -14,7 +14,9 @@ use crate::harness::{Lab, signal};
 fn start_partitioned(lab: &Lab, options: &str) -> (NodeProcess, NodeProcess, String) {
     let second = start(lab, 2, "2");
     let first = start(lab, 1, &format!("1 --peer 2@{} {options}", addr(lab, 2)));
-    lab.ok("send-message 1 shared");
+    // A message from before the link may arrive by repair, which is not acknowledged.
+    lab.until("list-peers 1", |it| it["peers"][0]["state"] == "alive");
+    lab.ok("send-message 1 shared --replicas 1");
     lab.until_messages(2, 1);
     // Wait for the acknowledgement, so that node 1 knows that this message is shared.
     lab.until("list-peers 1", |it| it["peers"][0]["in_flight"] == 0);

@@ -237,3 +237,15 @@ fn neighbour_under_a_taken_number_vouches() {
 fn sender_that_is_listed_again_is_compared_again() {
     run_on_trees(1_798_697_473_119);
 }
+
+/// The holder had evicted a message, and its refusals were lost while the requests backed off.
+#[test]
+fn unanswered_offer_lapses() {
+    run(1_798_698_575_476, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// With an RTT above 1 s, all clocks were compared twice, and at the same time in each minute.
+#[test]
+fn distant_clocks_are_compared_in_turn() {
+    run(1_798_698_575_699, &[&ALL, &BUSY[..7]].concat());
+}

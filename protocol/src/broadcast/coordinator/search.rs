@@ -33,6 +33,9 @@ const TIMEOUTS_MAX: u32 = 60;
 const STALL_MIN: Duration = Duration::from_secs(300);
 /// A message that the strategy expects from one peer is fetched from any after this long.
 const LEFT_TO_STRATEGY_MAX: Duration = Duration::from_secs(4);
+/// After this many unanswered requests, a neighbour may have evicted what it offered. Requests back
+/// off, so a search finds that out sooner.
+const UNANSWERED_MAX: u8 = 3;
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -163,13 +166,16 @@ impl Broadcast {
     /// Returns the first ids in `range` that a live peer has offered or is sending.
     fn first_offered(&self, fx: &Effects, range: IdRange) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
-        let is_live = |node| match self.links.to(node) {
+        let can_ask =
+            |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
+        let is_trusted = |node, unanswered| match self.links.to(node) {
+            Some(_) if unanswered > UNANSWERED_MAX && can_ask(node) => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
         let downloads = self.downloads.as_ref();
-        let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_live));
-        let offered = self.recovery.repair.first_offered(&self.store, range, is_live);
+        let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_trusted));
+        let offered = self.recovery.repair.first_offered(&self.store, range, is_trusted);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 

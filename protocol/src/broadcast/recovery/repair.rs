@@ -108,20 +108,23 @@ impl Repair {
         offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
 
-    /// Returns the first ids in `range` that a live peer has offered, requested or not.
+    /// Returns the first ids in `range` that a trusted peer has offered, requested or not. `is_trusted`
+    /// takes the peer and the number of unanswered requests.
     pub(in crate::broadcast) fn first_offered(
         &self,
         store: &Store,
         range: IdRange,
-        is_live: impl Fn(NodeId) -> bool,
+        is_trusted: impl Fn(NodeId, u8) -> bool,
     ) -> Option<IdRange> {
         let mut wanted = self.wanted.range(range.first_id()..=range.last_id()?);
         // A request is not repeated during the download, so it no longer shows who has the message.
-        let wanted = wanted.find(|(id, wanted)| is_live(wanted.asked) && !store.is_arriving(**id));
+        let wanted = wanted.find(|(id, wanted)| {
+            is_trusted(wanted.asked, wanted.attempts) && !store.is_arriving(**id)
+        });
         let sources = self
             .sources
             .iter()
-            .filter(|(node, source)| !source.offers.is_empty() && is_live(**node));
+            .filter(|(node, source)| !source.offers.is_empty() && is_trusted(**node, 0));
         let offered =
             sources.filter_map(|(_, source)| source.offers.ids().common_with(range).next());
         offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
