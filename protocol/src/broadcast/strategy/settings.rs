@@ -62,7 +62,9 @@ impl<'a> Settings<'a> {
         Self { mode: Mode::Reading(parameters), values, phase, about: "" }
     }
 
-    /// Says in a few words what the next parameter means, for the help and the playground.
+    /// Says in a few words what the next parameter means, for the help and the playground. Not a
+    /// stable API.
+    #[doc(hidden)]
     pub fn about(&mut self, meaning: &'static str) -> &mut Self {
         self.about = meaning;
         self
