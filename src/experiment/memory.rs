@@ -1,6 +1,6 @@
 //! Estimates of the memory that a simulated run needs, and that results need.
 
-use gossip_protocol::{PartnerChoice, StrategyChoice};
+use gossip_protocol::{Limits, PartnerChoice, PeerAddr, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
 
@@ -101,7 +101,10 @@ fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
     };
     let node = NODE_BYTES + messages * MESSAGE_BYTES + own + incomplete + incomplete / 8;
     let members = if workload.node_options.member_table == Some(true) { nodes.into() } else { 0 };
-    shared + u64::from(nodes).saturating_mul(node + members * MEMBER_BYTES)
+    // `NODE_BYTES` includes a sample of the default size.
+    let addresses = workload.limits.sample_max.min(nodes as usize);
+    let sample = addresses.saturating_sub(Limits::default().sample_max) * size_of::<PeerAddr>();
+    shared + u64::from(nodes).saturating_mul(node + sample as u64 + members * MEMBER_BYTES)
 }
 
 /// Roughly how many large messages spread at once. Each takes about log₂ n hops, and each hop two

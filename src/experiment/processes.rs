@@ -45,6 +45,8 @@ const PORTS: std::ops::Range<u16> = 21_000..31_000;
 const PORTS_STEP: usize = 1_000;
 /// The prefix of these networks' names. The id of the process that started them follows.
 const NAME_PREFIX: &str = "study-of-process-";
+/// How long the strategy `mesh` takes to form its mesh.
+const MESH_TIME: Duration = Duration::from_secs(1);
 /// How often nodes are polled for activity.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -253,9 +255,11 @@ impl<'a> Network<'a> {
 
     /// Runs idle for `--settle`, applies the link faults, and lets neighbours measure their RTTs.
     fn settle(&mut self, experiment: &Experiment) -> Result<(), Error> {
-        if !self.workload.settle.is_zero() {
+        let is_mesh = experiment.spreading.strategy.name() == "mesh";
+        let idle_time = self.workload.settle.max(if is_mesh { MESH_TIME } else { Duration::ZERO });
+        if !idle_time.is_zero() {
             self.set_links(experiment.latency, Vec::new())?;
-            self.observer.sleep(self.workload.settle);
+            self.observer.sleep(idle_time);
         }
         self.set_links(experiment.latency, vec![everywhere(experiment.effect)])?;
         self.observer.sleep(self.quiet_period(experiment));

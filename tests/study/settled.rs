@@ -115,3 +115,35 @@ fn filling_member_tables_is_not_measured() {
     });
     assert!(by_default < 2 * late, "{by_default} and {late}");
 }
+
+/// A mesh of about 7 links has a redundancy of 5. Nodes that graft all at once get 10 links.
+#[test]
+fn mesh_stays_near_its_degree() {
+    for start in [
+        "--strategy mesh",
+        "--strategy mesh --settle 20s",
+        "--strategy mesh:heartbeat=60s",
+        "--strategy mesh:heartbeat=100ms --round-phase aligned",
+    ] {
+        let json = Lab::new().json(&format!("simulate random 20 -n 200 --seed 1 {start}"));
+        let redundancy = json["relative_message_redundancy"].as_f64().unwrap();
+        assert!((4.5..6.0).contains(&redundancy), "{start}: {redundancy}");
+    }
+}
+
+#[test]
+fn message_does_not_wait_for_the_mesh_to_form() {
+    let command = "simulate random 20 -n 200 --seed 1 --repair off -m 2 --interval 200ms";
+    let json = Lab::new().json(&format!("{command} --set-strategy mesh --at 100ms"));
+    let time = json["spreads"][1]["time_to_us"]["p100"].as_u64();
+    assert!(time.is_some_and(|micros| micros < 10_000), "{}", json["spreads"]);
+}
+
+#[test]
+fn first_samples_follow_their_limit() {
+    let command = "simulate random 3 -n 300 --kill 95% --repair off -m 10 --interval 30s \
+                   --time-limit 400s --seed 1 --seeds 5 --limit sample-max";
+    let [small, large] =
+        [16, 64].map(|size| coverage(&Lab::new().json(&format!("{command}={size}"))));
+    assert!(small < 0.7 && large > 0.8, "{small} and {large}");
+}

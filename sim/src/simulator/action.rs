@@ -21,9 +21,6 @@ use super::member::Member;
 use super::{Event, Life, Simulation, log_event, member_tables, nanos};
 use crate::topology::{self, Bounds};
 
-/// The number of random peer addresses that a node knows at its start, as in the launcher.
-const SAMPLE_SIZE: usize = 16;
-
 /// An operation on a simulation. Nodes are identified by number.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
@@ -205,7 +202,6 @@ impl Simulation {
         let wall = member.now(self.at).wall;
         let incarnation =
             incarnation.unwrap_or_else(|| fresh_incarnation(wall, saved_incarnation, &nonce));
-        let sample = topology::sample(nodes, node, SAMPLE_SIZE, member.sample_seed);
         (member.number, member.incarnation) = (number, incarnation);
         if number != member.id {
             self.numbers_taken.push((member.id, number));
@@ -224,6 +220,7 @@ impl Simulation {
         let is_launched = self.at == 0 && incarnation == 1 && node <= self.initial_nodes;
         let security = self.security.get(&node);
         let limits = Arc::clone(self.limit_overrides.get(&node).unwrap_or(&self.config.limits));
+        let sample = topology::sample(nodes, node, limits.sample_max, member.sample_seed);
         member.message_bytes_max = limits.message_bytes_max();
         if self.applications.is_some() {
             self.checker.observed.on_start(self.at, member.id, &limits);

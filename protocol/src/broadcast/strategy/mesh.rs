@@ -68,6 +68,8 @@ pub(super) fn factory() -> Factory {
             ),
             large: settings.about("how large payloads travel").choice("large", LARGE),
             declines: Declines::default(),
+            has_started: false,
+            forms_at: None,
             members: BTreeSet::new(),
             pruned: BTreeMap::new(),
             recent: VecDeque::from([Vec::new()]),
@@ -76,6 +78,9 @@ pub(super) fn factory() -> Factory {
     })
 }
 
+/// A node with more links than `degree` first grafts at a random time within this. If all nodes
+/// grafted at once, each would add its neighbours' grafts to its own, and have nearly twice `degree`.
+const FORMS_WITHIN: Duration = Duration::from_secs(1);
 /// The number of heartbeats for which a message is announced (`mcache_gossip`).
 const ANNOUNCED_FOR: usize = 3;
 /// The number of heartbeats for which a pruned link is not grafted (the prune backoff of one
@@ -95,6 +100,9 @@ struct Mesh {
     heartbeats: Rounds,
     large: Large,
     declines: Declines,
+    has_started: bool,
+    /// When the node first grafts, while it waits for that; see [`FORMS_WITHIN`].
+    forms_at: Option<Monotonic>,
     /// The links that get copies.
     members: BTreeSet<LinkId>,
     /// Pruned links, and when each may be grafted again.
@@ -117,10 +125,27 @@ impl Mesh {
         new
     }
 
+    /// Grafts or prunes links if the mesh is outside its bounds.
+    fn resize(&mut self, cx: &mut Context<'_>) {
+        self.members.retain(|link| cx.has_link(*link));
+        if self.members.len() < self.low {
+            for link in self.graft(cx) {
+                cx.signal_list(link, SignalKind::GRAFT, &[]);
+            }
+        } else if self.members.len() > self.high {
+            let excess = self.members.len() - self.degree;
+            for link in cx.rng().sample(self.members.iter().copied(), excess) {
+                self.prune(link, cx.now().monotonic);
+                cx.signal_list(link, SignalKind::PRUNE, &[]);
+            }
+        }
+    }
+
     fn relay(&mut self, cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
         let id = message.id();
-        // Build the mesh now if it has no link, as when a message comes before the first heartbeat.
-        if !cx.links().any(|link| self.members.contains(&link)) {
+        // A message does not wait for the mesh to form, or for a heartbeat to replace its last link.
+        let is_unformed = self.forms_at.take().is_some() && self.members.len() < self.low;
+        if is_unformed || !cx.links().any(|link| self.members.contains(&link)) {
             for link in self.graft(cx) {
                 cx.signal(link, SignalKind::GRAFT, id);
             }
@@ -209,31 +234,32 @@ impl Strategy for Mesh {
 
     fn on_timer(&mut self, cx: &mut Context<'_>) {
         self.declines.send_due(cx);
+        let now = cx.now().monotonic;
+        if !self.has_started && cx.links().len() > self.degree {
+            self.forms_at = Some(now + cx.rng().duration_below(FORMS_WITHIN));
+        }
+        self.has_started = true;
+        if self.forms_at.take_if(|at| *at <= now).is_some() {
+            self.resize(cx);
+        }
         if !self.heartbeats.begin(cx) {
             return;
         }
         self.declines.on_heartbeat();
-        let now = cx.now().monotonic;
         self.requested.clear();
         self.pruned.retain(|_, until| *until > now);
-        self.members.retain(|link| cx.has_link(*link));
-        if self.members.len() < self.low {
-            for link in self.graft(cx) {
-                cx.signal_list(link, SignalKind::GRAFT, &[]);
-            }
-        } else if self.members.len() > self.high {
-            let excess = self.members.len() - self.degree;
-            for link in cx.rng().sample(self.members.iter().copied(), excess) {
-                self.prune(link, now);
-                cx.signal_list(link, SignalKind::PRUNE, &[]);
-            }
+        if self.forms_at.is_none() {
+            self.resize(cx);
         }
         self.announce(cx);
         self.heartbeats.repeat(cx);
     }
 
     fn deadline(&self) -> Option<Monotonic> {
-        [self.heartbeats.deadline(), self.declines.deadline()].into_iter().flatten().min()
+        [self.heartbeats.deadline(), self.declines.deadline(), self.forms_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn is_spreading(&self) -> bool {
