@@ -63,7 +63,8 @@ pub(crate) fn reassembly_bytes_max(limits: &Limits) -> usize {
 
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
-    by_id: BTreeMap<MessageId, Download>,
+    /// Boxed, because the map moves its values with each removal.
+    by_id: BTreeMap<MessageId, Box<Download>>,
     /// The downloads that wait for memory, oldest first.
     waiting: VecDeque<MessageId>,
     peers: BTreeMap<NodeId, Supplier>,
@@ -104,7 +105,7 @@ impl Downloads {
     }
 
     pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
-        self.by_id.get_mut(&id)
+        self.by_id.get_mut(&id).map(Box::as_mut)
     }
 
     /// Returns the first message in `range` whose download can be expected to end. `is_trusted` takes
@@ -178,8 +179,10 @@ impl Downloads {
             self.waiting.push_back(id);
             self.may_start = true;
         }
-        let download =
-            self.by_id.entry(id).or_insert_with(|| Download::new(fx.now, from.node, manifest));
+        let download = self
+            .by_id
+            .entry(id)
+            .or_insert_with(|| Download::new(fx.now, from.node, manifest).into());
         download.add_source(from.node, copy.is_some());
         // Make the peer that sent this copy the owner of a waiting download if it uses less memory
         // than the current owner, so that the download does not wait behind a stalled peer's
@@ -229,7 +232,7 @@ impl Downloads {
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let index = self.waiting.iter().position(|id| {
-            let Download { owner, manifest, .. } = &self.by_id[id];
+            let Download { owner, manifest, .. } = &*self.by_id[id];
             if blocked_owners.contains(owner) {
                 return false;
             }
@@ -281,7 +284,7 @@ impl Downloads {
     fn request_if_idle(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let is_idle =
             |it: &Download| it.body.is_some() && it.request.is_none() && !it.has_all_chunks();
-        if self.by_id.get(&id).is_some_and(is_idle)
+        if self.by_id.get(&id).is_some_and(|download| is_idle(download))
             && let Some(source) = self.fastest_source(id, None)
         {
             self.request(fx, links, id, source);
@@ -379,7 +382,7 @@ impl Downloads {
         fx: &mut Effects,
         links: &Links,
         id: MessageId,
-    ) -> Option<Download> {
+    ) -> Option<Box<Download>> {
         let download =
             self.by_id.get_mut(&id).filter(|it| it.has_all_chunks() && !it.copies.is_empty())?;
         let supplier = download.request.as_ref().map(|request| request.node);
@@ -411,7 +414,7 @@ impl Downloads {
     }
 
     /// Forgets a message, and frees its memory.
-    pub(super) fn remove(&mut self, id: MessageId) -> Option<Download> {
+    pub(super) fn remove(&mut self, id: MessageId) -> Option<Box<Download>> {
         let download = self.by_id.remove(&id)?;
         for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
             used.messages -= 1;
@@ -471,9 +474,8 @@ impl Downloads {
 
     /// Drops a stalled download, and the waiting ones that only the same peer has announced.
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
-        let Some(download @ &Download { owner, stalled_at, .. }) = self.by_id.get(&id) else {
-            return;
-        };
+        let Some(download) = self.by_id.get(&id) else { return };
+        let Download { owner, stalled_at, .. } = **download;
         if self.abandoned.len() == DOWNLOADS_MAX {
             self.abandoned.pop_front();
         }

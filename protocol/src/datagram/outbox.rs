@@ -383,13 +383,16 @@ impl Outbox {
         manifest: Manifest,
         config: &Config,
     ) -> (Encoded, bool) {
-        let mut path = rumor.path.to_vec();
+        let mut path = std::mem::take(&mut self.path_scratch);
+        rumor.path.clone_into(&mut path);
         path::push(&mut path, config.node);
         let path_bytes_max = COPY_PATH_BYTES_MAX - rumor.annotation_cost();
         let was_cut = path::cut(&mut path, config.limits.path_nodes_max, path_bytes_max);
         let hops = rumor.hops.saturating_add(1);
         let rumor = Rumor { hops, path: &path, payload: &[], ..*rumor };
-        (self.encode_transfer(&TransferFrame::Copy { rumor, manifest }), was_cut)
+        let frame = self.encode_transfer(&TransferFrame::Copy { rumor, manifest });
+        self.path_scratch = path;
+        (frame, was_cut)
     }
 
     /// Like [`Outbox::encode`], for a transfer frame.

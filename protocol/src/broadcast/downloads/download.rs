@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use smallvec::SmallVec;
+
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::datagram::annotation::Annotation;
 use crate::datagram::frame::Rumor;
@@ -21,7 +23,7 @@ pub(in crate::broadcast) struct Download {
     pub(in crate::broadcast) manifest: Manifest,
     /// The peer whose quota this download uses: usually the first to announce the message.
     pub(super) owner: NodeId,
-    pub(super) sources: Vec<Source>,
+    pub(super) sources: SmallVec<[Source; 2]>,
     /// The copies that arrived. They take effect once the payload is complete.
     pub(in crate::broadcast) copies: Vec<PendingCopy>,
     /// `None` while the download waits for memory.
@@ -53,7 +55,7 @@ pub(in crate::broadcast) struct PendingCopy {
     arrived: Monotonic,
     /// The fixed-size fields of the copy. Its slices are empty; the next two fields own that data.
     fields: Rumor<'static>,
-    path: Box<[u8]>,
+    path: SmallVec<[u8; 16]>,
     annotation: Box<[u8]>,
 }
 
@@ -148,7 +150,7 @@ impl Download {
         Self {
             manifest,
             owner,
-            sources: Vec::new(),
+            sources: SmallVec::new(),
             copies: Vec::new(),
             body: None,
             request: None,

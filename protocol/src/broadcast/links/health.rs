@@ -11,7 +11,7 @@
 //! A *probe* asks the neighbour whether it has messages that it has not acknowledged. The neighbour
 //! returns each timestamp in an *echo*.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::config::Timing;
@@ -49,8 +49,8 @@ pub(super) fn default_ping_after(timing: &Timing) -> Duration {
 /// most links never need a probe.
 #[derive(Debug, Default)]
 pub(crate) struct LinkHealth {
-    /// The messages that were probed for, by the time of their retry.
-    retries: BTreeSet<(Monotonic, MessageId)>,
+    /// The messages that were probed for, by the time of their retry. No list is empty.
+    retries: BTreeMap<Monotonic, VecDeque<MessageId>>,
     /// When the outstanding probe was sent or last retried.
     probed_at: Monotonic,
     /// When any probe was last sent, even one for other messages.
@@ -102,7 +102,9 @@ impl LinkHealth {
         let wait = wait.max(self.unanswered.max(stalled) / RETRY_DIVISOR).min(timing.ack_retry_max);
         // The answer cannot arrive sooner than one RTT, plus an eighth as a margin.
         let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
-        self.retries.extend(ids.iter().map(|id| (now + wait, *id)));
+        if !ids.is_empty() {
+            self.retries.entry(now + wait).or_default().extend(ids);
+        }
         if is_retry {
             // Count the time since the last probe as unanswered, but at most two waits, because
             // this node itself may have been paused.
@@ -181,19 +183,30 @@ impl LinkHealth {
         default_ping_after(timing).saturating_sub(excess)
     }
 
-    /// Returns the messages that have a retry scheduled. The latest come first, because they are
-    /// the likeliest to be still in flight.
-    pub(crate) fn probed(&self) -> impl Iterator<Item = MessageId> {
-        self.retries.iter().rev().map(|(_, id)| *id)
+    /// Returns whether a message with a scheduled retry is in flight. Drops the others that it meets,
+    /// so that none is examined twice.
+    pub(crate) fn has_probed(&mut self, is_in_flight: impl Fn(MessageId) -> bool) -> bool {
+        while let Some(mut latest) = self.retries.last_entry() {
+            if let Some(index) = latest.get().iter().rposition(|id| is_in_flight(*id)) {
+                latest.get_mut().truncate(index + 1);
+                return true;
+            }
+            latest.remove();
+        }
+        false
     }
 
     pub(super) fn next_retry(&self) -> Option<Monotonic> {
-        self.retries.first().map(|(at, _)| *at)
+        self.retries.keys().next().copied()
     }
 
     /// Dequeues a message whose retry is due by `until`.
     pub(super) fn take_retry(&mut self, until: Monotonic) -> Option<MessageId> {
-        self.next_retry().filter(|at| *at <= until)?;
-        self.retries.pop_first().map(|(_, id)| id)
+        let mut first = self.retries.first_entry().filter(|first| *first.key() <= until)?;
+        let id = first.get_mut().pop_front();
+        if first.get().is_empty() {
+            first.remove();
+        }
+        id
     }
 }

@@ -327,16 +327,17 @@ pub(super) fn on_answer(fx: &Effects, store: &mut Store, links: &mut Links, from
 
 /// Returns when the oldest message in flight on `link` was sent, or `None` if there is none or if
 /// any message in flight has been probed for.
-fn oldest_unprobed(store: &Store, links: &Links, link: LinkId) -> Option<Monotonic> {
-    let in_flight = Some(&links.get(link)?.in_flight).filter(|in_flight| in_flight.messages > 0)?;
+fn oldest_unprobed(store: &Store, links: &mut Links, link: LinkId) -> Option<Monotonic> {
+    let in_flight = Some(&mut links.get_mut(link)?.in_flight).filter(|it| it.messages > 0)?;
     let is_in_flight = |record: Option<&Record>| record.is_some_and(|it| it.awaits_ack_from(link));
-    let mut probed = in_flight.health.iter().flat_map(|health| health.probed());
-    if probed.any(|id| is_in_flight(store.get(id))) {
+    if in_flight.health.as_mut().is_some_and(|it| it.has_probed(|id| is_in_flight(store.get(id)))) {
         return None;
     }
-    in_flight
-        .pending
-        .iter()
-        .find(|(_, slot)| is_in_flight(store.at(*slot)))
-        .map(|(sent_at, _)| *sent_at)
+    while let Some(&(sent_at, slot)) = in_flight.pending.front() {
+        if is_in_flight(store.at(slot)) {
+            return Some(sent_at);
+        }
+        in_flight.pending.pop_front();
+    }
+    None
 }

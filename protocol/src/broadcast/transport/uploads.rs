@@ -52,38 +52,43 @@ struct Upload {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Uploads(VecDeque<Upload>);
+pub(super) struct Uploads {
+    list: VecDeque<Upload>,
+    /// This many at the front only await acknowledgements. In a stream, that is nearly all.
+    sent: usize,
+}
 
 impl Uploads {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.list.is_empty()
     }
 
     pub(super) fn has_bulk(&self) -> bool {
-        self.0
-            .iter()
+        self.list
+            .range(self.sent..)
             .any(|upload| upload.unsent.len() as usize > WHOLE_BYTES_MAX.div_ceil(CHUNK_BYTES))
     }
 
     pub(super) fn contains(&self, id: MessageId) -> bool {
-        self.0.iter().any(|upload| upload.id == id)
+        self.list.iter().any(|upload| upload.id == id)
     }
 
     /// Records a request. Returns whether it is new, or `None` if there are too many.
     pub(super) fn request(&mut self, now: Monotonic, id: MessageId, set: ChunkSet) -> Option<bool> {
-        if let Some(upload) = self.0.iter_mut().find(|upload| upload.id == id) {
+        if let Some(upload) = self.list.iter_mut().find(|upload| upload.id == id) {
             // A repeated request can only remove chunks. Those that it names and that are not in
             // `unsent` are in flight.
             upload.unsent.intersect(&set);
             upload.ignores_cancel = upload.is_pushed;
             return Some(false);
         }
-        if self.0.len() >= UPLOADS_MAX {
+        if self.list.len() >= UPLOADS_MAX {
             return None;
         }
         let order = now + DELAY_PER_CHUNK * set.len();
-        let index = self.0.partition_point(|upload| upload.order <= order);
-        self.0.insert(
+        let index = self.list.partition_point(|upload| upload.order <= order);
+        self.sent = self.sent.min(index);
+        self.list.insert(
             index,
             Upload { id, order, unsent: set, packets: 0, is_pushed: false, ignores_cancel: false },
         );
@@ -94,7 +99,7 @@ impl Uploads {
     pub(super) fn push(&mut self, now: Monotonic, id: MessageId, count: u32) {
         if self.request(now, id, ChunkSet::of(count, &[ChunkRange { first: 0, count }]))
             == Some(true)
-            && let Some(upload) = self.0.iter_mut().rfind(|upload| upload.id == id)
+            && let Some(upload) = self.list.iter_mut().rfind(|upload| upload.id == id)
         {
             upload.is_pushed = true;
         }
@@ -110,12 +115,17 @@ impl Uploads {
         payloads: &mut dyn Payloads,
     ) -> bool {
         self.send(fx, to, flight, payloads);
-        self.0.len() < UPLOADS_MAX - UPLOADS_MAX / 4
-            && self.0.iter().all(|upload| !upload.is_pushed || upload.unsent.is_empty())
+        self.list.len() < UPLOADS_MAX - UPLOADS_MAX / 4
+            && self
+                .list
+                .range(self.sent..)
+                .all(|upload| !upload.is_pushed || upload.unsent.is_empty())
     }
 
     pub(super) fn cancel(&mut self, id: MessageId) {
-        self.0.retain_mut(|upload| upload.id != id || std::mem::take(&mut upload.ignores_cancel));
+        self.sent = 0;
+        self.list
+            .retain_mut(|upload| upload.id != id || std::mem::take(&mut upload.ignores_cancel));
     }
 
     pub(super) fn on_acked(&mut self, (id, _): Chunks) {
@@ -128,14 +138,16 @@ impl Uploads {
 
     /// Takes one packet of a message out of flight, and queues its `lost` chunks again.
     fn on_resolved(&mut self, id: MessageId, lost: Option<ChunkRange>) {
-        let Some(index) = self.0.iter().position(|upload| upload.id == id) else { return };
-        let upload = &mut self.0[index];
+        let Some(index) = self.list.iter().position(|upload| upload.id == id) else { return };
+        let upload = &mut self.list[index];
         upload.packets = upload.packets.saturating_sub(1);
         if let Some(range) = lost {
             upload.unsent.insert_range(range);
+            self.sent = self.sent.min(index);
         }
         if upload.packets == 0 && upload.unsent.is_empty() {
-            self.0.remove(index);
+            self.list.remove(index);
+            self.sent -= usize::from(index < self.sent);
         }
     }
 
@@ -148,26 +160,30 @@ impl Uploads {
         flight: &mut Flight,
         payloads: &mut dyn Payloads,
     ) -> bool {
-        let mut is_blocked = false;
-        self.0.retain_mut(|upload| {
-            while !is_blocked && !upload.unsent.is_empty() {
-                let Some(available) = payloads.get(upload.id) else {
-                    // This node no longer has the payload, so it ends the upload.
-                    let refusal = TransferFrame::FetchReply { id: upload.id, accepted: false };
-                    fx.send_transfer(to, &refusal);
-                    return false;
-                };
-                // If none of the unsent chunks has arrived here yet, go on to the next upload.
-                let Some(first) = upload.unsent.first_without(available.missing) else { break };
-                is_blocked = !flight.may_send_chunks(fx.now);
-                if !is_blocked {
-                    let bytes = upload.send_from(fx, to, flight, available, first);
-                    payloads.on_sent(upload.id, bytes);
+        let mut index = self.sent;
+        while let Some(upload) = self.list.get_mut(index) {
+            if upload.unsent.is_empty() && upload.packets == 0 {
+                self.list.remove(index);
+            } else if upload.unsent.is_empty() {
+                self.sent += usize::from(index == self.sent);
+                index += 1;
+            } else if let Some(available) = payloads.get(upload.id) {
+                match upload.unsent.first_without(available.missing) {
+                    // None of the unsent chunks has arrived here yet.
+                    None => index += 1,
+                    Some(_) if !flight.may_send_chunks(fx.now) => return true,
+                    Some(first) => {
+                        let bytes = upload.send_from(fx, to, flight, available, first);
+                        payloads.on_sent(upload.id, bytes);
+                    }
                 }
+            } else {
+                // This node no longer has the payload, so it ends the upload.
+                fx.send_transfer(to, &TransferFrame::FetchReply { id: upload.id, accepted: false });
+                self.list.remove(index);
             }
-            upload.packets > 0 || !upload.unsent.is_empty()
-        });
-        is_blocked
+        }
+        false
     }
 }
 
