@@ -456,6 +456,7 @@ impl Simulation {
     /// Sends a node's output. `sent_before` is the node's message traffic before the current input,
     /// and is used to detect activity.
     fn flush(&mut self, index: usize, now: Now, sent_before: Volume) {
+        self.observe_before_flush(index);
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[index];
         let Some(node) = member.node.as_mut() else { return };

@@ -330,6 +330,17 @@ impl Simulation {
         self.applications = Some(all);
     }
 
+    /// Observes a member without message events before a flush that may make it forget ids.
+    pub(super) fn observe_before_flush(&mut self, index: usize) {
+        let (member, observed) = (&self.members[index], &self.checker.observed);
+        if member.is_silent
+            && observed.senders.len() > observed.limit(member)
+            && let Err(what) = self.observe_step(index)
+        {
+            self.checker.violated(self.at, self.members[index].id, what);
+        }
+    }
+
     /// Records what a member has stored and given up in a step, and checks its gaps.
     fn observe_step(&mut self, index: usize) -> Result<(), String> {
         let Self { members, checker, out, .. } = self;

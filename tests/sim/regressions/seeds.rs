@@ -249,3 +249,9 @@ fn unanswered_offer_lapses() {
 fn distant_clocks_are_compared_in_turn() {
     run(1_798_698_575_699, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// A node without message events stored, evicted and forgot messages within one step.
+#[test]
+fn messages_forgotten_within_a_step_are_observed() {
+    run(1_798_702_837_127, &[&ALL, &BUSY[..7]].concat());
+}
