@@ -37,6 +37,8 @@ pub(super) struct Poller {
     round_began: Duration,
     /// Whether the current round has missed events.
     is_busy: bool,
+    /// How many of the record's changes of strategy were reported.
+    strategy_changes: usize,
     /// The latest messages that were reported, and when they were sent. After a clock step or a
     /// suspension, that could not be worked out again.
     shown: VecDeque<(MessageId, Duration)>,
@@ -87,7 +89,7 @@ impl Poller {
 
     /// Reports the strategy and the faults, and returns the delay of slow motion.
     fn report_settings(
-        &self,
+        &mut self,
         feed: &mut Feed,
         record: &Record,
         slow_motion: Option<(usize, u32)>,
@@ -102,11 +104,27 @@ impl Poller {
         feed.push(at, Change::Faults { faults: faults.collect() });
         // The record does not have the strategy of nodes that were started by hand.
         if record.kind.is_some() {
-            let strategy = StrategyText(record.settings.spreading.strategy).into();
-            // It changed after the previous round, and messages since then may have used it.
-            feed.push(feed.until, Change::Strategy { strategy });
+            self.report_strategies(feed, record);
         }
         Duration::from_millis(milliseconds.into())
+    }
+
+    /// Reports each strategy since the previous round, at the time when it was set.
+    fn report_strategies(&mut self, feed: &mut Feed, record: &Record) {
+        let now = feed.elapsed();
+        let wall = clock::now().wall;
+        let mut since = feed.until;
+        let history = &record.history.strategies;
+        for (replaced, strategy) in history.iter().skip(self.strategy_changes) {
+            let until = now.saturating_sub(Duration::from_nanos(wall.0.saturating_sub(replaced.0)));
+            if since < until {
+                feed.push(since, Change::Strategy { strategy: StrategyText(*strategy).into() });
+                since = until;
+            }
+        }
+        self.strategy_changes = history.len();
+        let strategy = StrategyText(record.settings.spreading.strategy).into();
+        feed.push(since, Change::Strategy { strategy });
     }
 
     /// Reports what a node has done, and returns its state.

@@ -46,7 +46,8 @@ function icon(key) {
 /** @param {Set<string>[]} shown What each pane has drawn. */
 export function drawLegend(shown) {
   const [facts, beliefs] = [FACTS, BELIEFS].map((all) => Object.entries(all).filter(([key]) => shown.some((keys) => keys.has(key))));
-  const entry = (/** @type {[string, string]} */ [key, words]) => create("span", icon(key), words);
+  const hasTree = facts.some(([key]) => key === "tree");
+  const entry = (/** @type {[string, string]} */ [key, words]) => create("span", icon(key), hasTree && key === "route" ? "told outside the links shown" : words);
   setChildren(element("legend"), [facts, beliefs, document.documentElement.dataset.theme], () => [
     create("p", ...facts.map(entry)),
     ...(beliefs.length > 0 ? [create("p", create("strong", "What nodes believe:"), ...beliefs.map(entry))] : []),

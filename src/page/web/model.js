@@ -123,7 +123,7 @@ export class Model {
   commands = [];
   /** @type {Map<string, Message>} */
   messages = new Map();
-  /** @type {Map<string, {at: number, kind: string}[]>} The copies of each message. They may be reported before any receipt. */
+  /** @type {Map<string, {at: number, kind: string, purpose: string}[]>} The copies of each message. They may be reported before any receipt. */
   copies = new Map();
   /** @type {Datagram[]} All datagrams but idle ones, and the polling since the first message. */
   costs = [];
@@ -184,7 +184,7 @@ export class Model {
         else if (this.messages.size > 0 && event.frames.some(({ kind }) => POLLING_KINDS.includes(kind))) insert(this.costs, { ...event, purpose: "polling" });
         for (const { kind, ids } of event.frames) {
           if (kind === "call") insert(this.requests, event);
-          if (COPY_KINDS.includes(kind)) for (const id of ids) insert(listOf(this.copies, id), { at: event.at, kind });
+          if (COPY_KINDS.includes(kind)) for (const id of ids) insert(listOf(this.copies, id), { at: event.at, kind, purpose: event.purpose });
         }
     }
   }
@@ -255,14 +255,16 @@ export class Model {
   strategy = (time) => latest(this.strategies, time)?.strategy;
 
   /**
-   * The strategies that have spread a message, in order. Without a message, the current one.
+   * The strategies that have spread a message, in order. A later one counts only if it sent copies,
+   * and more than repair delivered since. Without a message, the current one.
    * @param {string} id
    * @param {number} time
    */
   strategiesOf(id, time) {
     const sent = this.messages.get(id)?.sent ?? time;
-    const lastCopy = latest(this.copies.get(id), time)?.at ?? sent;
-    const later = this.strategies.filter(({ at }) => sent < at && at <= lastCopy);
+    const lastCopy = latest(this.copies.get(id)?.filter(({ purpose }) => purpose !== "repair"), time)?.at ?? sent;
+    const receipts = [...this.messages.get(id)?.receipts.values() ?? []].flat().filter(({ at, repaired }) => at <= time && !repaired);
+    const later = this.strategies.filter(({ at }) => sent < at && at <= lastCopy && receipts.some((receipt) => at < receipt.at));
     return [this.strategy(sent) ?? "strategy unknown", ...later.map(({ strategy }) => strategy)];
   }
 

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::browser::{ARROW_RIGHT, END, ENTER};
 use super::steps::{Page, fragment_for};
+use crate::harness::Lab;
 
 /// A link of release 9194e42 with every kind of action, and the deliveries that it had there.
 pub(crate) fn released_run() -> Value {
@@ -64,6 +65,45 @@ pub(crate) fn headings_match_results(page: &Page) {
     page.browser.until("document.querySelector('.pane h2').textContent === 'flood'");
     page.browser
         .until("/flood.*fanout=7/.test(document.querySelector('.pane + .pane h2').textContent)");
+
+    // The hub tells one leaf, and only repair reaches the others.
+    page.go(&fragment_for(&json!([{
+        "topology": "star", "nodes": 6, "strategy": "push:fanout=1", "actions": [
+            { "at-ms": 2100, "do": "send", "node": 1, "text": "fig" },
+            { "at-ms": 2150, "do": "set-strategy", "strategy": "flood" },
+        ],
+    }])));
+    page.seek(9_000);
+    page.until_text(".coverage", "4 by repair");
+    page.until_text(".upcoming:not([hidden])", "flood");
+    page.browser.until("document.querySelector('.pane h2').textContent === 'push:fanout=1'");
+}
+
+/// Random partners and neighbours draw their deliveries with different lines.
+pub(crate) fn legend_repeats_nothing(page: &Page) {
+    let actions = json!([{ "at-ms": 2100, "do": "send", "node": 1, "text": "fig" }]);
+    let run = |partners| json!({ "nodes": 6, "partners": partners, "actions": actions });
+    page.go(&fragment_for(&json!(["neighbours", "everybody"].map(run))));
+    page.seek(3_000);
+    page.until_count("#legend :is(.tree, .route)", 2);
+    let words = |line| {
+        page.browser.eval(&format!(
+            "return document.querySelector('#legend span:has(.{line})').textContent"
+        ))
+    };
+    assert_ne!(words("tree"), words("route"));
+}
+
+/// The story's formula must agree with the simulator, to the tenth that it rounds to.
+pub(crate) fn story_states_how_often_push_reaches_all(page: &Page, lab: &Lab) {
+    let json = lab.json(
+        "simulate -n 100 --partners everybody --strategy push:fanout=5 --repair off -m 1000 --seed 1",
+    );
+    let messages = json["spreads"].as_array().unwrap();
+    let complete = messages.iter().filter(|message| message["reached"] == 100).count();
+    assert!((550..650).contains(&complete), "{complete}");
+    page.go("#story=fanout&step=6&guess=1");
+    page.browser.until(r"/\b60\s%/.test(document.getElementById('caption').textContent)");
 }
 
 pub(crate) fn cost_includes_pull_requests(page: &Page) {

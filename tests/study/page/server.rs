@@ -366,3 +366,29 @@ fn raises_or_reports_descriptor_limit() {
     assert_eq!(events.filter(|event| event["event"] == "received").take(32).count(), 32);
     served.interrupt();
 }
+
+#[test]
+fn strategy_changes_between_two_polls_keep_their_times() {
+    let lab = Lab::new();
+    lab.start("line -n 2");
+    let served = Served::start(&lab, "open-network");
+    let mut events = follow(&served);
+    events.by_ref().filter(|event| event["state"] == "up").nth(1);
+    served.suspended(|| {
+        for line in
+            ["send-message 1 fig", "set-strategy push", "send-message 1 plum", "set-strategy flood"]
+        {
+            lab.ok(line);
+        }
+    });
+    let timed = |event: Value| match event["event"].as_str()? {
+        "strategy" => Some((event["at"].as_u64(), event["strategy"].clone())),
+        "received" if event["node"] == 1 => Some((event["sent"].as_u64(), event["text"].clone())),
+        _ => None,
+    };
+    let mut found: Vec<_> = events.filter_map(timed).take(4).collect();
+    found.sort_by_key(|(at, _)| *at);
+    let names = found.iter().filter_map(|(_, text)| text.as_str()?.split(':').next());
+    assert!(names.eq(["fig", "push", "plum", "flood"]), "{found:?}");
+    served.interrupt();
+}
