@@ -251,3 +251,27 @@ fn formula_symbols_are_defined() {
         }
     }
 }
+
+#[test]
+fn default_partners_are_named_if_they_matter() {
+    let lab = Lab::new();
+    let command = "simulate full --strategy push --repair off --seed 1 --time-limit 20ms";
+    for faults in ["--kill 50%", "--kill 50% --seeds 2", "--churn 10%/s --downtime 1ms"] {
+        let line = format!("{command} -n 101 {faults}");
+        assert_described(&lab.json(&line), &["crashed", "--partners"], &[lab.ok(&line)]);
+    }
+    for options in
+        ["-n 100 --kill 50%", "-n 101 --kill 0%", "-n 101 --kill 50% --partners everybody"]
+    {
+        assert!(!lab.ok(&format!("{command} {options}")).contains("--partners"), "{options}");
+    }
+    let sweep = "topology = 'full'\nnum-nodes = [8, 101]\nstrategy = 'push'\nseeds = 1\n";
+    for (out, key) in [("default", ""), ("given", "partners = 'everybody'")] {
+        write(&lab, "a.toml", &format!("{sweep}{key}"));
+        let text = lab.ok(&format!("run-experiment a.toml --out {out}"));
+        let report = |format| read(&lab, &format!("{out}/report.{format}"));
+        for output in [text, report("md"), report("html")] {
+            assert_eq!(output.contains("--partners"), key.is_empty(), "{output}");
+        }
+    }
+}

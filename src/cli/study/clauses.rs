@@ -3,10 +3,12 @@
 //! The scenario and its parts are destructured without `..`, so that a new field does not compile
 //! until it is described here.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
 use gossip_protocol::{Effect, PartnerChoice, Spreading, StrategyChoice};
-use gossip_sim::simulator::experiment::{Churn, Experiment, Seeds, Until};
+use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Seeds, Until};
+use gossip_sim::topology::Kind;
 use gossip_sim::topology::file::link_traits::LinkTraits;
 
 use super::incidents;
@@ -18,7 +20,7 @@ use crate::cli::render::count;
 use crate::cli::render::faults::{effect_text, percent};
 use crate::cli::render::time::{exact, unrounded};
 use crate::experiment::overrides::changed;
-use crate::experiment::spreading::SpreadingSpec;
+use crate::experiment::spreading::{FULL_WATCHED_MAX, SpreadingSpec};
 use crate::experiment::topology::TopologySpec;
 use crate::experiment::workload::{WorkloadSpec, with_added};
 use crate::experiment::{Backend, Case, Scenario};
@@ -30,6 +32,7 @@ const PACKET_PAYLOAD_BYTES: usize = 1_060;
 /// The longest payload that a strategy can push whole.
 const PUSHED_BYTES_MAX: usize = 60_000;
 
+const CRASHED: &str = "crashed nodes keep being chosen";
 const HANDSHAKES: &str = "unlike simulated nodes, processes need a handshake with a random partner \
     after their first 10 s, or 8 s without contact; it takes an RTT, and its loss loses the copy";
 
@@ -59,7 +62,10 @@ pub(super) enum Place {
 pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
     let strategies = || cases.iter().map(|case| case.scenario.strategy);
     let rounds = range(strategies().filter_map(|it| it.round()), exact);
+    let has_default = |partners| cases.iter().any(|case| default_partners(case) == Some(partners));
     let study = Study {
+        mixes_partners: has_default(PartnerChoice::Neighbours)
+            && has_default(PartnerChoice::Everybody),
         runs,
         is_single: runs == 1 && cases.len() == 1,
         floods: strategies().any(|it| it == StrategyChoice::default()),
@@ -71,7 +77,7 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
             Writer { case, experiment: &experiment, study: &study, clauses: Vec::new() };
         if case.lacks_input() {
             writer.add(Place::Count, "messages", count(case.scenario.messages, "message"));
-            let text = "conditions unknown: this release cannot read an input";
+            let text = "conditions unknown: this release cannot read an input as all runs did";
             writer.add(Place::Line, "", text.to_owned());
         } else {
             writer.scenario()?;
@@ -81,12 +87,20 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
     cases.iter().map(of_case).collect()
 }
 
+/// The partners of a case, if its number of nodes decided them.
+fn default_partners(Case { scenario, topology, .. }: &Case) -> Option<PartnerChoice> {
+    (topology.kind == Kind::Full && scenario.spreading.partners.is_none())
+        .then_some(topology.partners)
+}
+
 /// What the wording of a case needs to know about all cases.
 struct Study {
     runs: u32,
     /// Whether there is one run in all, whose random choices can then be stated.
     is_single: bool,
     floods: bool,
+    /// Whether the cases have different [`default_partners`].
+    mixes_partners: bool,
     /// The lengths of rounds, if the strategies have some and differ.
     rounds: Option<String>,
 }
@@ -141,6 +155,7 @@ impl Writer<'_> {
         self.workload(workload);
         self.add(Place::Strategy, "strategy", format!("by {strategy}"));
         self.switches(spreading);
+        self.partners_by_default()?;
         self.add(Place::Settings, "", study.rounds.as_ref().map(|it| format!("rounds of {it}")));
         let relays = (study.floods || *relays > 1).then(|| format!("relays limit {relays}"));
         self.add(Place::Settings, "relays", relays);
@@ -208,6 +223,39 @@ impl Writer<'_> {
             let text = strategy_options::switches_text(&one);
             self.add(Place::Settings, option, text.trim_start_matches(", ").to_owned());
         }
+    }
+
+    /// Points out a default that could be mistaken for an effect of the network's size.
+    fn partners_by_default(&mut self) -> Result<(), Error> {
+        let scope = format!("on full above {FULL_WATCHED_MAX} nodes");
+        if self.study.mixes_partners {
+            let text =
+                format!("the default of `--partners` changes {scope}; set it to compare sizes");
+            self.add(Place::Line, "", text);
+        }
+        if default_partners(self.case) != Some(PartnerChoice::Everybody) {
+            return Ok(());
+        }
+        let effect = |(_, incident): &(_, Incident)| match incident {
+            _ if incident.chosen() == Some(&Chosen::Share(0.0)) => None,
+            Incident::Kill(_) => Some(CRASHED),
+            Incident::Remove(_) | Incident::Pause(_) | Incident::Partition(_) => {
+                Some("unreachable nodes keep being chosen")
+            }
+            Incident::Add(_) => Some("added nodes are never chosen"),
+            Incident::Rewire(_) => Some("rewiring changes no partner"),
+            _ => None,
+        };
+        let mut effects: BTreeSet<_> = self.case.incidents()?.iter().filter_map(effect).collect();
+        effects.extend(self.case.scenario.workload.churn().map(|_| CRASHED));
+        for effect in effects {
+            let text = format!(
+                "{effect}: {scope}, partners default to all initial nodes; `--partners neighbours` \
+                 follows the live links"
+            );
+            self.add(Place::Line, "", text);
+        }
+        Ok(())
     }
 
     /// The latency and the faults of links at the start.
