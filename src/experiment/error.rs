@@ -7,7 +7,8 @@ use std::time::Duration;
 use gossip_protocol::ConfigError;
 use gossip_sim::simulator::Violation;
 use gossip_sim::simulator::experiment::script::ScriptError;
-use gossip_sim::topology::{self, file::ImportError, kind::KindError};
+use gossip_sim::topology::file::{Dialect, ImportError};
+use gossip_sim::topology::{self, kind::KindError};
 
 use super::overrides::LimitsError;
 use super::workload::latency_matrix::MatrixError;
@@ -83,9 +84,17 @@ pub(crate) enum TopologyError {
     /// The file cannot be read.
     Io { file: String, error: io::Error },
     /// The file describes no usable graph.
-    Parse { file: String, error: ImportError },
+    Parse { file: String, error: ImportError, reading: Option<Box<FileReading>> },
     /// The requested number of nodes differs from the file's.
     NodeCount { file: String, requested: u32, found: u32 },
+}
+
+/// How a topology file was read.
+#[derive(Debug)]
+pub(crate) struct FileReading {
+    pub(crate) dialect: Dialect,
+    /// Whether the graph falls apart, as it does if the separator or the columns are wrong.
+    pub(crate) is_doubtful: bool,
 }
 
 /// A contradiction between the options of a scenario.

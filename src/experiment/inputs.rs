@@ -116,7 +116,7 @@ impl Inputs {
     /// that made the runs accepted that input.
     pub(super) fn tolerate<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
         let (file, reason) = match read {
-            Err(Error::Topology(TopologyError::Parse { file, error })) if self.are_optional => {
+            Err(Error::Topology(TopologyError::Parse { file, error, .. })) if self.are_optional => {
                 (file, error.to_string())
             }
             Err(Error::Regions { path, error }) if self.are_optional => {

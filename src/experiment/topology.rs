@@ -8,13 +8,13 @@ use std::path::Path;
 use gossip_protocol::{NodeRanges, PartnerChoice};
 use gossip_sim::topology::file::link_traits::HostBandwidth;
 use gossip_sim::topology::file::{
-    self, Columns, Dialect, Encoding, ImportOptions, Imported, Limit, Particulars, Separator, Told,
-    Warning,
+    self, Columns, Dialect, Encoding, ImportError, ImportOptions, Imported, Limit, Particulars,
+    Separator, Told, Unread, Warning,
 };
 use gossip_sim::topology::{self, Adapted, Graph, Kind};
 use serde::Deserialize;
 
-use super::error::TopologyError;
+use super::error::{FileReading, TopologyError};
 use super::spreading::SpreadingSpec;
 use super::value::{self, ValueError, deserializers};
 
@@ -100,7 +100,7 @@ pub(crate) enum Note {
     /// The graph holds only the `degree` nodes that each node monitors.
     Sparse { degree: u32 },
     /// A file was read in this way.
-    Read { file: String, dialect: Dialect },
+    Read { file: String, reading: FileReading },
     /// Parts of a file were changed or dropped.
     Changed { file: String, change: Told },
     /// A file may not mean what was read from it.
@@ -180,9 +180,12 @@ impl TopologySpec {
         let (file, partners) = (file_name(path), spreading.partners(Kind::FromFile, 0));
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
         let Imported { graph, particulars, hosts, dialect, changes, warnings, .. } =
-            file::import(bytes, &name, &self.import_options())
-                .map_err(|error| TopologyError::Parse { file: file.clone(), error })?;
-        let mut notes = vec![Note::Read { file: file.clone(), dialect }];
+            file::import(bytes, &name, &self.import_options()).map_err(|error| {
+                let reading = self.refused_reading(bytes, &name, &error).map(Box::new);
+                TopologyError::Parse { file: file.clone(), error, reading }
+            })?;
+        let mut notes =
+            vec![Note::Read { file: file.clone(), reading: self.reading(dialect, &changes) }];
         let changed = |change| Note::Changed { file: file.clone(), change };
         notes.extend(changes.into_iter().map(changed));
         let warned = |warning| Note::Warning { file: file.clone(), warning };
@@ -197,6 +200,32 @@ impl TopologySpec {
             }
             _ => Ok(topology),
         }
+    }
+
+    /// How a file was read whose graph is refused. The error lacks that, so this imports it again.
+    fn refused_reading(
+        &self,
+        bytes: &[u8],
+        name: &str,
+        error: &ImportError,
+    ) -> Option<FileReading> {
+        let ImportError::Graph(Unread::Pieces(_) | Unread::Directed(_)) = error else {
+            return None;
+        };
+        let lenient = Self { undirected: true, largest_piece: true, ..self.clone() };
+        let imported = file::import(bytes, name, &lenient.import_options()).ok()?;
+        Some(self.reading(imported.dialect, &imported.changes))
+    }
+
+    fn reading(&self, dialect: Dialect, changes: &[Told]) -> FileReading {
+        let is_guessed = self.separator.is_none() || self.columns.is_none();
+        let falls_apart = |change: &Told| match (change, &dialect.table) {
+            (Told::Piece { taken, nodes, .. }, Some(table)) => {
+                2 * taken <= *nodes || !table.has_shared_nodes
+            }
+            _ => false,
+        };
+        FileReading { is_doubtful: is_guessed && changes.iter().any(falls_apart), dialect }
     }
 
     /// The options for reading a topology file that are set, each with its value. That of a flag is
@@ -230,7 +259,8 @@ impl TopologySpec {
 }
 
 impl BuiltTopology {
-    /// Stands for a file that stored runs used, and that this release rejects. It has no nodes.
+    /// Stands for a file that stored runs used, and that this release cannot read as they did. It
+    /// has no nodes.
     pub(super) fn unknown(spreading: &SpreadingSpec) -> Self {
         Self {
             kind: Kind::FromFile,
@@ -295,9 +325,9 @@ pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, TopologyError> {
         };
         read_within_limit(source)
     };
-    read()
-        .map_err(|error| TopologyError::Io { file: file_name(path), error })?
-        .map_err(|limit| TopologyError::Parse { file: file_name(path), error: limit.into() })
+    read().map_err(|error| TopologyError::Io { file: file_name(path), error })?.map_err(|limit| {
+        TopologyError::Parse { file: file_name(path), error: limit.into(), reading: None }
+    })
 }
 
 /// Refuses a large file without reading it. A pipe has no size, so it has a lower limit.

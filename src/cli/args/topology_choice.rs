@@ -13,7 +13,7 @@ use crate::api;
 use crate::cli::render::{count, topology_json, topology_text};
 use crate::cli::{Error, output};
 use crate::experiment::Case;
-use crate::experiment::error::TopologyError;
+use crate::experiment::error::{FileReading, TopologyError};
 use crate::experiment::topology::{BuiltTopology, FILE_PREFIX, Note, TopologySpec, yes_or_no};
 use crate::picture::{self, Picture, Scene};
 
@@ -103,12 +103,18 @@ pub(crate) fn print_notes(cases: &[Case]) {
 }
 
 fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
-    topology.notes.iter().map(|note| match note {
+    let doubts = topology.notes.iter().filter_map(|note| match note {
+        Note::Read { file, reading } => {
+            Some(format!("warning: {file} may be misread: {}", reading.advice()?))
+        }
+        _ => None,
+    });
+    let notes = topology.notes.iter().map(|note| match note {
         Note::Adapted(adapted) => adapted.to_string(),
         Note::Sparse { degree } => format!(
             "copies go to any node; the links shown are the {degree} nodes that each one monitors"
         ),
-        Note::Read { file, dialect } => {
+        Note::Read { file, reading: FileReading { dialect, .. } } => {
             let links = count(topology.graph.edge_count() as u64, "link");
             let read =
                 format!("{file}: {}, {}, {links}", dialect.format, count(topology.nodes(), "node"));
@@ -132,7 +138,8 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
             };
             format!("warning: {file}: {warning}{advice}")
         }
-    })
+    });
+    notes.chain(doubts)
 }
 
 /// Formats a topology error. `verb` names the action that failed, such as `start`.
@@ -143,7 +150,9 @@ pub(crate) fn topology_error(verb: &str, error: TopologyError) -> Error {
         TopologyError::Io { file, error } => {
             Error::file("read a topology from", Path::new(&file), &error)
         }
-        TopologyError::Parse { file, error } => Error::invalid_topology_file(&file, &error),
+        TopologyError::Parse { file, error, reading } => {
+            Error::invalid_topology_file(&file, &error, reading.as_deref())
+        }
         TopologyError::NodeCount { file, requested, found } => Error::usage(
             format!("cannot {verb} a network of {} from {file}", count(requested, "node")),
             format!("it has {}", count(found, "node")),

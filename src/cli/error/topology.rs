@@ -8,6 +8,7 @@ use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 
 use super::super::render::count;
 use super::{Error, Kind};
+use crate::experiment::error::FileReading;
 
 impl Error {
     /// `words` is not a valid topology. `verb` names the action that failed.
@@ -51,9 +52,39 @@ fn likely(word: &str) -> Option<&'static str> {
 
 impl Error {
     /// A topology file is invalid.
-    pub(in crate::cli) fn invalid_topology_file(name: &str, error: &ImportError) -> Self {
+    pub(in crate::cli) fn invalid_topology_file(
+        name: &str,
+        error: &ImportError,
+        reading: Option<&FileReading>,
+    ) -> Self {
         let what = format!("cannot read a topology from {name}");
-        Self::usage(what, error.to_string(), file_advice(error))
+        let read = reading.map(|reading| format!("read as {}, ", reading.text()));
+        let check = reading.and_then(FileReading::advice).map(|advice| advice + "; otherwise ");
+        let why = read.unwrap_or_default() + &error.to_string();
+        Self::usage(what, why, check.unwrap_or_default() + &file_advice(error))
+    }
+}
+
+impl FileReading {
+    /// The format, and of an edge list the separator, the columns and the first link.
+    fn text(&self) -> String {
+        let format = self.dialect.format;
+        let Some(table) = &self.dialect.table else { return format.to_string() };
+        let [source, target] = &table.first_link;
+        let details = self.dialect.details().join(", ");
+        format!("an {format} ({details}, first link `{source}` to `{target}`)")
+    }
+
+    /// How to correct the reading, if it is doubtful.
+    pub(in crate::cli) fn advice(&self) -> Option<String> {
+        let [source, target] =
+            &self.dialect.table.as_ref().filter(|_| self.is_doubtful)?.first_link;
+        let separators = [(';', " semicolon"), ('|', " pipe"), (',', " comma"), (' ', " space")];
+        let within = separators.iter().find(|(c, _)| source.contains(*c) || target.contains(*c));
+        let value = within.map_or("", |(_, value)| value);
+        Some(format!(
+            "if `{source}` and `{target}` are not two nodes, set --separator{value} or --columns"
+        ))
     }
 }
 

@@ -78,3 +78,33 @@ fn direction_warns_until_confirmed() {
         run.ok(option);
     }
 }
+
+#[test]
+fn misread_file_is_refused_with_its_reading() {
+    let lab = Lab::new();
+    let write = |text: &str| fs::write(lab.directory().join("links"), text).unwrap();
+    for (text, reading, option) in [
+        (
+            "Ax,+N1 By,+N2 4\nBy,+N2 Cz,+S3 7\nCz,+S3 Dw,+F4 6\nDw,+F4 Ax,+N1 8\nAx,+N1 Cz,+S3 5\n",
+            ["comma-separated", "columns 1 and 2", "`+N1 By`", "--separator space"],
+            "--separator space",
+        ),
+        (
+            "a;5;b\nb;5;c\nc;5;d\nd;7;a\na;5;c\n",
+            ["semicolon-separated", "columns 1 and 2", "`5`", "--columns"],
+            "--columns 1,3",
+        ),
+    ] {
+        write(text);
+        let error = lab.run("simulate file:links").fails_usage(text);
+        let (before, _) = error.split_once("--largest-piece").expect(&error);
+        assert!(reading.iter().all(|part| before.contains(part)), "{error}");
+        let wrong = lab.run("simulate file:links --largest-piece").stderr;
+        assert!(wrong.contains("warning") && wrong.contains("--separator"), "{wrong}");
+        let right = lab.run(&format!("simulate file:links {option}"));
+        assert!(right.code == Some(0) && right.stderr.contains("4 nodes, 5 links"), "{right:?}");
+    }
+    write("1 2\n2 3\n7 8\n");
+    let error = lab.run("simulate file:links").fails_usage("a stray link");
+    assert!(error.contains("`1` to `2`") && !error.contains("--separator"), "{error}");
+}

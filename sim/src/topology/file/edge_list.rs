@@ -335,7 +335,15 @@ impl<'r> Reader<'r> {
             }
             _ => None,
         };
+        let name =
+            |node: u32| self.builder.ids().nth(node as usize).map(excerpt).unwrap_or_default();
+        let first_link =
+            self.builder.links().next().map(|(source, target)| [source, target].map(name));
+        let mut is_source = vec![false; self.builder.ids().len()];
+        self.builder.links().for_each(|(source, _)| is_source[source as usize] = true);
         Table {
+            first_link: first_link.unwrap_or_default(),
+            has_shared_nodes: self.builder.links().any(|(_, target)| is_source[target as usize]),
             ignored,
             separator,
             titles: layout.titles,

@@ -128,4 +128,10 @@ pub struct Table {
     pub properties: Vec<(&'static str, Column)>,
     /// The list of the named columns that have no effect, if there are any.
     pub(super) ignored: Option<String>,
+    /// The ends of the first link, safe to print. Not a stable API.
+    #[doc(hidden)]
+    pub first_link: [String; 2],
+    /// Whether some node is both a source and a target. Not a stable API.
+    #[doc(hidden)]
+    pub has_shared_nodes: bool,
 }
