@@ -10,6 +10,7 @@ use super::inputs::{self, Inputs};
 use super::notice::Notice;
 use super::runner::Runner;
 use super::shard::Shard;
+use super::stored_conditions;
 
 /// An experiment with its results folder and the runs completed so far.
 #[derive(Debug)]
@@ -72,6 +73,7 @@ impl Batch {
         runs.extend(batch.runs.drain(..).filter(is_new));
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;
+        stored_conditions::restore(&mut batch.file.cases, &runs);
         batch.runs = runs;
         batch.notices.extend(notices);
         Ok(batch)
@@ -90,7 +92,7 @@ impl Batch {
 
     /// Executes those of `runs` that have no result yet, and appends each to the folder as it
     /// completes. Call [`Self::save`] first, so that the files have headers and end in a whole
-    /// row. Completed runs are kept after an error or a cancellation.
+    /// row. Completed runs are kept after an error or a cancellation. Call it only once.
     pub(crate) fn execute(&mut self, runs: &[PlannedRun], runner: Runner) -> Result<(), Error> {
         let is_pending = |planned: &&PlannedRun| {
             self.runs.binary_search_by_key(&planned.number, |run| run.planned.number).is_err()
@@ -104,6 +106,7 @@ impl Batch {
             false => self.record(&pending, runner),
         };
         self.runs.sort_unstable_by_key(|run| run.planned.number);
+        stored_conditions::restore(&mut self.file.cases, &self.runs);
         result
     }
 

@@ -159,8 +159,8 @@ impl Case {
         })
     }
 
-    /// Whether this release rejected its topology file or latency table. Such a case exists only to
-    /// merge stored runs, and can be neither run nor described.
+    /// Whether this release cannot read its topology file or latency table as its stored runs did.
+    /// Such a case exists only to report those runs, and can be neither run nor described.
     pub(crate) fn lacks_input(&self) -> bool {
         let workload = &self.scenario.workload;
         self.topology.known_nodes().is_none()

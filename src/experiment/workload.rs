@@ -98,8 +98,8 @@ pub(crate) enum RegionSource {
     File(String),
     /// A table that has yet to be read with the workload's options.
     Text(String),
-    /// `name` identifies the table in messages.
-    Matrix { name: String, matrix: Arc<LatencyMatrix> },
+    /// `name` identifies the table in messages, and `bytes` is what was parsed.
+    Matrix { name: String, matrix: Arc<LatencyMatrix>, bytes: Arc<[u8]> },
 }
 
 impl WorkloadSpec {
@@ -324,9 +324,11 @@ impl RegionSource {
     /// Parses the contents of the file at `path`.
     pub(super) fn parse(path: &Path, bytes: &[u8], options: &TableOptions) -> Result<Self, Error> {
         match LatencyMatrix::decode(bytes, options) {
-            Ok(matrix) => {
-                Ok(Self::Matrix { name: path.display().to_string(), matrix: matrix.into() })
-            }
+            Ok(matrix) => Ok(Self::Matrix {
+                name: path.display().to_string(),
+                matrix: matrix.into(),
+                bytes: bytes.into(),
+            }),
             Err(error) => Err(Error::Regions { path: path.into(), error }),
         }
     }

@@ -80,27 +80,58 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
     }
 }
 
-/// Release 0.1.2 took any single column of numbers for one-way latencies.
+/// Release 0.1.2 took any single column of numbers for one-way latencies, and 0.1.1 ignored notes.
 #[test]
-fn folder_whose_table_is_now_read_differently_merges_and_resumes() {
-    for (name, subject, micros) in [("mbps", "mbps", 40_000), ("avgrtt", "0.1.2", 20_000)] {
+fn folder_whose_table_is_now_read_differently_keeps_its_conditions() {
+    // After resuming, old and new runs may have no latency in common.
+    for (table, is_of_0_1_2, subject, resumed) in [
+        ("from,to,mbps\na,b,80\n", true, "mbps", Some(80_000)),
+        ("from,to,avgrtt\na,b,80\n", true, "0.1.2", None),
+        (",a,b\na,1,80\nb,80,1\nRTT\n", false, "0.1.1", None),
+    ] {
         let lab = lab_with("regions-dc9e2ea");
-        let table = format!("from,to,{name}\na,b,40\n");
         for part in ["part-1", "part-2"].map(|part| lab.directory().join(part)) {
             let path = part.join("inputs.json");
             let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-            manifest["reads_all_latencies"] = true.into();
+            manifest["reads_all_latencies"] = is_of_0_1_2.into();
             manifest["files"][0]["blake3"] = blake3::hash(table.as_bytes()).to_string().into();
             fs::write(path, manifest.to_string()).unwrap();
-            fs::write(part.join("inputs/1/r.csv"), &table).unwrap();
+            fs::write(part.join("inputs/1/r.csv"), table).unwrap();
         }
-        warned(&lab, "merge-results part-1 part-2 --out merged", &["0.1.2"]);
-        for _ in 0..2 {
-            let results =
-                warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &[subject]);
+        let resume = ("run-experiment part-1/experiment.toml --out part-1", subject, resumed);
+        for (line, subject, micros) in [
+            ("merge-results part-1 part-2 --out merged", "or earlier", Some(80_000)),
+            ("merge-results merged --out again", "or earlier", Some(80_000)),
+            resume,
+            resume,
+        ] {
+            let results = warned(&lab, line, &[subject]);
             assert_eq!(results["run_count"], 4);
-            assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], micros);
+            let regions = &results["cases"][0]["workload"]["regions"];
+            assert_eq!(regions["latencies_us"][0][1].as_u64(), micros, "{line}: {table}");
+            let stated = if micros.is_some() { "80.0 ms per hop" } else { "unknown" };
+            assert!(results["description"].to_string().contains(stated), "{results}");
         }
+    }
+}
+
+#[test]
+fn conditions_follow_the_version_of_the_runs() {
+    for (key, input, version, stated) in [
+        ("regions = 'input'", "from,to,rtt_1kb,cost\na,b,90,7", "0.1.3", "7.0 ms"),
+        ("regions = 'input'", "from,to,rtt_1kb,cost\na,b,90,7", "0.1.2", "45.0 ms"),
+        ("topology = 'file:input'", "a b latency=7m", "0.1.3", "7.0 ms"),
+        ("topology = 'file:input'", "a b latency=7m", "0.1.2", "unknown"),
+    ] {
+        let lab = Lab::new();
+        let path = |name| lab.directory().join(name);
+        fs::write(path("input"), input).unwrap();
+        fs::write(path("a.toml"), format!("num-nodes = 2\nseeds = 1\n{key}")).unwrap();
+        lab.ok("run-experiment a.toml --out old");
+        let runs = fs::read_to_string(path("old/runs.csv")).unwrap();
+        fs::write(path("old/runs.csv"), runs.replace(env!("CARGO_PKG_VERSION"), version)).unwrap();
+        let description = lab.json("merge-results old --out new")["description"].to_string();
+        assert!(description.contains(stated), "{version}: {description}");
     }
 }
 

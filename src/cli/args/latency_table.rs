@@ -7,7 +7,9 @@ use crate::experiment::workload::{RegionSource, WorkloadSpec};
 
 /// How the table of `--regions` was read, and the options that correct what was assumed.
 pub(super) fn notes(workload: &WorkloadSpec) -> Vec<String> {
-    let Some(RegionSource::Matrix { name, matrix }) = &workload.regions else { return Vec::new() };
+    let Some(RegionSource::Matrix { name, matrix, .. }) = &workload.regions else {
+        return Vec::new();
+    };
     let (regions, reading) = (count(matrix.names.len() as u64, "region"), &matrix.reading);
     let mut notes = vec![format!("{name}: {regions}, {reading}")];
     if let Some(column) = &reading.column {

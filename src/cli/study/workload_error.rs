@@ -23,7 +23,7 @@ impl Error {
                  experiment: latency-column = \"{column}\")"
             ),
             MatrixError::LatencyColumn { .. } => {
-                "add a column of latencies or, if the table has one, name it latency or rtt"
+                "add a column of latencies or, if the table has one, choose it with --latency-column"
             }
             MatrixError::ColumnOfMatrix { .. } => "remove --latency-column",
             MatrixError::RegionColumns { .. } => {

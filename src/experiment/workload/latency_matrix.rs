@@ -122,6 +122,7 @@ impl LatencyMatrix {
                 line: layout.lines[from],
                 from: quoted(&layout.names[from]),
                 to: quoted(&layout.names[to]),
+                layout: reading.layout(),
             })
         };
         let row = |from| (0..count).map(|to| cell(from, to)).collect();

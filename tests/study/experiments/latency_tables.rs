@@ -46,12 +46,33 @@ fn table_formats_are_read_and_reported() {
         (PERCENTILES, "--latency-column 4", 50.0, &["halved"]),
         (no_diagonal, "", 70.0, &["1ms within a region"]),
         (no_diagonal, "--placement south --round-trip", 1.0, &["1ms within a region"]),
+        ("0,1,2\n2,35,80\n35,2,55\n80,55,2\n", "--placement 0:1,2:2", 80.0, &["3 regions"]),
         ("6 70\n70 8\n", "--placement 1:1,2:2-2", 70.0, &["without row names"]),
     ] {
         write(&lab, "table", table);
         let (time, stderr) = simulate(&lab, &format!("{ONE_HOP} {options}"));
         assert_eq!(time, millis, "{options}: {table}");
         assert_mentions(&stderr, parts);
+    }
+}
+
+#[test]
+fn latency_word_or_option_wins_and_the_column_is_named() {
+    let lab = Lab::new();
+    for (column, options, millis, warns) in [
+        ("rtt_64_bytes", "", 45.0, false),
+        ("rtt_64_bytes", "--latency-column rtt_64_bytes", 45.0, false),
+        ("latency_1kb", "", 90.0, false),
+        ("latency_no_loss", "", 90.0, false),
+        ("cost", "--latency-unit ms", 90.0, false),
+        ("rtt_stddev", "", 45.0, true),
+        ("mbps", "--latency-column mbps", 90.0, true),
+    ] {
+        write(&lab, "table", &format!("src,dst,{column}\neu,us,90\nus,eu,90\n"));
+        let args = format!("{ONE_HOP} {options}");
+        let (time, stderr) = simulate(&lab, &args);
+        assert_eq!((time, stderr.contains("warning")), (millis, warns), "{stderr}");
+        assert_mentions(&lab.ok(&args), &[&format!("'{column}'")]);
     }
 }
 
@@ -75,7 +96,7 @@ fn advised_latency_column_works() {
     for (table, options, parts) in [
         (PERCENTILES, "", &["line 1", "p50_rtt_ms", "p90_rtt_ms"][..]),
         (PERCENTILES, "--latency-column p99", &["p99", "p90_rtt_ms"]),
-        ("x,y,mbps,rtt\neu,us,900,90\n", "--latency-column mbps", &["mbps"]),
+        ("src,dst,min_rtt,avg_rtt,max_rtt\neu,us,80,90,120\n", "", &["min_rtt", "max_rtt"]),
         ("x,y,rtt $(low),rtt high\neu,us,90,100\n", "", &["rtt high"]),
         ("eu us 45 50\nus eu 45 50\n", "", &["line 1"]),
     ] {

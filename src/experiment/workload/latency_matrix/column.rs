@@ -6,9 +6,10 @@ use gossip_sim::topology::file::link_traits::parse_latency;
 
 use super::TableOptions;
 use super::error::{MatrixError, listed, quoted};
-use super::heading::{Evidence, has_word, is_time_unit};
+use super::heading::{Evidence, has_word, is_time_unit, is_typical};
 use super::pair_rows::Pairs;
 use super::rows::{Row, is_quantity};
+use crate::experiment::release::Release;
 
 /// The first columns, among which the latencies are found.
 const COLUMNS_MAX: usize = 1024;
@@ -21,7 +22,7 @@ pub(crate) struct LatencyColumn {
     pub(crate) label: String,
     /// The list of the columns that are not used, if there are any.
     pub(crate) ignored: Option<String>,
-    /// Whether it is named like something else, which only a stored table may be.
+    /// Whether it is named like something else.
     pub(crate) is_misnamed: bool,
     /// Whether the next column has the unit of each number, as in `eu us 40 ms`.
     has_unit_column: bool,
@@ -50,7 +51,7 @@ impl LatencyColumn {
         let evidence = |column: usize| match table.name(column) {
             // pandas and R number the rows in a first column without a name.
             "" if column == 0 && table.header.is_some() => Evidence::Against,
-            name => Evidence::of(name),
+            name => Evidence::in_release(name, options.release),
         };
         // A column of remarks may have a number further down, but not in the first pair.
         let first = table.sample().find(|row| others().any(|it| is_quantity(row.cell(it))));
@@ -70,8 +71,12 @@ impl LatencyColumn {
                 && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
             if is_plain && find(&name) == Some(column) { name } else { (column + 1).to_string() }
         };
-        let example =
-            best.first().copied().filter(|it| evidence(*it) > Evidence::Against).map(example);
+        let typical = best.iter().find(|column| is_typical(table.name(**column)));
+        let example = typical
+            .or(best.first())
+            .copied()
+            .filter(|it| evidence(*it) > Evidence::Against)
+            .map(example);
         let line = table.line();
         let refuse =
             |cause: String| MatrixError::LatencyColumn { line, cause, example: example.clone() };
@@ -89,11 +94,12 @@ impl LatencyColumn {
             }
             (None, [.., last]) => *last,
         };
-        let is_misnamed = evidence(index) == Evidence::Against;
-        if is_misnamed && !options.is_stored {
+        let is_misnamed = evidence(index) < Evidence::None;
+        if evidence(index) == Evidence::Against && options.column.is_none() && !options.is_stored {
             return Err(refuse(format!("the column {} is not a latency", list(&[index]))));
         }
-        let has_unit_column = !ends.contains(&(index + 1))
+        let has_unit_column = options.release > Release::V0_1_2
+            && !ends.contains(&(index + 1))
             && (table.header.is_none() || has_word(table.name(index + 1), &["unit", "units"]))
             && first.is_some_and(|row| is_time_unit(row.cell(index + 1)));
         let used = index..=index + usize::from(has_unit_column);

@@ -50,8 +50,8 @@ pub(crate) enum MatrixError {
     ColumnOfMatrix { line: usize },
     #[error("line {line}: '{text}' is not a latency of at most 1 minute, such as 40ms or 1.5ms")]
     Latency { line: usize, text: String },
-    #[error("line {line}: the latency from '{from}' to '{to}' is missing")]
-    MissingLatency { line: usize, from: String, to: String },
+    #[error("line {line}: the latency from '{from}' to '{to}' is missing (read as {layout})")]
+    MissingLatency { line: usize, from: String, to: String, layout: String },
     #[error("line {line}: the numbers have no unit and most are below 1, so they may be seconds")]
     Unit { line: usize },
 }

@@ -2,7 +2,8 @@
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
-use super::rows::Row;
+use super::rows::{Row, is_numeric};
+use crate::experiment::release::Release;
 
 /// Words in the names of the columns of senders and receivers.
 pub(super) const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];
@@ -11,13 +12,16 @@ pub(super) const LATENCY_WORDS: [&str; 6] =
     ["latency", "delay", "rtt", "ping", "trip", "roundtrip"];
 /// These may be joined to a latency word, as in `avgrtt`.
 const STATISTICS: [&str; 8] = ["avg", "average", "mean", "median", "med", "min", "max", "p"];
-/// These rule out a latency even beside a latency word, as in `rtt_stddev`.
+/// These suggest something else even beside a latency word, as in `rtt_stddev`.
 const SPREAD_AND_LOSS: [&str; 9] =
     ["stddev", "std", "stdev", "mdev", "sd", "dev", "variance", "jitter", "loss"];
 /// Other quantities and their units.
 const OTHER_WORDS: &str = "bandwidth bw bitrate rate throughput capacity speed bps kbps mbps gbps \
     kbit mbit gbit bytes kb mb gb size mtu packets packetloss lost samples hops ttl distance km \
     miles latitude longitude price usd percent id index port date year timestamp count";
+/// Like a number, these make the next word a condition of the measurement, as in `latency_no_loss`.
+const CONDITION_WORDS: [&str; 8] =
+    ["no", "zero", "with", "without", "under", "small", "large", "full"];
 /// The most characters of a name that are examined.
 const CHARS_MAX: usize = 200;
 
@@ -26,9 +30,13 @@ const CHARS_MAX: usize = 200;
 pub(super) enum Evidence {
     /// It names something else: `bandwidth_mbps`.
     Against,
+    /// It has a latency word, but may name something else: `rtt_stddev`, `ping_count`.
+    Doubtful,
     None,
     /// A latency word is part of a longer one: `avgrtt`.
     Joined,
+    /// It has a latency word, and another quantity as a condition: `rtt_64_bytes`.
+    Conditional,
     /// It has a latency word: `avg_rtt`.
     Word,
 }
@@ -43,14 +51,48 @@ impl Evidence {
         // The last word says what `ping_timestamp` is, but not `RTT (64 bytes)` or `RTT of packets`.
         let is_phrase = name.contains(['(', '[']) || name.split(' ').count() > 2;
         let noun = words.rsplit(' ').next().filter(|_| !is_phrase).unwrap_or_default();
+        let names_other = has_word(&words, &SPREAD_AND_LOSS) || is_other(noun);
         match () {
-            () if has_word(&words, &SPREAD_AND_LOSS) || is_other(noun) => Self::Against,
+            () if names_other && !has_word(&words, &LATENCY_WORDS) => Self::Against,
+            () if names_other => match without_condition(name).map(|rest| Self::of(&rest)) {
+                Some(evidence) if evidence > Self::None => Self::Conditional,
+                _ => Self::Doubtful,
+            },
             () if has_word(name, &LATENCY_WORDS) => Self::Word,
             () if has_word(&words, &LATENCY_WORDS) => Self::Joined,
             () if is_other(&words) => Self::Against,
             () => Self::None,
         }
     }
+
+    /// Like [`Self::of`], as a release judged the name.
+    pub(super) fn in_release(name: &str, release: Release) -> Self {
+        let is_word = || has_word(name, &LATENCY_WORDS) && !has_word(name, &SPREAD_AND_LOSS);
+        match (release, Self::of(name)) {
+            (Release::V0_1_2, _) if is_word() => Self::Word,
+            (Release::V0_1_2, _) => Self::None,
+            (Release::V0_1_3, Self::Doubtful | Self::Conditional) => Self::Against,
+            (_, evidence) => evidence,
+        }
+    }
+}
+
+/// A name without the condition that ends it, if one does: `rtt` for `rtt_64_bytes` and `rtt_1kb`.
+fn without_condition(name: &str) -> Option<String> {
+    let name: String = name.chars().take(CHARS_MAX).collect();
+    let parts = name.split(|c: char| !c.is_alphanumeric()).filter(|part| !part.is_empty());
+    let is_modifier = |part: &str| part.parse::<u32>().is_ok() || has_word(part, &CONDITION_WORDS);
+    match &parts.collect::<Vec<_>>()[..] {
+        [rest @ .., last] if is_numeric(last) => Some(rest.join("_")),
+        [rest @ .., modifier, _] if is_modifier(modifier) => Some(rest.join("_")),
+        _ => None,
+    }
+}
+
+/// Whether a name is that of a mean or a median.
+pub(super) fn is_typical(name: &str) -> bool {
+    has_word(&words(name), &["avg", "average", "mean", "median", "med"])
+        || name.to_ascii_lowercase().contains("p50")
 }
 
 /// The columns that a header names as senders and receivers.

@@ -203,10 +203,23 @@ pub(super) fn find_square(rows: &[Row]) -> Option<Found<'_>> {
     let is_first = |row: &Row| row.cells.len() > 1 && is_latencies(row);
     let start = rows.iter().take(TITLE_ROWS_MAX + 2).position(is_first)?;
     let end = rows.iter().rposition(is_latencies).filter(|end| *end > start)? + 1;
+    let body = start + usize::from(numbers_columns(&rows[start], &rows[start + 1..end]));
     let heads_pairs =
         |row: &Row| row.cells.len() == rows[start].cells.len() && named_ends(row).is_some();
     (!rows[..start].last().is_some_and(heads_pairs))
-        .then(|| square(&rows[..start], &rows[start..end], &rows[end..]))
+        .then(|| square(&rows[..body], &rows[body..end], &rows[end..]))
+}
+
+/// Whether a row numbers the columns of the square below it, as pandas does with `0,1,2`.
+fn numbers_columns(header: &Row, body: &[Row]) -> bool {
+    let first = header.label().0;
+    let numbers = &header.cells[first..];
+    // The same row may be the first of four pairs: from region 0 to region 1 in 2 ms.
+    let is_pair = |row: &Row| row.cells.iter().skip(first).take(2).all(|end| numbers.contains(end));
+    counts_up(numbers)
+        && numbers.len() == body.len()
+        && body.iter().all(|row| row.label().0 >= first)
+        && !(numbers.len() == 3 && body.iter().all(is_pair))
 }
 
 /// The regions are numbered from 1, unless the row above names the columns.

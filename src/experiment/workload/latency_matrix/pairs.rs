@@ -13,6 +13,7 @@ use super::layout::{Entry, Form, Found, Layout, TITLE_ROWS_MAX, find_matrix, fin
 use super::pair_rows::{Pairs, SAMPLE_ROWS, has_quantity};
 use super::rows::{Row, is_blank, is_numeric, is_quantity};
 use super::{REGIONS_MAX, TableOptions};
+use crate::experiment::release::Release;
 
 /// The first columns, among which ends are found by their values.
 const COMPARED_COLUMNS_MAX: usize = 32;
@@ -207,6 +208,8 @@ impl<'r> Pairs<'r> {
         let mut layout = Layout::new(Form::Pairs, Vec::new());
         if let Some(header) = self.header {
             layout.add_heading(header, latency);
+        }
+        if let Some(header) = self.header.filter(|_| options.release > Release::V0_1_2) {
             let words = words(header.cell(latency));
             let unit = unit(header.cell(latency));
             layout.captions.push((header.line, format!("{words} ({})", unit.unwrap_or_default())));

@@ -10,6 +10,7 @@ use gossip_sim::topology::file::link_traits::parse_latency;
 use super::column::LatencyColumn;
 use super::heading::{LATENCY_WORDS, has_word, is_time_unit};
 use super::layout::{Entry, Form, Layout};
+use crate::experiment::release::Release;
 
 const ROUND_TRIP_WORDS: [&str; 6] = ["rtt", "rtts", "ping", "roundtrip", "trip", "trips"];
 /// Beside a round-trip word, these suggest that the times are already one-way.
@@ -26,6 +27,8 @@ pub(crate) struct TableOptions {
     /// Whether the table is from a results folder. Release 0.1.2 accepted any name for a region or
     /// the latency column, and its folders must still resume.
     pub(crate) is_stored: bool,
+    /// The release whose rules apply.
+    pub(crate) release: Release,
 }
 
 /// How a table was read. It displays as `matrix, in ms (assumed), round trips halved (line 1)`.
@@ -65,9 +68,10 @@ enum Basis {
 
 impl Reading {
     pub(super) fn of(layout: &Layout<'_>, options: &TableOptions) -> Self {
-        let captions = || layout.captions.iter();
-        // A note below the table may give the unit of something else, such as a timeout.
         let is_above = |line: usize| layout.lines.iter().all(|first| line < *first);
+        let reads_notes = options.release > Release::V0_1_1;
+        let captions = || layout.captions.iter().filter(|(line, _)| reads_notes || is_above(*line));
+        // A note below the table may give the unit of something else, such as a timeout.
         let named = captions()
             .filter(|(line, text)| is_above(*line) || is_about_latencies(text))
             .find_map(|(line, text)| Some((unit_in(text)?, Basis::Line(*line))));
@@ -112,6 +116,15 @@ impl Reading {
         }
     }
 
+    /// The form of the table, and its column of latencies if it has one.
+    pub(super) fn layout(&self) -> String {
+        match (&self.column, self.form) {
+            (Some(column), _) => format!("one row per pair, column {}", column.label),
+            (None, Form::Square) => "matrix without row names".into(),
+            (None, _) => "matrix".into(),
+        }
+    }
+
     /// Whether nothing says if the times are one-way or round trips.
     pub(crate) fn assumes_one_way(&self) -> bool {
         self.direction_basis == Basis::Assumed
@@ -120,11 +133,7 @@ impl Reading {
 
 impl fmt::Display for Reading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.form {
-            Form::Matrix => "matrix",
-            Form::Square => "matrix without row names",
-            Form::Pairs => "one row per pair",
-        })?;
+        f.write_str(&self.layout())?;
         match self.unit_basis {
             Some(basis) => write!(f, ", in {}{basis}", self.unit)?,
             None => f.write_str(", units in the cells")?,

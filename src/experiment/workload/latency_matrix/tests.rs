@@ -59,6 +59,9 @@ fn reads_common_dialects() {
         "x,y,delayMilliSeconds\neu,eu,1.5\neu,us,45\nus,us,20\n",
         ",Von,Nach,Dauer\n0,eu,eu,1.5\n1,eu,us,45\n2,us,us,20\n",
         "from,to,avg,rtt_stddev\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
+        "from,to,cost,rtt_64_bytes\neu,eu,7,3\neu,us,7,90\nus,us,7,40\n",
+        "from,to,latency,latency_1kb\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
+        "from,to,avg,rtt_stddev_1kb\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
         "from,to,latency,maxrtt\neu,eu,1.5,3\neu,us,45,3\nus,us,20,3\n",
         "Measured in May 2024\neu eu 1500 us\neu us 45 ms\nus us 0.02 s\n",
         "Times, May, 2024\nx eu us\neu 1.5 45\nus 45 20\n",
@@ -70,6 +73,19 @@ fn reads_common_dialects() {
         assert_eq!(micros(&matrix), [[1_500, 45_000], [45_000, 20_000]], "{text}");
     }
     assert_eq!(micros(&read(",eu,us\neu,0,1\nus,2,3")), [[0, 1_000], [2_000, 3_000]]);
+}
+
+#[test]
+fn square_may_have_numbered_columns() {
+    for (size, first) in [(2, 0), (3, 0), (3, 1), (4, 0), (12, 1)] {
+        let names: Vec<String> = (first..first + size).map(|name: u64| name.to_string()).collect();
+        let row = |from: u64| (0..size).map(|to| 2 + 33 * from.abs_diff(to)).collect();
+        let times: Vec<Vec<u64>> = (0..size).map(row).collect();
+        let rows = [vec![names.clone()], cells(Form::Square, &names, &times, "")].concat();
+        let matrix = read(&write(&rows, Some(b',')));
+        assert_eq!((&matrix.names, &micros(&matrix)[1][..2]), (&names, &[35_000, 2_000][..]));
+    }
+    assert_eq!(micros(&read("1,2,3\n1,1,1\n2,1,4\n2,2,1")), [[1_000, 3_000], [4_000, 1_000]]);
 }
 
 #[test]
@@ -142,7 +158,7 @@ fn errors_name_their_line() {
         ("x\ty\tp50 rtt\tp90 rtt\na\tb\t1\t5", "'p50 rtt', 'p90 rtt'"),
         ("x,y,rtt50,rtt90\n1,1,2,3\n1,2,8,9\n2,1,8,9\n2,2,2,3", "line 1: several columns"),
         (",eu,us\neu,1,2\nus,soon,1", "line 3: 'soon'"),
-        ("from,to,rtt_stddev\na,b,3", "line 1: the column 'rtt_stddev'"),
+        ("from,to,jitter\na,b,3", "line 1: the column 'jitter'"),
         ("x,y,distanceKm\na,b,300000\nb,a,300000", "line 1: the column 'distanceKm'"),
         ("from,to\na,b\nb,a", "line 1: no column"),
         ("from,latency\na,1\nb,2", "line 1: expected two columns"),

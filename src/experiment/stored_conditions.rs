@@ -1,0 +1,57 @@
+//! Describes stored runs by their inputs as their own release read them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use gossip_sim::topology::file::Warning;
+
+use super::case::{Case, Run};
+use super::release::Release;
+use super::topology::{BuiltTopology, Note};
+use super::workload::{LatencyMatrix, RegionSource, TableOptions};
+
+/// Gives each case the inputs that its `runs` had. If those differ among the runs, or cannot be
+/// reconstructed, the case [lacks that input](Case::lacks_input). No case may run afterwards.
+pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
+    let mut releases = vec![BTreeSet::new(); cases.len()];
+    for run in runs {
+        releases[run.planned.case].insert(Release::of(run.version.as_deref()));
+    }
+    // Thousands of cases may share one table, which its address identifies.
+    let mut readings = BTreeMap::new();
+    for (case, releases) in cases.iter_mut().zip(releases) {
+        if releases.iter().any(|release| was_read_differently(&case.topology, *release)) {
+            case.topology = Arc::new(BuiltTopology::unknown(&case.scenario.spreading));
+        }
+        let workload = &mut case.scenario.workload;
+        let Some(RegionSource::Matrix { name, matrix, bytes }) = workload.regions.clone() else {
+            continue;
+        };
+        let mut matrices = releases.into_iter().map(|release| {
+            let options =
+                TableOptions { release, is_stored: true, ..workload.table_options.clone() };
+            let read = || match release {
+                Release::Current => Some(Arc::clone(&matrix)),
+                _ => LatencyMatrix::decode(&bytes, &options).ok().map(Arc::new),
+            };
+            readings.entry((bytes.as_ptr(), release)).or_insert_with(read).clone()
+        });
+        let Some(first) = matrices.next() else { continue };
+        let common = first.filter(|first| {
+            matrices.all(|other| other.is_some_and(|other| other.latencies == first.latencies))
+        });
+        workload.regions = Some(match common {
+            Some(matrix) => RegionSource::Matrix { name, matrix, bytes },
+            None => RegionSource::File(name),
+        });
+    }
+}
+
+fn was_read_differently(topology: &BuiltTopology, release: Release) -> bool {
+    topology.notes.iter().any(|note| match note {
+        Note::Warning { warning: Warning::HostBandwidths(_), .. } => release == Release::V0_1_0,
+        Note::Warning { warning: Warning::BareTimes, .. } => release <= Release::V0_1_1,
+        Note::Warning { warning: Warning::AmbiguousUnit, .. } => release == Release::V0_1_2,
+        _ => false,
+    })
+}
