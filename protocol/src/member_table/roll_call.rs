@@ -145,10 +145,11 @@ impl MemberTable {
         if round.attempts < fx.config.timing.probes {
             silent.iter().for_each(|node| self.probe(fx, *node, round.attempts));
             round.attempts += 1;
-            // A handshake, a key exchange and the probe take up to three RTTs, so the attempts are
-            // spread further apart on slow paths.
+            // A handshake, a key exchange and the probe take up to three RTTs. A retry within that
+            // time would repeat them all. Later ones are spread further apart on slow paths too.
             let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
-            self.roll_call.next = fx.now + fx.config.timing.probe_interval + rtt / 2;
+            let wait = if round.attempts == 1 { rtt * 3 } else { rtt / 3 };
+            self.roll_call.next = fx.now + fx.config.timing.probe_interval + wait;
             self.roll_call.round = Some(round);
             return;
         }

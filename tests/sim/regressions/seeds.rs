@@ -255,3 +255,9 @@ fn distant_clocks_are_compared_in_turn() {
 fn messages_forgotten_within_a_step_are_observed() {
     run(1_798_702_837_127, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// With an RTT of 2 s, each roll call repeated its handshake and its probe several times.
+#[test]
+fn distant_roll_call_waits_for_its_handshake() {
+    run(1_798_704_388_295, &[&ALL, &BUSY[..7]].concat());
+}
