@@ -19,9 +19,8 @@ const SPREAD_AND_LOSS: [&str; 9] =
 const OTHER_WORDS: &str = "bandwidth bw bitrate rate throughput capacity speed bps kbps mbps gbps \
     kbit mbit gbit bytes kb mb gb size mtu packets packetloss lost samples hops ttl distance km \
     miles latitude longitude price usd percent id index port date year timestamp count";
-/// Like a number, these make the next word a condition of the measurement, as in `latency_no_loss`.
-const CONDITION_WORDS: [&str; 8] =
-    ["no", "zero", "with", "without", "under", "small", "large", "full"];
+/// Like a size, these make the next words a condition of the measurement, as in `latency_no_loss`.
+const CONDITION_WORDS: [&str; 6] = ["no", "zero", "with", "without", "under", "at"];
 /// The most characters of a name that are examined.
 const CHARS_MAX: usize = 200;
 
@@ -81,12 +80,13 @@ impl Evidence {
 fn without_condition(name: &str) -> Option<String> {
     let name: String = name.chars().take(CHARS_MAX).collect();
     let parts = name.split(|c: char| !c.is_alphanumeric()).filter(|part| !part.is_empty());
-    let is_modifier = |part: &str| part.parse::<u32>().is_ok() || has_word(part, &CONDITION_WORDS);
-    match &parts.collect::<Vec<_>>()[..] {
-        [rest @ .., last] if is_numeric(last) => Some(rest.join("_")),
-        [rest @ .., modifier, _] if is_modifier(modifier) => Some(rest.join("_")),
-        _ => None,
-    }
+    let parts: Vec<&str> = parts.collect();
+    let is_size = |part: &str| is_numeric(part) || has_word(part, &["small", "large", "full"]);
+    let start = parts.iter().rposition(|part| is_size(part) || has_word(part, &CONDITION_WORDS))?;
+    // `rtt_64_stddev` is a spread at that size.
+    let is_spread =
+        is_size(parts[start]) && parts[start..].iter().any(|part| has_word(part, &SPREAD_AND_LOSS));
+    (!is_spread).then(|| parts[..start].join("_"))
 }
 
 /// Whether a name is that of a mean or a median.
