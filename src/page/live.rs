@@ -116,6 +116,7 @@ impl Live {
         &mut self,
         interrupted: &AtomicBool,
     ) -> Result<Option<Duration>, network::Error> {
+        let began = self.feed.elapsed();
         let Some(record) = self.record()? else {
             self.poller.on_stop(&mut self.feed);
             return Ok(None);
@@ -126,7 +127,7 @@ impl Live {
             let _ = network::allow_files((self.nodes_allowed + SERVER_FILES) as u64);
         }
         let slow_motion = self.slow_motion.find(&record);
-        let pause = self.poller.poll(&mut self.feed, &record, slow_motion, interrupted);
+        let pause = self.poller.poll(&mut self.feed, began, &record, slow_motion, interrupted);
         for (cursor, reply) in self.waiting.drain(..) {
             // The page may have hung up.
             let _ = reply.send(self.feed.read(&cursor));

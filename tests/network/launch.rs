@@ -397,6 +397,7 @@ fn rejoins_after_clock_rollback() {
             let warning = stderr.until("the warning", |line| line.contains("WARN"));
             let raised: u64 = warning.rsplit_once("now=").unwrap().1.trim().parse().unwrap();
             assert!(warning.contains("before=500") && raised > before_rollback, "{warning}");
+            lab.until_messages(1, sent.len());
             sent.push(lab.ok("send-message 2 apple").trim().to_owned());
         }
         let reply = lab.until_messages(1, sent.len());

@@ -57,15 +57,16 @@ struct Watched {
 
 impl Poller {
     /// Polls all nodes once, unless `interrupted` becomes true, and returns the time until the next
-    /// round. `slow_motion` is its position among the faults and its delay.
+    /// round. This one `began` before `record` was read. `slow_motion` is its position among the
+    /// faults and its delay.
     pub(super) fn poll(
         &mut self,
         feed: &mut Feed,
+        began: Duration,
         record: &Record,
         slow_motion: Option<(usize, u32)>,
         interrupted: &AtomicBool,
     ) -> Duration {
-        let began = feed.elapsed();
         (self.round_began, self.is_busy) = (began, false);
         let latency = self.report_settings(feed, record, slow_motion);
         for node in record.nodes.iter().take_while(|_| !interrupted.load(Ordering::Relaxed)) {
