@@ -162,7 +162,7 @@ impl Context<'_> {
     /// Returns whether the strategy expects a sender's missing messages from a peer other than `from`.
     fn is_coming(&self, from: NodeId, range: &IdRange) -> bool {
         let link = self.links.to(from).map_or(LinkId::NONE, |record| record.link.id);
-        self.strategy.handlers.is_coming(range.origin, link, self.fx.now)
+        range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, self.fx.now))
     }
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {

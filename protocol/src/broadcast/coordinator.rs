@@ -284,13 +284,16 @@ impl Broadcast {
 
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        // The peer repeats its probe for what is left out.
+        let is_coming = |range: &IdRange| {
+            range
+                .last_id()
+                .is_some_and(|id| self.strategy.handlers.is_coming(id, from.link, fx.now))
+        };
+        let (coming, mut ids): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_coming);
         for range in ids.iter().filter(|range| range.last().is_some()) {
             self.store.ledger.on_supplied(*range);
         }
-        // The peer repeats its probe for what is left out.
-        let is_coming =
-            |range: &IdRange| self.strategy.handlers.is_coming(range.origin, from.link, fx.now);
-        let (coming, mut ids): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_coming);
         let known = coming.iter().flat_map(|range| self.store.known().common_with(*range));
         ids.extend(known.take(IDS_PER_FRAME_MAX));
         self.recovery.on_have(fx, &mut self.store, &mut self.links, &mut self.flow, from, &ids);

@@ -225,11 +225,11 @@ pub trait Strategy: Debug + Send {
         false
     }
 
-    /// Returns whether a sender's missing messages are expected on another link than this one. Repair
-    /// then does not request them here. Not a stable API.
+    /// Returns whether a sender's missing messages up to `last` are expected on another link than this
+    /// one. Repair then does not request them here. Not a stable API.
     #[doc(hidden)]
-    fn is_coming(&self, origin: crate::ids::Origin, offered_on: LinkId, now: Monotonic) -> bool {
-        let _ = (origin, offered_on, now);
+    fn is_coming(&self, last: MessageId, offered_on: LinkId, now: Monotonic) -> bool {
+        let _ = (last, offered_on, now);
         false
     }
 

@@ -261,3 +261,9 @@ fn messages_forgotten_within_a_step_are_observed() {
 fn distant_roll_call_waits_for_its_handshake() {
     run(1_798_704_388_295, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// At each hop, an old message waited for a parent that had long passed it.
+#[test]
+fn hole_behind_the_parent_is_fetched_elsewhere() {
+    run_on_trees(1_798_705_085_106);
+}

@@ -196,7 +196,7 @@ impl Broadcast {
                 1
             }
             Lookup::Unknown if rumor.payload.is_empty() => {
-                if !self.strategy.handlers.is_coming(rumor.id.origin, link, fx.now) {
+                if !self.strategy.handlers.is_coming(rumor.id, link, fx.now) {
                     self.fetch_payload(fx, from.node, rumor.id);
                 }
                 1

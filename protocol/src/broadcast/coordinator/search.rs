@@ -212,7 +212,7 @@ impl Broadcast {
         let link = self.links.to(holder).map_or(LinkId::NONE, |record| record.link.id);
         let is_moving =
             |since| fx.now.since(since) < self.gap_timeout(fx).min(LEFT_TO_STRATEGY_MAX);
-        self.strategy.handlers.is_coming(range.origin, link, fx.now)
+        range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, fx.now))
             && self.store.ledger.stalled_since(range.origin).is_some_and(is_moving)
     }
 

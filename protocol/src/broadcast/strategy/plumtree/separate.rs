@@ -66,6 +66,8 @@ struct Tree {
     parent: Option<LinkId>,
     /// The highest message that has come from a parent.
     from_parent: u64,
+    /// When a parent last delivered a lower one.
+    filled_at: Option<Monotonic>,
     /// The links whose other ends have pruned them.
     lazy: BTreeSet<LinkId>,
     /// The copies on each other link since it was last pruned.
@@ -288,6 +290,9 @@ impl Strategy for SenderTrees {
             tree.parent = Some(from);
         }
         if tree.parent == Some(from) {
+            if kind == CopyKind::First && message.id().sequence < tree.from_parent {
+                tree.filled_at = Some(cx.now().monotonic);
+            }
             tree.from_parent = tree.from_parent.max(message.id().sequence);
             let (now, peer) = (cx.now().monotonic, self.peer(cx, from));
             peer.heard_at = Some(now);
@@ -357,10 +362,13 @@ impl Strategy for SenderTrees {
         self.trees.get(&id.origin).is_none_or(|tree| !tree.lazy.contains(&link))
     }
 
-    fn is_coming(&self, origin: Origin, offered_on: LinkId, now: Monotonic) -> bool {
+    fn is_coming(&self, last: MessageId, offered_on: LinkId, now: Monotonic) -> bool {
         // The parent passes on all that it gets, but what it has skipped must be requested.
-        let is_expected = |tree: &&Tree| tree.parent != Some(offered_on);
-        let tree = self.trees.get(&origin).filter(is_expected);
+        let is_expected = |tree: &&Tree| {
+            let fills_holes = tree.filled_at.is_some_and(|at| now.since(at) < LAG_MAX);
+            tree.parent != Some(offered_on) && (last.sequence > tree.from_parent || fills_holes)
+        };
+        let tree = self.trees.get(&last.origin).filter(is_expected);
         let parent = tree.and_then(|tree| tree.parent);
         let heard_at = parent.and_then(|parent| self.peers.get(&parent)?.heard_at);
         heard_at.is_some_and(|at| now.since(at) < LAG_MAX)
