@@ -81,7 +81,7 @@ const FIGURES = {
 /** @type {Record<string, (value: number) => string>} The figures that are not plain numbers. */
 const FORMATS = {
   loss: percent, theory: percent, coverage: percent, silence: span, sinceAction: span, took: span, bytes: kilobytes,
-  logNodes: (value) => value.toFixed(1), allReached: (value) => percent(Math.round(value * 10) / 10),
+  logNodes: (value) => value.toFixed(1), allReached: (value) => percent(Math.round(value * 20) / 20),
 };
 
 /**

@@ -15,7 +15,7 @@ fn served_playground_works() {
     exploring::tunes_a_run(&page);
     exploring::headings_match_results(&page);
     exploring::legend_repeats_nothing(&page);
-    exploring::story_states_how_often_push_reaches_all(&page, &lab);
+    exploring::story_states_how_often_push_reaches_all(&page);
     exploring::cost_includes_pull_requests(&page);
     exploring::separates_facts_from_beliefs(&page);
     exploring::opens_a_released_link(&page);
