@@ -244,6 +244,19 @@ fn expectations_decide_the_exit_code() {
 }
 
 #[test]
+fn published_value_has_no_verdict_unless_the_check_fails() {
+    let lab = Lab::new();
+    for (baseline, fails) in [(1, false), (0, true)] {
+        let keys = "num-nodes = 4\nseeds = 3\n[[expect]]\nfigure = 'coverage'\nprinted = 0.5";
+        write(&lab, "a.toml", &format!("{keys}\nis = {baseline}"));
+        let run = lab.run(&format!("run-experiment a.toml --out {baseline}"));
+        let report = read(&lab, &format!("{baseline}/report.md"));
+        assert!(report.contains("+100.0 %") && !report.contains("holds"), "{report}");
+        assert_eq!((run.code, report.contains("not hold")), (Some(fails.into()), fails));
+    }
+}
+
+#[test]
 fn invalid_file_reports_line_and_key() {
     let lab = Lab::new();
     for (text, parts) in [
@@ -406,6 +419,7 @@ fn the_bundled_experiments_meet_expectations() {
             // Its baselines are for the full size, at which `scripts/papers` checks them.
             "massive-failure" => {
                 let (scenario, _) = text.split_once("[[expect]]").unwrap();
+                let scenario = scenario.replace("messages = 1000", "messages = 100");
                 (scenario.replace("num-nodes = 10000", "num-nodes = 100"), 1)
             }
             _ => (text, 4),

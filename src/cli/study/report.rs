@@ -122,19 +122,35 @@ fn sources(file: &ExperimentFile) -> Vec<&str> {
 }
 
 fn verdict_table(file: &ExperimentFile, verdicts: &[Verdict]) -> Table {
+    const EXPECTED: &str = "Expected (± tolerance)";
     let headings = [
         "Case",
         "Figure",
         "Measured",
         "95 % interval",
-        "Expected (± tolerance)",
+        EXPECTED,
         "Published",
         "Difference",
         "Runs",
         "",
     ];
-    let rows = verdicts.iter().map(|verdict| verdict_row(file, verdict).map(Cell::from).into());
-    Table { headings: headings.map(String::from).into(), rows: rows.collect() }
+    // Beside a published value, `holds` would read as agreement with it.
+    let shows_check = |verdict: &Verdict| verdict.printed.is_none() || !verdict.holds;
+    let is_check = |column: usize| [EXPECTED, ""].contains(&headings[column]);
+    let has_checks = verdicts.iter().any(shows_check);
+    let columns = || (0..headings.len()).filter(|column| has_checks || !is_check(*column));
+    let row = |verdict: &Verdict| {
+        let cells = verdict_row(file, verdict);
+        let cell = |column: usize| match is_check(column) && !shows_check(verdict) {
+            true => String::new(),
+            false => cells[column].clone(),
+        };
+        columns().map(cell).map(Cell::from).collect()
+    };
+    Table {
+        headings: columns().map(|column| headings[column].into()).collect(),
+        rows: verdicts.iter().map(row).collect(),
+    }
 }
 
 /// The cells of a verdict: case, metric, measured, its interval, expected, published, difference to
