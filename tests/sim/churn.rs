@@ -248,6 +248,12 @@ fn closed_peer_samples_still_lead_to_links() {
     run(CLOSED_SAMPLES_SEED).unwrap();
 }
 
+/// The names are checked 60 ms after a new link.
+#[test]
+fn name_is_known_before_the_first_heartbeat() {
+    run(1_798_705_487_129).unwrap();
+}
+
 #[test]
 fn cluster_converges_after_churn() {
     let all = || super::SEEDS.collect();

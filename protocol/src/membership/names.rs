@@ -24,10 +24,19 @@ impl Peer {
 impl Membership {
     /// Asks the live neighbours whose names are unknown.
     pub(super) fn ask_names(&self, fx: &mut Effects) {
+        self.ask_names_of(fx, self.peers.iter());
+    }
+
+    /// Asks a peer whose features have just become known. It may not live until the next heartbeat.
+    pub(crate) fn ask_name(&self, fx: &mut Effects, node: NodeId) {
+        self.ask_names_of(fx, self.peers.get(node).into_iter());
+    }
+
+    fn ask_names_of<'a>(&self, fx: &mut Effects, peers: impl Iterator<Item = &'a Peer>) {
         if self.cluster.as_ref().is_none_or(|cluster| cluster.options.name.is_none()) {
             return;
         }
-        let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
+        let alive = peers.filter(|peer| peer.status == PeerStatus::Alive);
         for peer in alive.filter(|peer| peer.answered_name().is_none()) {
             // `None` means that the peer has not reported its features yet, so ask for those first.
             match fx.sessions.supports(peer.addr.node, QUERIES) {

@@ -201,6 +201,7 @@ impl Node {
         if was_unknown {
             self.broadcast.ask_for_voucher(&mut self.fx, from);
             self.compare_clock_with(from);
+            self.membership.ask_name(&mut self.fx, from);
             if let Some(table) = &mut self.member_table {
                 table.compare_with(&mut self.fx, from);
             }
