@@ -361,7 +361,8 @@ fn raises_or_reports_descriptor_limit() {
     for _ in 0..16 {
         lab.ok("add-node");
     }
-    let events = follow(&served);
+    let mut events = follow(&served);
+    events.by_ref().filter(|event| event["state"] == "up").nth(31);
     lab.ok("send-message 1 fig");
     assert_eq!(events.filter(|event| event["event"] == "received").take(32).count(), 32);
     served.interrupt();
