@@ -267,3 +267,9 @@ fn distant_roll_call_waits_for_its_handshake() {
 fn hole_behind_the_parent_is_fetched_elsewhere() {
     run_on_trees(1_798_705_085_106);
 }
+
+/// The only neighbour restarted every 240 ms, and its handshakes kept restarting the gap timer.
+#[test]
+fn crash_loop_of_the_only_neighbour_delays_no_gap() {
+    run(1_798_707_334_264, &[&ALL, &BUSY[..7]].concat());
+}

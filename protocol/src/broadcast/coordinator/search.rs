@@ -133,7 +133,10 @@ impl Broadcast {
         let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
         let awaits_neighbour = self.links.alive().next().is_none() && {
             let since = self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
-            fx.now.since(*since).saturating_add(timeout) < wait_max
+            // The handshake after a neighbour's restart is no isolation, or a crash loop would put
+            // off every gap.
+            let handshake = fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 2;
+            (handshake.min(timeout / 4)..wait_max - timeout).contains(&fx.now.since(*since))
         };
         self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
