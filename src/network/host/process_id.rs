@@ -87,6 +87,7 @@ impl ProcessId {
         platform::signal_verified(pid, signal, || match (runs_a_node(self.pid), self.exists()) {
             (true, Ok(true)) => Ok(()),
             (_, Ok(false)) => Err(Errno::SRCH),
+            (false, Ok(true)) if is_exiting(self.pid) => Err(Errno::SRCH),
             _ => Err(Errno::PERM),
         })
     }
@@ -105,6 +106,11 @@ impl ProcessId {
             Err(error) => Err(error),
         }
     }
+}
+
+/// On Linux, a process loses its arguments with its memory, a while before it has exited.
+fn is_exiting(pid: u32) -> bool {
+    cfg!(target_os = "linux") && platform::process_arguments(pid).is_empty()
 }
 
 /// Whether a process was started as `gossip run-node`.
