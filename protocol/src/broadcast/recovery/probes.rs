@@ -192,7 +192,9 @@ impl Probes {
     /// have the same effect there.
     fn settle_known(&mut self, fx: &Effects, store: &mut Store, links: &mut Links, link: LinkId) {
         let Some(record) = links.get(link) else { return };
-        let (timeout, known_before) = (links.ack_timeout(fx, record), record.known_before);
+        // On a long path, the link would otherwise be pinged for many RTTs.
+        let timeout = links.ack_timeout(fx, record).min(fx.config.timing.suspect_after * 2);
+        let known_before = record.known_before;
         while let Some(pending) = links.get_mut(link).map(|record| &mut record.in_flight.pending)
             && let Some(&(sent_at, slot)) = pending.front()
             && sent_at < known_before
