@@ -646,7 +646,7 @@ impl Node {
             assert!(offers <= limits.id_ranges_max, "{offers} ranges on offer");
         }
         let recovery = &self.broadcast.recovery;
-        let replies: usize = recovery.replies.queues.iter().map(|(_, ids)| ids.len()).sum();
+        let replies: usize = recovery.replies.queues.iter().map(|(_, ids, _)| ids.len()).sum();
         let wanted = recovery.repair.wanted.len();
         let wanted_max = limits.wanted_per_peer_max * limits.neighbours_max;
         assert!(wanted <= wanted_max, "{wanted} messages asked for");

@@ -244,9 +244,9 @@ fn unanswered_offer_lapses() {
     run(1_798_698_575_476, &[&ALL, &BUSY[..7]].concat());
 }
 
-/// With an RTT above 1 s, all clocks were compared twice, and at the same time in each minute.
+/// A slow node answered requests for 90 s after the peers had got those messages elsewhere.
 #[test]
-fn distant_clocks_are_compared_in_turn() {
+fn distant_cluster_becomes_idle() {
     run(1_798_698_575_699, &[&ALL, &BUSY[..7]].concat());
 }
 

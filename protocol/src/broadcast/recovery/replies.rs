@@ -22,6 +22,7 @@ use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
 
 mod stuck;
 
@@ -31,12 +32,15 @@ pub(in crate::broadcast) const TRANSIT_TIME_MAX: Duration = Duration::from_secs(
 /// non-neighbour, this allows for 64 hops.
 const ROUND_TRIPS_TO_NON_NEIGHBOUR: u32 = 32;
 const ROUND_TRIPS_TO_NEIGHBOUR: u32 = 8;
+/// A non-neighbour's queue is dropped this long after its last request. It has usually got the
+/// messages from its neighbours by then, and otherwise asks again.
+const REQUEST_LIFE: Duration = Duration::from_secs(30);
 
 /// The messages that peers have requested and not been sent yet.
 #[derive(Debug, Default)]
 pub(crate) struct Replies {
-    /// One queue per peer, in request order.
-    pub(crate) queues: VecDeque<(NodeId, VecDeque<MessageId>)>,
+    /// One queue per peer, in request order, and when it expires.
+    pub(crate) queues: VecDeque<(NodeId, VecDeque<MessageId>, Option<Monotonic>)>,
     /// The entries of all queues, to detect repeated requests.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
     stuck: StuckMessages,
@@ -103,10 +107,12 @@ impl Replies {
         let declined = set::to_ranges(declined);
         fx.send_ids(from.node, Frame::Lacks, declined.clone());
         let Self { queues, queued, stuck, .. } = self;
-        let queue_index = queues.iter().position(|(to, _)| *to == from.node).unwrap_or_else(|| {
-            queues.push_back((from.node, VecDeque::new()));
-            queues.len() - 1
-        });
+        let queue_index =
+            queues.iter().position(|(to, ..)| *to == from.node).unwrap_or_else(|| {
+                queues.push_back((from.node, VecDeque::new(), None));
+                queues.len() - 1
+            });
+        queues[queue_index].2 = links.get(from.link).is_none().then(|| fx.now + REQUEST_LIFE);
         for id in ids {
             if queued.len() >= fx.config.limits.repair_replies_max {
                 fx.counters.limit_repair_replies_cut += 1;
@@ -127,7 +133,7 @@ impl Replies {
 
     /// Returns whether `node` has a queue.
     pub(in crate::broadcast) fn is_pending_for(&self, node: NodeId) -> bool {
-        self.queues.iter().any(|(to, _)| *to == node)
+        self.queues.iter().any(|(to, ..)| *to == node)
     }
 
     /// Forgets a peer. Returns whether it had a queue.
@@ -135,7 +141,7 @@ impl Replies {
         self.stuck.forget(node);
         let was_pending = self.is_pending_for(node);
         if was_pending {
-            self.queues.retain(|(to, _)| *to != node);
+            self.queues.retain(|(to, ..)| *to != node);
             self.queued.retain(|(to, _)| *to != node);
         }
         was_pending
@@ -153,7 +159,11 @@ impl Replies {
         let is_repair = true;
         let Self { queues, queued, stuck, .. } = self;
         // A queue is kept only if its next reply has to wait.
-        queues.retain_mut(|(to, ids)| {
+        queues.retain_mut(|(to, ids, expires_at)| {
+            if expires_at.is_some_and(|at| at <= fx.now) {
+                queued.retain(|(node, _)| node != to);
+                return false;
+            }
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
                 // The message may have been evicted since it was requested.
@@ -289,7 +299,7 @@ mod tests {
             (replies.is_pending_for(NodeId(2)), replies.is_pending_for(NodeId(3))),
             (false, true)
         );
-        assert!(replies.queues.iter().all(|(to, _)| *to == NodeId(3)));
+        assert!(replies.queues.iter().all(|(to, ..)| *to == NodeId(3)));
     }
 
     #[test]
@@ -304,7 +314,7 @@ mod tests {
             network.feed(1, 2, &[Frame::Want(vec![IdRange { first, more: 999, ..ids }])]);
         }
         network.feed(1, 2, &[Frame::Want(vec![IdRange { more: 9, ..ids }])]);
-        let (to, queue) = &network.node(1).broadcast.recovery.replies.queues[0];
+        let (to, queue, _) = &network.node(1).broadcast.recovery.replies.queues[0];
         let last = queue.back().map(|id| id.sequence);
         assert_eq!((*to, last, queue.len() > 100), (NodeId(2), Some(10), true));
 
