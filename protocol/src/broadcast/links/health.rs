@@ -75,7 +75,7 @@ pub(crate) struct LinkHealth {
 
 impl LinkHealth {
     /// Returns whether flow control should wait for this link.
-    pub(crate) fn is_responsive(&self) -> bool {
+    pub(super) fn is_responsive(&self) -> bool {
         self.unanswered < UNANSWERED_MAX && !self.timed_out
     }
 

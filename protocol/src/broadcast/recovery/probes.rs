@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::copies::{Ack, LinkCopies};
 use crate::broadcast::links::health::echo_age_max;
-use crate::broadcast::links::{LinkRecord, Links, SLOW_AFTER};
+use crate::broadcast::links::{Links, SLOW_AFTER};
 use crate::broadcast::store::{Record, Slot, Store};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -192,7 +192,13 @@ impl Probes {
     /// have the same effect there.
     fn settle_known(&mut self, fx: &Effects, store: &mut Store, links: &mut Links, link: LinkId) {
         let Some(record) = links.get(link) else { return };
-        let (timeout, known_before) = (links.ack_timeout(fx, record), record.known_before);
+        let mut timeout = links.ack_timeout(fx, record);
+        // On a very long path, the link would otherwise be pinged for many RTTs.
+        let suspect_after = fx.config.timing.suspect_after;
+        if fx.sessions.overall_rtt().smoothed() > Some(suspect_after) {
+            timeout = timeout.min(suspect_after * 2);
+        }
+        let known_before = record.known_before;
         while let Some(pending) = links.get_mut(link).map(|record| &mut record.in_flight.pending)
             && let Some(&(sent_at, slot)) = pending.front()
             && sent_at < known_before
@@ -240,18 +246,7 @@ impl Probes {
         first_sent: Option<Monotonic>,
     ) {
         let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
-        let Some(LinkRecord { in_flight, known_before, .. }) = record else { return };
-        // On a very long path, the first probe is many pings away. They tell nothing new if the
-        // neighbour's summary shows that it has all the messages.
-        if first_sent.is_some()
-            && fx.sessions.overall_rtt().smoothed() > Some(fx.config.timing.suspect_after)
-            && in_flight.pending.len() >= in_flight.messages as usize
-            && in_flight.pending.back().is_some_and(|(sent_at, _)| sent_at < known_before)
-            && in_flight.health.as_ref().is_some_and(|health| health.is_responsive())
-        {
-            in_flight.health.iter_mut().for_each(|health| health.on_progress(fx.now));
-            return;
-        }
+        let Some(in_flight) = record.map(|record| &mut record.in_flight) else { return };
         // `None` becomes time zero, which does not count as progress, so the silence continues.
         let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
         let rtt = fx.sessions.likely_rtt(link.node);
