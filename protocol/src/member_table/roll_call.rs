@@ -70,7 +70,9 @@ impl MemberTable {
     pub(super) fn request_roll_call(&mut self, fx: &Effects) {
         let roll_call = &mut self.roll_call;
         roll_call.is_requested = true;
-        roll_call.next = roll_call.next.min(fx.now + fx.config.timing.suspect_after);
+        if roll_call.round.is_none() {
+            roll_call.next = roll_call.next.min(fx.now + fx.config.timing.suspect_after);
+        }
         self.due.at(roll_call.next);
     }
 

@@ -98,6 +98,11 @@ impl RoundTrip {
         self.has_jumped
     }
 
+    /// Whether the latest sample is within a quarter of the estimate, so that more would change little.
+    pub(crate) fn is_steady(self) -> bool {
+        !self.has_jumped && self.latest.abs_diff(self.smoothed) <= self.smoothed / 4
+    }
+
     /// Returns this estimate, or `fallback` if there is none.
     pub(crate) fn or(self, fallback: Self) -> Self {
         if self.smoothed > 0 { self } else { fallback }

@@ -116,7 +116,8 @@ impl Membership {
                 continue;
             }
             let rtt = fx.sessions.rtt(node);
-            let needs_rtt = peer.rtt_schedule.on_heartbeat(fx, node, is_loopback);
+            let needs_rtt =
+                peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some());
             // A peer reports all its features at once, so any one shows whether they are known.
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
             if needs_rtt {

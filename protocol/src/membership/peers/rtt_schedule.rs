@@ -13,6 +13,9 @@ use crate::time::round_trip::RoundTrip;
 /// A long RTT is measured again after this many heartbeats, because it may be due to temporary
 /// queueing.
 pub(in crate::membership) const HEARTBEATS_PER_SAMPLE: u8 = 8;
+/// Replaces that in a cluster if the RTT is steady. Its nodes also poll seeds and compare
+/// clocks, which leaves less room for idle traffic.
+const HEARTBEATS_PER_STEADY_SAMPLE: u8 = 48;
 /// If the RTT jumps to more than this, it is measured again, because the peer may only have been
 /// busy.
 const CONFIRM_ABOVE: Duration = Duration::from_millis(10);
@@ -55,7 +58,13 @@ impl RttSchedule {
     }
 
     /// Counts a heartbeat to `peer`, and returns whether it should carry a timestamp.
-    pub(crate) fn on_heartbeat(&mut self, fx: &Effects, peer: NodeId, is_loopback: bool) -> bool {
+    pub(crate) fn on_heartbeat(
+        &mut self,
+        fx: &Effects,
+        peer: NodeId,
+        is_loopback: bool,
+        is_in_cluster: bool,
+    ) -> bool {
         self.heartbeats_since_sample = self.heartbeats_since_sample.saturating_add(1);
         let rtt = fx.sessions.rtt(peer);
         let Some(latest) = rtt.latest() else { return true };
@@ -67,7 +76,9 @@ impl RttSchedule {
         // A long overall RTT also calls for new samples. It may have come from a peer that was
         // paused and is no longer measured, so only other peers' samples can correct it.
         let is_long = latest.max(overall) > fx.config.timing.probe_interval;
-        let is_old = self.heartbeats_since_sample > HEARTBEATS_PER_SAMPLE;
+        let is_steady = is_in_cluster && rtt.is_steady();
+        let interval = if is_steady { HEARTBEATS_PER_STEADY_SAMPLE } else { HEARTBEATS_PER_SAMPLE };
+        let is_old = self.heartbeats_since_sample > interval;
         (rtt.has_jumped() && is_doubtful) || (is_old && is_long)
     }
 }
