@@ -330,21 +330,17 @@ impl<'a, T> Ids<'a, T> {
 }
 
 /// Merges consecutive ids into ranges. `ids` need not be sorted.
-pub(crate) fn to_ranges(mut ids: Vec<MessageId>) -> Vec<IdRange> {
-    // Sort first, so that each id extends the last range or begins the next.
-    ids.sort_unstable();
-    ids.dedup();
-    let mut ranges: Vec<IdRange> = Vec::new();
-    for id in ids {
-        match ranges.last_mut() {
-            Some(range)
-                if range.origin == id.origin && range.first + range.more + 1 == id.sequence =>
-            {
-                range.more += 1;
-            }
-            _ => ranges.push(IdRange::one(id)),
-        }
-    }
+pub(crate) fn to_ranges(ids: Vec<MessageId>) -> Vec<IdRange> {
+    let merge = |next: &mut IdRange, range: &mut IdRange| {
+        let offset = next.first.checked_sub(range.first).filter(|_| next.origin == range.origin);
+        let offset = offset.filter(|offset| *offset <= range.more + 1);
+        offset.inspect(|offset| range.more = range.more.max(offset + next.more)).is_some()
+    };
+    let mut ranges: Vec<IdRange> = ids.into_iter().map(IdRange::one).collect();
+    // Most ids come in runs, so merging first leaves little to sort.
+    ranges.dedup_by(merge);
+    ranges.sort_unstable_by_key(IdRange::first_id);
+    ranges.dedup_by(merge);
     ranges
 }
 
