@@ -61,6 +61,8 @@ const DETOUR_HOPS: u32 = 64;
 const DETOUR_TIME_MAX: Duration = Duration::from_secs(30);
 /// The most ranges that a listing collects, unless the ledger holds more.
 const COLLECTED_MAX: usize = 1 << 17;
+/// A message that the strategy expects from one peer is fetched from any after this long.
+const DEFERRED_MAX: Duration = Duration::from_secs(4);
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -159,15 +161,23 @@ impl Context<'_> {
         ids.map(Checksum::of).fold(Checksum::default(), Checksum::plus)
     }
 
-    /// Returns whether the strategy expects a sender's missing messages from a peer other than `from`.
-    fn is_coming(&self, from: NodeId, range: &IdRange) -> bool {
+    /// Returns whether messages that `from` holds are left to the strategy, because it expects them
+    /// from another peer and their sender's earlier ones keep arriving. They then count as supplied.
+    pub(super) fn defer_offer(&mut self, from: NodeId, range: &IdRange) -> bool {
         let link = self.links.to(from).map_or(LinkId::NONE, |record| record.link.id);
-        range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, self.fx.now))
+        let (now, ledger) = (self.fx.now, &mut self.store.ledger);
+        let is_deferred =
+            range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, now))
+                && ledger.stalled_since(range.origin).is_none_or(|at| now.since(at) < DEFERRED_MAX);
+        if is_deferred {
+            ledger.on_supplied(*range);
+        }
+        is_deferred
     }
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let mut ranges = self.relevant(from, ranges);
-        ranges.retain(|range| !self.is_coming(from, range));
+        ranges.retain(|range| !self.defer_offer(from, range));
         self.repair.add_offers(self.fx, self.store, from, &ranges)
     }
 
@@ -430,7 +440,7 @@ impl AntiEntropy {
             // What is left to the strategy has to be found again if that fails.
             listing
                 .difference
-                .take_if(|_| offer.held.iter().any(|range| cx.is_coming(from, range)));
+                .take_if(|_| offer.held.iter().any(|range| cx.defer_offer(from, range)));
             comparison.is_fetching |= lacks_any;
             let ranges_max = cx.fx.config.limits.ledger_max().max(COLLECTED_MAX);
             comparison.collected.iter_mut().for_each(|ids| ids.extend(offer.held.iter().copied()));

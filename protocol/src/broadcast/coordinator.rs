@@ -285,12 +285,9 @@ impl Broadcast {
     /// Handles a probe: the peer has these messages, and asks whether this node does.
     pub(crate) fn on_have(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         // The peer repeats its probe for what is left out.
-        let is_coming = |range: &IdRange| {
-            range
-                .last_id()
-                .is_some_and(|id| self.strategy.handlers.is_coming(id, from.link, fx.now))
-        };
-        let (coming, mut ids): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_coming);
+        let (_, mut cx) = self.anti_entropy_with(fx);
+        let (coming, mut ids): (Vec<IdRange>, Vec<_>) =
+            ids.iter().partition(|range| cx.defer_offer(from.node, range));
         for range in ids.iter().filter(|range| range.last().is_some()) {
             self.store.ledger.on_supplied(*range);
         }
@@ -398,7 +395,10 @@ impl Broadcast {
         match extension {
             Extension::LargeBackPressure(wave) => self.on_wave(fx, from, Pause::Large, *wave),
             Extension::LongBackPressure(wave) => self.on_wave(fx, from, Pause::Long, *wave),
-            Extension::Dates(dates) => self.anti_entropy_with(fx).1.on_dates(from, dates),
+            Extension::Dates(dates) => {
+                let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+                anti_entropy.dates.on_dates(&mut cx, from, dates);
+            }
             Extension::StoreSummary(summary) if self.links.to(from).is_some() => {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
                 anti_entropy.heads.on_summary(&mut cx, from, *summary);

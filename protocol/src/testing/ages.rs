@@ -53,6 +53,22 @@ fn slow_download_counts_towards_age() {
 }
 
 #[test]
+fn loss_of_last_message_is_reported_beyond_the_first_hop() {
+    let line = Vec::from_iter((1..6).map(|node| (node, node + 1)));
+    let mut network = TestNetwork::with(6, &line, |config| {
+        std::sync::Arc::make_mut(&mut config.spreading).healing = false
+    });
+    network.run(SECOND * 5);
+    retain_for(&mut network, 1, 1);
+    network.filter = Box::new(|from, _, _| from != 1);
+    network.send(1, "lost");
+    network.run(SECOND * 3);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 10);
+    assert_eq!([2, 3, 4, 5, 6].map(|node| network.node(node).delivery_status().gaps), [1; 5]);
+}
+
+#[test]
 fn expired_message_arrives_as_gap() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     let old = network.send(1, "old");

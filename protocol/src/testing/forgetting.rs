@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::{codec, path};
 use crate::ids::set::{Checksum, IdRange};
+use crate::testing::network::narrow_path::NarrowPath;
 use crate::testing::network::{TestNetwork, UNREAD, addr};
 use crate::{Cursor, Event, Item, MessageId, NodeId, StartAt, Subscription, Wall};
 
@@ -434,4 +435,19 @@ fn reports_more_evicted_senders_than_its_limit() {
         (gaps(&mut network, 1), network.count(|c| c.ranges_sent)),
         (reports.len() as u64, listings)
     );
+}
+
+#[test]
+fn slow_download_from_a_forgotten_sender_causes_no_gap() {
+    let mut network = TestNetwork::with(3, &[(1, 2), (2, 3)], |it| {
+        std::sync::Arc::make_mut(&mut it.spreading).healing = false
+    });
+    network.run(SECOND);
+    network.node(2).broadcast.store.ledger.horizon_mut().cover((1, 1), 0);
+    let (bytes_per_ms, queue_max, loss) = (50, SECOND / 2, 0.0);
+    network.narrow_paths.insert((1, 2), NarrowPath::new(bytes_per_ms, queue_max, loss));
+    let (id, now) = (network.send(1, &"x".repeat(1_000_000)), network.now);
+    network.node(3).broadcast.store.ledger.expect(now, &[IdRange::one(id)]);
+    network.run(SECOND * 60);
+    assert_eq!((network.stored_count(3), gaps(&mut network, 3)), (1, 0));
 }

@@ -273,3 +273,15 @@ fn hole_behind_the_parent_is_fetched_elsewhere() {
 fn crash_loop_of_the_only_neighbour_delays_no_gap() {
     run(1_798_707_334_264, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// Each of 50 nodes learned of a lost message from its sender alone, and searched all the others.
+#[test]
+fn cluster_searches_for_a_lost_message_once() {
+    run(1_798_715_649_239, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// Rekeying, shuffles and the measurement of unchanged RTTs added up.
+#[test]
+fn encrypted_cluster_with_a_distant_node_becomes_idle() {
+    run(1_798_706_131_309, &[&ALL, &BUSY[..7]].concat());
+}

@@ -69,6 +69,40 @@ impl Dates {
         self.send(cx, to, &lacking);
     }
 
+    /// Records the dates that a peer sent. They may overtake the frame that names their ids.
+    ///
+    /// A new date of a sender's last message is passed on if that message is missing. This node
+    /// lists only ids that it has received, so nothing else would reveal the loss to those behind it.
+    pub(in crate::broadcast) fn on_dates(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        dates: &[Dated],
+    ) {
+        let mut news = Vec::new();
+        for &Dated { id, age_ms, sent_at } in dates {
+            let (now, ids) = (cx.fx.now, cx.relevant(from, &[IdRange::one(id)]));
+            let ledger = &mut cx.store.ledger;
+            ledger.expect(now, &ids);
+            let is_news = ledger.entry(id.origin).is_some_and(|entry| {
+                entry.highest == id.sequence && entry.date.sequence < id.sequence
+            });
+            if is_news
+                && !ledger.known().contains(id)
+                && !ledger.may_have_forgotten(id.origin)
+                && cx.fx.may_forward(id)
+            {
+                news.push(IdRange::one(id));
+            }
+            let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
+            ledger.set_date(id.origin, date);
+        }
+        let links = cx.links;
+        for link in links.alive().filter(|link| link.node != from) {
+            self.send(cx, link.node, &news);
+        }
+    }
+
     /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
     pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
         if self.0.iter().any(|(node, _)| *node == from) {
@@ -102,16 +136,6 @@ impl Context<'_> {
             && ranges.iter().filter_map(IdRange::last_id).any(needs_date)
         {
             self.fx.send(from, &self.fx.capability_probe());
-        }
-    }
-
-    /// Records the dates that a peer sent. They may overtake the frame that names their ids.
-    pub(in crate::broadcast) fn on_dates(&mut self, from: NodeId, dates: &[Dated]) {
-        for &Dated { id, age_ms, sent_at } in dates {
-            let (now, ids) = (self.fx.now, self.relevant(from, &[IdRange::one(id)]));
-            self.store.ledger.expect(now, &ids);
-            let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
-            self.store.ledger.set_date(id.origin, date);
         }
     }
 }

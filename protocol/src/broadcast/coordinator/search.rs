@@ -17,7 +17,7 @@ use crate::broadcast::transport::form::withheld_from;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
 use crate::effects::Effects;
 use crate::ids::NodeId;
-use crate::ids::link::{LinkId, LinkState};
+use crate::ids::link::LinkState;
 use crate::ids::set::{self, IdRange, IdSet};
 use crate::time::Monotonic;
 
@@ -31,8 +31,6 @@ const TIMEOUTS_MAX: u32 = 60;
 /// A supplied message may make no progress for as long, and at least for this time, because a short
 /// timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
-/// A message that the strategy expects from one peer is fetched from any after this long.
-const LEFT_TO_STRATEGY_MAX: Duration = Duration::from_secs(4);
 /// After this many unanswered requests, a neighbour may have evicted what it offered. Requests back
 /// off, so a search finds that out sooner.
 const UNANSWERED_MAX: u8 = 3;
@@ -55,7 +53,7 @@ pub(super) struct Search {
     pub(super) isolated_since: Option<Monotonic>,
     questions: Flooded,
     answers: Flooded,
-    /// The tokens of the latest frames that it flooded, oldest first.
+    /// The tokens of the latest frames that it handled, oldest first.
     tokens: VecDeque<u64>,
     last_token: u64,
 }
@@ -196,7 +194,12 @@ impl Broadcast {
                 lacking.iter().for_each(|range| self.store.ledger.on_supplied(*range));
                 if matches!(step, SearchStep::Held(_)) {
                     let mut wanted = lacking.clone();
-                    wanted.retain(|range| !self.is_left_to_strategy(fx, from, range));
+                    let (_, mut cx) = self.anti_entropy_with(fx);
+                    // What only the nodes behind this one await has no timer here to end a deferral.
+                    wanted.retain(|range| {
+                        cx.store.ledger.stalled_since(range.origin).is_none()
+                            || !cx.defer_offer(from, range)
+                    });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
                     self.recovery.repair.request(fx, &self.store, &self.links, from);
                 }
@@ -210,18 +213,10 @@ impl Broadcast {
         }
     }
 
-    /// Returns whether a sender's missing messages are coming from another peer, and keep arriving.
-    fn is_left_to_strategy(&self, fx: &Effects, holder: NodeId, range: &IdRange) -> bool {
-        let link = self.links.to(holder).map_or(LinkId::NONE, |record| record.link.id);
-        let is_moving =
-            |since| fx.now.since(since) < self.gap_timeout(fx).min(LEFT_TO_STRATEGY_MAX);
-        range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, fx.now))
-            && self.store.ledger.stalled_since(range.origin).is_some_and(is_moving)
-    }
-
     /// A node refuses the messages that it has forgotten, so nobody may wait for them to come its way.
     fn can_promise(&self, range: &IdRange) -> bool {
         !self.store.ledger.may_have_forgotten(range.origin)
+            || self.store.is_arriving(range.first_id())
     }
 
     fn lacking(&self, ids: &[IdRange]) -> Vec<IdRange> {
@@ -293,6 +288,8 @@ impl Broadcast {
         if !fx.config.spreading.repair || tokens.contains(&token) {
             return;
         }
+        // A question that another has made needless stays so if it arrives again by a longer path.
+        let is_question = matches!(&step, SearchStep::Sought(ids) if !ids.is_empty());
         let step = match step {
             SearchStep::Sought(ids) => questions.admit(fx.now, round, &ids).map(SearchStep::Sought),
             SearchStep::Held(ids) | SearchStep::Coming(ids) => {
@@ -300,11 +297,13 @@ impl Broadcast {
             }
             SearchStep::Overdue(heads) => (!heads.is_empty()).then_some(SearchStep::Overdue(heads)),
         };
-        let Some(step) = step else { return };
-        if tokens.len() == TOKENS_MAX {
-            tokens.pop_front();
+        if step.is_some() || is_question {
+            if tokens.len() == TOKENS_MAX {
+                tokens.pop_front();
+            }
+            tokens.push_back(token);
         }
-        tokens.push_back(token);
+        let Some(step) = step else { return };
         let frame = Extension::Search { token, step };
         for to in self.links.alive().map(|link| link.node).filter(|to| Some(*to) != from) {
             if fx.supports_or_probes(to, SEARCHES) {

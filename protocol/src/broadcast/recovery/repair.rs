@@ -119,7 +119,14 @@ impl Repair {
         let mut wanted = self.wanted.range(range.first_id()..=range.last_id()?);
         // A request is not repeated during the download, so it no longer shows who has the message.
         let wanted = wanted.find(|(id, wanted)| {
-            is_trusted(wanted.asked, wanted.attempts) && !store.is_arriving(**id)
+            // A peer that has answered earlier requests since is working through its queue.
+            let is_queued = !wanted.is_overtaken
+                && self
+                    .sources
+                    .get(&wanted.asked)
+                    .is_some_and(|it| it.replied_at > wanted.last_requested);
+            is_trusted(wanted.asked, if is_queued { 0 } else { wanted.attempts })
+                && !store.is_arriving(**id)
         });
         let sources = self
             .sources

@@ -146,3 +146,18 @@ fn remaining_offers_are_requested_once_a_request_has_moved_to_another_source() {
     assert!(sent.contains(&(3, Frame::Want(ids(1..=1)))));
     assert!(sent.contains(&(2, Frame::Want(ids(2..=2)))));
 }
+
+/// Node 2, the parent, lacks the first message and keeps delivering the others out of order. Node 3
+/// answers no search.
+#[test]
+fn busy_parent_does_not_hide_the_only_holder() {
+    let mut fixture = Fixture::with(&[2, 3], spread_by("tree:roots=separate"));
+    fixture.treat_as_old_peer(3);
+    let requested_in = (1..30).find(|second| {
+        fixture.receive_copy(2, second * 2 + 1, "banana");
+        fixture.receive_copy(2, second * 2, "banana");
+        fixture.wait(1_000);
+        wanted(fixture.receive(3, Frame::Have(ids(1..=1)))) == [(3, 1)]
+    });
+    assert_eq!((requested_in, fixture.node().delivery_status().gaps), (Some(4), 0));
+}
