@@ -26,7 +26,7 @@ use crate::ids::link::{LinkId, Sender};
 /// A copy that has been queued for this long is *late*, which means that the peer is catching up.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
 /// the payload, and the peer requests each message from only one of them. With one parent per sender,
-/// a copy is late only once its link is pruned.
+/// a copy is late only once its link is pruned, or the peer has the message.
 const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 const ANNOUNCED_ABOVE_BYTES: usize = 64;
@@ -92,10 +92,14 @@ impl Broadcast {
         // leads to a node that need not be a neighbour.
         let expects_ack = repair && copy.link.virtual_peer().is_none();
         let has_one_parent = self.strategy.handlers.peer_has_one_parent(copy.link);
+        let has_waited = fx.now.since(copy.since) > LATE_AFTER;
         let is_late = expects_ack
             && match has_one_parent {
-                true => !self.strategy.handlers.is_eager(copy.id, copy.link),
-                false => fx.now.since(copy.since) > LATE_AFTER,
+                true => {
+                    !self.strategy.handlers.is_eager(copy.id, copy.link)
+                        || (has_waited && on_link.ack == Ack::Settled)
+                }
+                false => has_waited,
             };
         // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
