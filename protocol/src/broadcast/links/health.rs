@@ -29,6 +29,9 @@ const ANSWER_CREDIT: Duration = Duration::from_millis(100);
 const ANSWER_CREDIT_RTTS: u32 = 8;
 /// Retries are at least 1/16 of the unanswered or stalled time apart.
 const RETRY_DIVISOR: u32 = 16;
+/// Once retries are this far apart, they share a probe. One for each message of a backlog could fill a
+/// narrow link.
+const SHARED_FROM: Duration = Duration::from_millis(250);
 /// Pings are 1/16 of `suspect_after` apart, so that eight are sent before the link times out,
 /// but at least an RTT.
 const PING_DIVISOR: u32 = 16;
@@ -103,7 +106,10 @@ impl LinkHealth {
         // The answer cannot arrive sooner than one RTT, plus an eighth as a margin.
         let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
         if !ids.is_empty() {
-            self.retries.entry(now + wait).or_default().extend(ids);
+            let latest = self.retries.keys().next_back().copied();
+            let shared =
+                latest.filter(|at| is_retry && wait >= SHARED_FROM && *at >= now + wait / 4);
+            self.retries.entry(shared.unwrap_or(now + wait)).or_default().extend(ids);
         }
         if is_retry {
             // Count the time since the last probe as unanswered, but at most two waits, because
