@@ -4,6 +4,7 @@ use gossip_protocol::{Connectivity, MessageId};
 
 use super::Simulation;
 use super::member::Member;
+use super::virtual_network::node_at;
 
 impl Simulation {
     /// Describes a node with neighbours that is not caught up, or is so below its minimum of members.
@@ -49,8 +50,10 @@ impl Simulation {
             self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
         };
         let neighbours = self.neighbours(member.id.0);
-        // A member may run under another's number.
-        let peers = self.members.iter().filter(|peer| neighbours.contains(&peer.number.0));
+        // Two members may run under one number, so the address decides which is the neighbour.
+        let peers = node.peers().into_iter().filter(|peer| neighbours.contains(&peer.node.0));
+        let hosts = Vec::from_iter(peers.filter_map(|peer| node_at(peer.addr)));
+        let peers = self.members.iter().filter(|peer| hosts.contains(&peer.id));
         // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
         let (fresh, others): (Vec<_>, Vec<_>) =
             peers.partition(|peer| peer.node.as_ref().is_some_and(|node| !node.knows_stamps()));
