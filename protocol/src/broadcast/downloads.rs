@@ -108,13 +108,12 @@ impl Downloads {
         self.by_id.get_mut(&id).map(Box::as_mut)
     }
 
-    /// Returns the first message in `range` whose download can be expected to end. `is_trusted` takes
-    /// a source and the number of unanswered requests.
+    /// Returns the first message in `range` whose download can be expected to end.
     pub(super) fn first_supplied(
         &self,
         fx: &Effects,
         range: IdRange,
-        is_trusted: impl Fn(NodeId, u8) -> bool,
+        is_trusted: impl Fn(NodeId) -> bool,
     ) -> Option<MessageId> {
         // An incomplete source is trusted only if it cannot be asked whether it has a holder. Its
         // chunks prove nothing, because a part keeps spreading after the last holder has gone.
@@ -123,8 +122,7 @@ impl Downloads {
         };
         let mut downloads = self.by_id.range(range.first_id()..=range.last_id()?);
         let supplied = downloads.find(|(_, download)| {
-            let attempts = download.request.as_ref().map_or(0, |request| request.attempts);
-            let mut trusted = download.sources.iter().filter(|it| is_trusted(it.node, attempts));
+            let mut trusted = download.sources.iter().filter(|it| is_trusted(it.node));
             trusted.any(|source| source.is_complete || !can_ask(source.node))
         });
         supplied.map(|(id, _)| *id)

@@ -285,3 +285,16 @@ fn cluster_searches_for_a_lost_message_once() {
 fn encrypted_cluster_with_a_distant_node_becomes_idle() {
     run(1_798_706_131_309, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// An offer waited its turn behind dozens of others, which the neighbour had evicted too. Later,
+/// a probe for each message of the backlog filled the node's link.
+#[test]
+fn queued_offer_lapses() {
+    run_on_trees(1_798_716_769_665);
+}
+
+/// A congested parent pushed messages for 20 s after its child had fetched them elsewhere.
+#[test]
+fn parent_drops_queued_copies_that_the_child_has() {
+    run_on_trees(1_798_716_770_169);
+}

@@ -31,9 +31,8 @@ const TIMEOUTS_MAX: u32 = 60;
 /// A supplied message may make no progress for as long, and at least for this time, because a short
 /// timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
-/// After this many unanswered requests, a neighbour may have evicted what it offered. Requests back
-/// off, so a search finds that out sooner.
-const UNANSWERED_MAX: u8 = 3;
+/// Offers lapse only while at most this many senders are awaited, so that each is sought in every round.
+const SENDERS_PER_ROUND: usize = 32;
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -165,16 +164,24 @@ impl Broadcast {
     }
 
     /// Returns the first ids in `range` that a live peer has offered or is sending.
+    ///
+    /// The peer may have evicted them since. So after half a gap timeout without progress, the offer
+    /// *lapses* if a search can confirm it.
     fn first_offered(&self, fx: &Effects, range: IdRange) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
         let can_ask =
             |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
-        let is_trusted = |node, unanswered| match self.links.to(node) {
-            Some(_) if unanswered > UNANSWERED_MAX && can_ask(node) => false,
+        let (ledger, downloads) = (&self.store.ledger, self.downloads.as_ref());
+        let has_lapsed = ledger.awaited_senders() <= SENDERS_PER_ROUND && {
+            let chunk_at = downloads.and_then(|all| all.progress_at(range.first_id()));
+            let progress_at = ledger.stalled_since(range.origin).max(chunk_at);
+            progress_at.is_none_or(|at| fx.now.since(at) > self.round(fx) * (ROUNDS / 2))
+        };
+        let is_trusted = |node| match self.links.to(node) {
+            Some(_) if has_lapsed && can_ask(node) => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
-        let downloads = self.downloads.as_ref();
         let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_trusted));
         let offered = self.recovery.repair.first_offered(&self.store, range, is_trusted);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)

@@ -87,6 +87,11 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
+    /// Returns the number of senders that may have awaited messages.
+    pub(crate) fn awaited_senders(&self) -> usize {
+        self.gaps.as_ref().map_or(0, |gaps| gaps.timers.len())
+    }
+
     /// Returns since when a sender's first awaited message has made no progress.
     pub(crate) fn stalled_since(&self, origin: Origin) -> Option<Monotonic> {
         Some(self.gaps.as_ref()?.timers.iter().find(|timer| timer.origin == origin)?.stalled_since)

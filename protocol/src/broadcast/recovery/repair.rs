@@ -108,30 +108,21 @@ impl Repair {
         offers.max().unwrap_or(0).saturating_add(self.wanted.len() as u64)
     }
 
-    /// Returns the first ids in `range` that a trusted peer has offered, requested or not. `is_trusted`
-    /// takes the peer and the number of unanswered requests.
+    /// Returns the first ids in `range` that a trusted peer has offered, requested or not.
     pub(in crate::broadcast) fn first_offered(
         &self,
         store: &Store,
         range: IdRange,
-        is_trusted: impl Fn(NodeId, u8) -> bool,
+        is_trusted: impl Fn(NodeId) -> bool,
     ) -> Option<IdRange> {
         let mut wanted = self.wanted.range(range.first_id()..=range.last_id()?);
         // A request is not repeated during the download, so it no longer shows who has the message.
-        let wanted = wanted.find(|(id, wanted)| {
-            // A peer that has answered earlier requests since is working through its queue.
-            let is_queued = !wanted.is_overtaken
-                && self
-                    .sources
-                    .get(&wanted.asked)
-                    .is_some_and(|it| it.replied_at > wanted.last_requested);
-            is_trusted(wanted.asked, if is_queued { 0 } else { wanted.attempts })
-                && !store.is_arriving(**id)
-        });
+        let wanted =
+            wanted.find(|(id, wanted)| is_trusted(wanted.asked) && !store.is_arriving(**id));
         let sources = self
             .sources
             .iter()
-            .filter(|(node, source)| !source.offers.is_empty() && is_trusted(**node, 0));
+            .filter(|(node, source)| !source.offers.is_empty() && is_trusted(**node));
         let offered =
             sources.filter_map(|(_, source)| source.offers.ids().common_with(range).next());
         offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
