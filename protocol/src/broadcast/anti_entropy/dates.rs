@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::Context;
 use crate::broadcast::ledger::Date;
 use crate::broadcast::store::Store;
-use crate::datagram::extension::{DATES, DATES_MAX, Dated, Extension};
+use crate::datagram::extension::{DATES, DATES_MAX, Dated, Extension, SEARCHES};
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
@@ -23,24 +23,36 @@ use crate::ids::{MessageId, NodeId, Origin};
 /// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 32;
 
-/// The dates that wait until a peer's features are known: each entry is a peer and its list. The
-/// dates are looked up when they are queued, because their senders may be forgotten meanwhile.
+/// The dates that wait until a peer's features are known. They are looked up when they are queued,
+/// because their senders may be forgotten meanwhile.
 #[derive(Debug, Default)]
-pub(crate) struct Dates(Vec<(NodeId, Vec<(Origin, Date)>)>);
+pub(crate) struct Dates(Vec<Waiting>);
+
+#[derive(Debug)]
+struct Waiting {
+    to: NodeId,
+    /// The feature that the peer must have.
+    feature: u16,
+    dates: Vec<(Origin, Date)>,
+}
 
 impl Dates {
     /// Sends the dates of the ranges that were just reported to a peer as evicted.
     pub(super) fn send(&mut self, cx: &mut Context<'_>, to: NodeId, evicted: &[IdRange]) {
+        self.send_if(cx, to, DATES, evicted);
+    }
+
+    fn send_if(&mut self, cx: &mut Context<'_>, to: NodeId, feature: u16, evicted: &[IdRange]) {
         let Context { fx, store, links, .. } = cx;
         let dates = dates_of(store, evicted);
-        match fx.sessions.supports(to, DATES) {
+        match fx.sessions.supports(to, feature) {
             Some(true) => send_dates(fx, to, &dates),
             // The peer's features are not known yet.
             None if !dates.is_empty() => {
                 if self.0.len() == WAITING_MAX {
                     self.0.remove(0);
                 }
-                self.0.push((to, dates));
+                self.0.push(Waiting { to, feature, dates });
                 if links.to(to).is_some() {
                     fx.send(to, &fx.capability_probe());
                 }
@@ -81,39 +93,38 @@ impl Dates {
     ) {
         let mut news = Vec::new();
         for &Dated { id, age_ms, sent_at } in dates {
-            let (now, ids) = (cx.fx.now, cx.relevant(from, &[IdRange::one(id)]));
-            let ledger = &mut cx.store.ledger;
-            ledger.expect(now, &ids);
-            let is_news = ledger.entry(id.origin).is_some_and(|entry| {
-                entry.highest == id.sequence && entry.date.sequence < id.sequence
-            });
-            if is_news
-                && !ledger.known().contains(id)
-                && !ledger.may_have_forgotten(id.origin)
-                && cx.fx.may_forward(id)
-            {
-                news.push(IdRange::one(id));
+            let (now, ledger) = (cx.fx.now, &mut cx.store.ledger);
+            // A date may have come from afar, so it must not revive a forgotten sender.
+            if !ledger.may_have_forgotten(id.origin) {
+                ledger.expect(now, &[IdRange::one(id)]);
+                let is_news = ledger.entry(id.origin).is_some_and(|entry| {
+                    entry.highest == id.sequence && entry.date.sequence < id.sequence
+                });
+                if is_news && !ledger.known().contains(id) && cx.fx.may_forward(id) {
+                    news.push(IdRange::one(id));
+                }
             }
             let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
             ledger.set_date(id.origin, date);
         }
         let links = cx.links;
         for link in links.alive().filter(|link| link.node != from) {
-            self.send(cx, link.node, &news);
+            // A peer that cannot search would give up on messages that are still on their way.
+            self.send_if(cx, link.node, SEARCHES, &news);
         }
     }
 
     /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
     pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
-        if self.0.iter().any(|(node, _)| *node == from) {
+        if self.0.iter().any(|waiting| waiting.to == from) {
             fx.send(from, &fx.capability_probe());
         }
     }
 
     /// Sends the dates that waited for a peer whose features are now known.
     pub(crate) fn send_waiting(&mut self, fx: &mut Effects, to: NodeId) {
-        for (_, dates) in self.0.extract_if(.., |(node, _)| *node == to) {
-            if fx.sessions.supports(to, DATES) == Some(true) {
+        for Waiting { feature, dates, .. } in self.0.extract_if(.., |it| it.to == to) {
+            if fx.sessions.supports(to, feature) == Some(true) {
                 send_dates(fx, to, &dates);
             }
         }

@@ -174,7 +174,10 @@ impl Broadcast {
         let (ledger, downloads) = (&self.store.ledger, self.downloads.as_ref());
         let has_lapsed = ledger.awaited_senders() <= SENDERS_PER_ROUND && {
             let chunk_at = downloads.and_then(|all| all.progress_at(range.first_id()));
-            let progress_at = ledger.stalled_since(range.origin).max(chunk_at);
+            let requested_at =
+                || Some(self.recovery.repair.wanted.get(&range.first_id())?.first_requested);
+            let progress_at =
+                ledger.stalled_since(range.origin).or_else(requested_at).max(chunk_at);
             progress_at.is_none_or(|at| fx.now.since(at) > self.round(fx) * (ROUNDS / 2))
         };
         let is_trusted = |node| match self.links.to(node) {

@@ -85,7 +85,7 @@ pub(crate) struct Wanted {
     /// The peer that got the latest request, or [`NO_SOURCE`].
     asked: NodeId,
     /// When it was first requested.
-    first_requested: Monotonic,
+    pub(in crate::broadcast) first_requested: Monotonic,
     /// When it was last requested.
     last_requested: Monotonic,
     /// When the request times out and is retried.
