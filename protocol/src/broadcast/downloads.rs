@@ -321,6 +321,7 @@ impl Downloads {
                 sent_at: fx.now,
                 period_began: fx.now,
                 last_rate: None,
+                has_levelled_off: false,
                 missing_before: download.missing(),
                 supplied_before: self.peers.entry(node).or_default().supplied,
             });
@@ -536,9 +537,11 @@ impl Downloads {
             // Whether, at this rate, the download ends within two more periods. That is
             // `missing <= 2 * (missing_before - missing)`, rearranged.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
-            // A rate that has grown by more than a quarter may still be in slow start.
+            // A rate that has grown by more than a quarter in every period may still be in slow start.
             let is_rising =
-                request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4);
+                request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4)
+                    && !request.has_levelled_off;
+            request.has_levelled_off |= !is_rising && rate > 0;
             let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
             supplier.rate = Some(rate);
             (request.period_began, request.missing_before) = (fx.now, missing);

@@ -82,6 +82,8 @@ pub(super) struct Request {
     pub(super) supplied_before: u64,
     /// The source's rate in the previous measurement period.
     pub(super) last_rate: Option<u64>,
+    /// Whether the rate has ever stopped rising, so that a later rise is no slow start.
+    pub(super) has_levelled_off: bool,
 }
 
 impl PendingCopy {
