@@ -298,3 +298,9 @@ fn queued_offer_lapses() {
 fn parent_drops_queued_copies_that_the_child_has() {
     run_on_trees(1_798_716_770_169);
 }
+
+/// With a gap timeout of 12 ms, a node woke up 1,300 times a second during a backlog.
+#[test]
+fn short_gap_timeout_causes_no_busy_loop() {
+    run(1_798_720_361_155, &[&ALL, &BUSY[..7]].concat());
+}

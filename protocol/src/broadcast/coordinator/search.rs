@@ -23,6 +23,8 @@ use crate::time::Monotonic;
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
 const ROUNDS: u32 = 16;
+/// A very short timeout gets fewer rounds, or a backlog would keep the node spinning.
+const ROUND_MIN: Duration = Duration::from_millis(2);
 /// A node floods the same news once per round. The nodes behind it may have shorter timeouts, so it
 /// waits no longer than this, or half an RTT.
 const REPEAT_AFTER_MAX: Duration = Duration::from_millis(250);
@@ -106,7 +108,11 @@ impl Broadcast {
     }
 
     fn round(&self, fx: &Effects) -> Duration {
-        self.gap_timeout(fx).saturating_sub(self.strategy_delay(fx)) / ROUNDS
+        (self.search_time(fx) / ROUNDS).max(ROUND_MIN)
+    }
+
+    fn search_time(&self, fx: &Effects) -> Duration {
+        self.gap_timeout(fx).saturating_sub(self.strategy_delay(fx))
     }
 
     /// The time that the strategy gets before a search. It falls no faster than time passes, or a
@@ -127,7 +133,7 @@ impl Broadcast {
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
         let round = self.round(fx);
-        let was_suspended = fx.now.since(due) > round * (ROUNDS / 2);
+        let was_suspended = fx.now.since(due) > self.search_time(fx) / 2;
         let awaits_neighbour = self.links.alive().next().is_none() && {
             let since = self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
             // The handshake after a neighbour's restart is no isolation, or a crash loop would put
@@ -178,7 +184,7 @@ impl Broadcast {
                 || Some(self.recovery.repair.wanted.get(&range.first_id())?.first_requested);
             let progress_at =
                 ledger.stalled_since(range.origin).or_else(requested_at).max(chunk_at);
-            progress_at.is_none_or(|at| fx.now.since(at) > self.round(fx) * (ROUNDS / 2))
+            progress_at.is_none_or(|at| fx.now.since(at) > self.search_time(fx) / 2)
         };
         let is_trusted = |node| match self.links.to(node) {
             Some(_) if has_lapsed && can_ask(node) => false,
