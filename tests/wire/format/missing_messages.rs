@@ -35,7 +35,8 @@ fn subscription_from_now_skips_gap_dated_before_it() {
 
     let mut fixture = Fixture::new().joined();
     let mut subscription = fixture.node.subscribe(None, StartAt::Now);
-    assert_eq!(fixture.feed(8, DATES), []);
+    // The node lacks the message, so it passes the date on.
+    assert_eq!(fixture.feed(8, DATES), [(addr(10), hex(DATES))]);
     // Keep both neighbours alive until the gap timeout has passed.
     for _ in 0..7 {
         fixture = fixture.joined();
