@@ -135,6 +135,11 @@ impl Downloads {
         (download.missing() < missing_before).then_some(download.progress_at)
     }
 
+    /// Returns when a download was announced, started or last got a chunk.
+    pub(super) fn changed_at(&self, id: MessageId) -> Option<Monotonic> {
+        Some(self.by_id.get(&id)?.progress_at)
+    }
+
     /// Returns whether only requested messages get a download.
     pub(super) fn is_crowded(&self) -> bool {
         self.used.messages >= DOWNLOADS_MAX - RESERVED

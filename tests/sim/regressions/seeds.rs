@@ -304,3 +304,9 @@ fn parent_drops_queued_copies_that_the_child_has() {
 fn short_gap_timeout_causes_no_busy_loop() {
     run(1_798_720_361_155, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// Relays that had just begun a download passed the question on, and the answer came too late.
+#[test]
+fn new_download_answers_a_search() {
+    run(1_798_723_154_744, &[&ALL, &BUSY[..7]].concat());
+}

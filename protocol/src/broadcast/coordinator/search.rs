@@ -182,8 +182,12 @@ impl Broadcast {
             let chunk_at = downloads.and_then(|all| all.progress_at(range.first_id()));
             let requested_at =
                 || Some(self.recovery.repair.wanted.get(&range.first_id())?.first_requested);
-            let progress_at =
-                ledger.stalled_since(range.origin).or_else(requested_at).max(chunk_at);
+            let progress_at = ledger
+                .stalled_since(range.origin)
+                .or_else(|| {
+                    requested_at().max(downloads.and_then(|all| all.changed_at(range.first_id())))
+                })
+                .max(chunk_at);
             progress_at.is_none_or(|at| fx.now.since(at) > self.search_time(fx) / 2)
         };
         let is_trusted = |node| match self.links.to(node) {
