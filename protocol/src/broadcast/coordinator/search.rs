@@ -16,9 +16,9 @@ use super::Broadcast;
 use crate::broadcast::transport::form::withheld_from;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
 use crate::effects::Effects;
-use crate::ids::NodeId;
 use crate::ids::link::LinkState;
 use crate::ids::set::{self, IdRange, IdSet};
+use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
@@ -177,27 +177,33 @@ impl Broadcast {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
         let can_ask =
             |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
-        let (ledger, downloads) = (&self.store.ledger, self.downloads.as_ref());
-        let has_lapsed = ledger.awaited_senders() <= SENDERS_PER_ROUND && {
-            let chunk_at = downloads.and_then(|all| all.progress_at(range.first_id()));
-            let requested_at =
-                || Some(self.recovery.repair.wanted.get(&range.first_id())?.first_requested);
-            let progress_at = ledger
-                .stalled_since(range.origin)
-                .or_else(|| {
-                    requested_at().max(downloads.and_then(|all| all.changed_at(range.first_id())))
-                })
-                .max(chunk_at);
-            progress_at.is_none_or(|at| fx.now.since(at) > self.search_time(fx) / 2)
-        };
+        let has_lapsed = self.store.ledger.awaited_senders() <= SENDERS_PER_ROUND
+            && self
+                .last_progress(range.first_id())
+                .is_none_or(|at| fx.now.since(at) > self.search_time(fx) / 2);
         let is_trusted = |node| match self.links.to(node) {
             Some(_) if has_lapsed && can_ask(node) => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
-        let downloading = downloads.and_then(|all| all.first_supplied(fx, range, is_trusted));
+        let downloading =
+            self.downloads.as_ref().and_then(|all| all.first_supplied(fx, range, is_trusted));
         let offered = self.recovery.repair.first_offered(&self.store, range, is_trusted);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
+    }
+
+    /// Returns when the wait for a message began, or last advanced.
+    fn last_progress(&self, id: MessageId) -> Option<Monotonic> {
+        let downloads = self.downloads.as_ref();
+        match self.store.ledger.stalled_since(id.origin) {
+            // The gap timer outlives requests and downloads, so repeating those is no progress.
+            Some(since) => downloads.and_then(|all| all.progress_at(id)).max(Some(since)),
+            // A relay may fetch a message before it has a timer for it.
+            None => {
+                let requested = self.recovery.repair.wanted.get(&id).map(|it| it.first_requested);
+                downloads.and_then(|all| all.changed_at(id)).max(requested)
+            }
+        }
     }
 
     pub(super) fn on_search(
