@@ -310,3 +310,9 @@ fn short_gap_timeout_causes_no_busy_loop() {
 fn new_download_answers_a_search() {
     run(1_798_723_154_744, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// All nodes fetch a backlog of medium messages from one holder, with an RTT of 2.2 s.
+#[test]
+fn distant_backlog_is_fetched_at_the_least_request_limit() {
+    run(1_798_723_154_635, &[&ALL, &BUSY[..7]].concat());
+}

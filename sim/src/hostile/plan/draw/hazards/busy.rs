@@ -152,11 +152,24 @@ pub(super) fn burst(builder: &mut PlanBuilder) {
     }
 }
 
+/// Raises request limits that are below their minimum, as the command line does. A stream's backlog
+/// has no bound, and with invalid limits its repair has no deadline.
+fn raise_request_limits(builder: &mut PlanBuilder) {
+    let wanted = minimum_of(|limits| &mut limits.wanted_per_peer_max, builder.nodes);
+    let replies = minimum_of(|limits| &mut limits.repair_replies_max, builder.nodes);
+    let overrides = builder.limits.iter_mut().map(|(_, limits)| limits);
+    for limits in overrides.chain([&mut builder.options.limits]).map(Arc::make_mut) {
+        limits.wanted_per_peer_max = limits.wanted_per_peer_max.max(wanted);
+        limits.repair_replies_max = limits.repair_replies_max.max(replies);
+    }
+}
+
 /// Some nodes send at a steady rate, which takes up to a quarter of the slowest link.
 pub(super) fn stream(builder: &mut PlanBuilder) {
     if builder.nodes > LOADED_NODES_MAX {
         return;
     }
+    raise_request_limits(builder);
     let (nodes, bytes) = senders(builder);
     let bits = bytes * 8 * hosts::degree(&builder.options) as u64;
     let seconds = bits as f64 / hosts::slowest_rate(builder.hosts.as_ref()) as f64;
