@@ -314,6 +314,12 @@ impl Node {
         (gaps.count, gaps.reports.range(first..).copied().collect())
     }
 
+    /// Returns the incarnation of a peer with which the node has a session. Not a stable API.
+    #[doc(hidden)]
+    pub fn incarnation_of(&self, peer: crate::NodeId) -> Option<crate::Incarnation> {
+        self.fx.sessions.incarnation_of(peer)
+    }
+
     /// Returns the current gap timeout.
     pub fn gap_timeout(&self) -> Duration {
         self.broadcast.gap_timeout(&self.fx)

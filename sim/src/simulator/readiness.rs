@@ -54,9 +54,13 @@ impl Simulation {
         let peers = node.peers().into_iter().filter(|peer| neighbours.contains(&peer.node.0));
         let hosts = Vec::from_iter(peers.filter_map(|peer| node_at(peer.addr)));
         let peers = self.members.iter().filter(|peer| hosts.contains(&peer.id));
-        // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
-        let (fresh, others): (Vec<_>, Vec<_>) =
-            peers.partition(|peer| peer.node.as_ref().is_some_and(|node| !node.knows_stamps()));
+        // A fresh neighbour has nothing to owe, so it counts only if all are fresh. Until the node
+        // hears of a restart, its neighbour is the crashed process, whose answer may still arrive.
+        let is_fresh = |peer: &&Member| {
+            node.incarnation_of(peer.number).is_none_or(|known| known == peer.incarnation)
+                && peer.node.as_ref().is_some_and(|node| !node.knows_stamps())
+        };
+        let (fresh, others): (Vec<_>, Vec<_>) = peers.partition(is_fresh);
         let peers = if others.is_empty() { fresh } else { others };
         let lacking: Option<Vec<_>> = peers.into_iter().map(lacks_of).collect();
         match lacking.as_deref() {
