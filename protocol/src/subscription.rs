@@ -65,7 +65,8 @@ pub enum StartAt {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Batch {
-    /// The next messages and gaps: at most 512, and about 256 KiB plus one message.
+    /// The next messages and gaps: at most 512, and about 256 KiB plus one message, or up to 1 MiB
+    /// from the control port.
     pub items: Vec<Item>,
     /// The positions past messages that were skipped because they are on other topics or precede
     /// [`StartAt::Now`]. Add them to a saved [`Cursor`] once all `items` are handled. Otherwise a
@@ -307,7 +308,7 @@ impl Subscription {
         senders_max: usize,
         mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> Batch {
-        let (entries, batch) = self.advance(now, broadcast, senders_max);
+        let (entries, batch) = self.advance(now, broadcast, senders_max, 0);
         let items = entries.into_iter().map(|entry| match entry {
             Entry::Gap(gap) => Item::Gap(gap),
             Entry::Message(record, slot) => Item::Message(to_message(
@@ -320,12 +321,14 @@ impl Subscription {
     }
 
     /// Advances the cursor past the next batch. Returns the batch's items as references into the
-    /// store, and the rest of the batch separately.
+    /// store, and the rest of the batch separately. Beyond [`BATCH_BYTES`], the batch takes the
+    /// messages that fit in a total of `fill_bytes`.
     pub(crate) fn advance<'a>(
         &mut self,
         now: Now,
         broadcast: &'a Broadcast,
         senders_max: usize,
+        fill_bytes: usize,
     ) -> (Vec<Entry<'a>>, Batch) {
         let (mut entries, mut batch) = (Vec::new(), Batch::default());
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
@@ -338,7 +341,7 @@ impl Subscription {
         } else {
             let store = &broadcast.store;
             self.find_pending(store);
-            self.merge(now, store, &mut entries);
+            self.merge(now, store, fill_bytes, &mut entries);
             self.prune(&store.ledger, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
@@ -417,7 +420,13 @@ impl Subscription {
 
     /// Merges the pending senders by stamp until the batch is full. This is a k-way merge: `heads`
     /// is a min-heap of what comes next from each sender.
-    fn merge<'a>(&mut self, now: Now, store: &'a Store, entries: &mut Vec<Entry<'a>>) {
+    fn merge<'a>(
+        &mut self,
+        now: Now,
+        store: &'a Store,
+        fill_bytes: usize,
+        entries: &mut Vec<Entry<'a>>,
+    ) {
         let ledger = &store.ledger;
         let mut has_unnamed_gap = self.read_version < ledger.forgotten_version();
         let pending = std::mem::take(&mut self.pending);
@@ -428,8 +437,15 @@ impl Subscription {
         let mut heads: BinaryHeap<_> = heads.collect();
         // One step is reserved for the unnamed gap.
         let (mut steps, mut bytes) = (usize::from(ledger.has_overflowed()), 0);
+        let fits = |bytes: usize, slot: u64| {
+            bytes < BATCH_BYTES
+                || store.at(Slot(slot)).is_some_and(|it| bytes + it.payload().len() <= fill_bytes)
+        };
         while steps < STEPS_MAX
-            && bytes < BATCH_BYTES
+            && heads.peek().is_some_and(|Reverse(next)| match next {
+                Next::Message { slot, .. } => fits(bytes, *slot),
+                _ => bytes < BATCH_BYTES,
+            })
             && let Some(Reverse(next)) = heads.pop()
         {
             steps += 1;
@@ -459,7 +475,7 @@ impl Subscription {
                         heads.peek().is_none_or(|Reverse(other)| next < *other)
                     };
                     match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
-                        Some(next) if steps < STEPS_MAX && bytes < BATCH_BYTES => {
+                        Some(next) if steps < STEPS_MAX && fits(bytes, slot + 1) => {
                             (stamp, slot, steps) = (next, slot + 1, steps + 1);
                         }
                         _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),

@@ -100,7 +100,7 @@ pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]], bytes_max: u32) 
     let prefix = length_prefix(parts.iter().map(|part| part.len()).sum(), bytes_max)?;
     let prefixed_parts = [&[&prefix[..]], parts].concat();
     // Joining the parts saves system calls, but for a large payload the copy costs more.
-    if u32::from_le_bytes(prefix) > FRAME_BYTES_MAX {
+    if u32::from_le_bytes(prefix) as usize > READ_BYTES_MAX {
         return prefixed_parts.iter().try_for_each(|part| to.write_all(part));
     }
     to.write_all(&prefixed_parts.concat())

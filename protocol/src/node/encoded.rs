@@ -14,6 +14,9 @@ use crate::time::{Now, Wall};
 const MESSAGE: u8 = 0;
 /// The usual size of an item without its payload.
 const FIELDS_BYTES: usize = 64;
+/// Each batch costs another process a round trip. On a busy host, a follower with smaller batches
+/// than the senders' would fall out of the retention.
+const FILL_BYTES: usize = 1 << 20;
 
 impl Subscription {
     /// See [`Node::read_encoded`](crate::Node::read_encoded).
@@ -23,7 +26,7 @@ impl Subscription {
         broadcast: &Broadcast,
         senders_max: usize,
     ) -> (Vec<u8>, Batch) {
-        let (entries, batch) = self.advance(now, broadcast, senders_max);
+        let (entries, batch) = self.advance(now, broadcast, senders_max, FILL_BYTES);
         (self.encode(broadcast, &entries), batch)
     }
 
@@ -114,6 +117,23 @@ mod tests {
     use super::*;
     use crate::StartAt;
     use crate::testing::network::TestNetwork;
+
+    /// A large message must not join a full batch, because clients limit the length of a response.
+    #[test]
+    fn batches_are_filled_with_messages_that_fit() {
+        let mut network = TestNetwork::with_links(1, &[]);
+        network.run(Duration::from_secs(10));
+        for bytes in [100_000; 15].into_iter().chain([2 * FILL_BYTES, 1]) {
+            network.send(1, &"x".repeat(bytes));
+        }
+        let (now, node) = (network.now(), network.node(1));
+        let mut subscription = node.subscribe(None, StartAt::Beginning);
+        let counts = [(); 4].map(|()| {
+            let (items, _) = node.read_encoded(now, &mut subscription);
+            codec::decode::<Vec<Item>>(&items).unwrap().len()
+        });
+        assert_eq!(counts, [10, 5, 1, 1]);
+    }
 
     proptest! {
         #[test]

@@ -47,9 +47,7 @@ impl Broadcast {
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.update_sparing(&fx.config);
         if !self.catch_up.is_done() {
-            if self.history.began.is_none() && self.links.alive().next().is_some() {
-                self.history.began = Some(fx.now);
-            }
+            self.update_history(fx);
             self.owed = owed;
             self.send_owed(fx, members);
             return Vec::new();

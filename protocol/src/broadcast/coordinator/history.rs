@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use super::Broadcast;
 use crate::broadcast::ledger::Slot;
+use crate::broadcast::store::Mark;
+use crate::effects::Effects;
 use crate::time::Monotonic;
 
 /// Subscriptions wait for the history at most this long, to yield it in stamp order.
@@ -15,8 +17,10 @@ pub(crate) struct History {
     pub(crate) knows_stamps: bool,
     /// Whether it last caught up by taking itself for the whole cluster.
     pub(crate) was_alone: bool,
-    /// When the node first had a live neighbour.
-    pub(super) began: Option<Monotonic>,
+    /// When the node first had a live neighbour, and the end of its store then.
+    began: Option<(Monotonic, Mark)>,
+    /// Whether new messages may soon evict what subscriptions are waiting to read.
+    is_crowded: bool,
     /// The store's index when it had first caught up with a neighbour.
     pub(super) end: Option<u64>,
 }
@@ -29,10 +33,22 @@ impl History {
 }
 
 impl Broadcast {
+    /// Call this after each flush until the node has caught up.
+    pub(super) fn update_history(&mut self, fx: &Effects) {
+        if let Some((_, start)) = self.history.began {
+            let has_new_messages = fx.counters.delivered > fx.counters.repairs_received;
+            self.history.is_crowded =
+                has_new_messages && self.store.exceeds_fraction(&fx.config.limits, start, 2);
+        } else if self.links.alive().next().is_some() {
+            self.history.began = Some((fx.now, self.store.next()));
+        }
+    }
+
     /// Returns whether subscriptions have to wait for the history.
     pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
         self.history.end.is_none()
-            && self.history.began.is_some_and(|began| now.since(began) < WAIT_MAX)
+            && !self.history.is_crowded
+            && self.history.began.is_some_and(|(began, _)| now.since(began) < WAIT_MAX)
             && (self.recovery.repair.is_waiting() || self.missing() > 0)
     }
 }
