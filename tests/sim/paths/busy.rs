@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_protocol::{Limits, Topic};
+use gossip_protocol::{DeliveryOptions, Item, Limits, Topic};
 use gossip_sim::simulator::{Application, Checks, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -68,6 +68,56 @@ fn distant_holder_prevents_a_gap() {
     assert_all_delivered(&mut overtaken_upload("push:fanout=2"), 2);
 }
 
+/// Node 2 needs longer to confirm an offer than the gap timeout of the nodes behind it.
+#[test]
+fn distant_backlog_causes_no_gap_behind_a_relay() {
+    let mut setup = Setup::line(4, LAN).behind(1, SLOW);
+    setup.hosts.exceptions.entry(1).or_default().delay = millis(1_100);
+    let mut simulation = setup.start();
+    let mut options = DeliveryOptions::default();
+    options.gap_timeout = secs(1);
+    simulation.set_delivery(options);
+    simulation.run_for(secs(20)).unwrap();
+    for bytes in [200_000, 100].into_iter().chain([20_000; 40]) {
+        send(&mut simulation, 1, bytes);
+    }
+    assert_all_delivered(&mut simulation, 42);
+}
+
+/// Node 2 holds a value of each of more senders than a search covers, and has evicted their later
+/// messages. Node 4 gets the values only as node 3 fetches them.
+#[test]
+fn values_of_many_senders_cause_no_gaps_behind_a_relay() {
+    const SENDERS: usize = 600;
+    let mut setup = Setup::line(4, LAN);
+    setup.options.checks = Checks::Deliveries;
+    setup.hosts.exceptions.entry(3).or_default().downlink = Some(SLOW);
+    let mut simulation = setup.start();
+    let mut options = DeliveryOptions::default();
+    options.retention_age = Some(secs(1));
+    simulation.set_delivery(options);
+    [3, 4].into_iter().for_each(|node| simulation.crash(node));
+    for number in 0..SENDERS {
+        simulation.start(1);
+        let topic = number.to_string().parse().unwrap();
+        let value = simulation.send_retained(1, &topic, &[7; 1_100]).unwrap();
+        for id in [value, send(&mut simulation, 1, 10)] {
+            assert!(time_to_all(&mut simulation, id, secs(5)).is_some());
+        }
+        simulation.crash(1);
+    }
+    simulation.run_for(secs(5)).unwrap();
+    [3, 4].into_iter().for_each(|node| simulation.start(node));
+    simulation.run_for(secs(90)).unwrap();
+    for node in [3, 4].map(|node| simulation.node(node).unwrap()) {
+        let status = node.delivery_status();
+        assert_eq!(
+            (node.retained("", None).count(), status.gap_messages, status.late_messages),
+            (SENDERS, SENDERS as u64, 0)
+        );
+    }
+}
+
 #[test]
 fn gap_follows_the_crash_of_the_last_holder() {
     for strategy in ["flood", "push:fanout=2"] {
@@ -79,6 +129,29 @@ fn gap_follows_the_crash_of_the_last_holder() {
         simulation.run_for(secs(8)).unwrap();
         assert_eq!(gap_messages(&simulation), [1; 11], "{strategy}");
     }
+}
+
+/// A stream fills node 2's retention while that node is still fetching its history.
+#[test]
+fn follower_of_a_joining_node_misses_no_new_message() {
+    let mut setup = Setup::line(2, millis(80)).behind(1, UPLINK);
+    setup.options.limits = Arc::new(Limits { messages_max: 300, ..Limits::default() });
+    let mut simulation = setup.start();
+    simulation.crash(2);
+    simulation.run_for(secs(15)).unwrap();
+    send(&mut simulation, 1, 4 * MIB);
+    let mut follower = Application::default();
+    follower.keeps_items = true;
+    simulation.set_application(2, follower);
+    simulation.start(2);
+    for _ in 0..500 {
+        send(&mut simulation, 2, 100);
+        simulation.run_for(millis(10)).unwrap();
+    }
+    simulation.run_for(secs(15)).unwrap();
+    let items = simulation.take_items(2);
+    let is_new = |item: &&Item| matches!(item, Item::Message(it) if it.payload.len() == 100);
+    assert_eq!(items.iter().filter(is_new).count(), 500);
 }
 
 /// Node 3 fetches a full retention much faster than it can upload its own message.

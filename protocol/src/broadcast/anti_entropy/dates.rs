@@ -3,13 +3,14 @@
 //! A *date* is the send time and age of one message. All earlier messages of the same sender are at
 //! least as old. A peer that learns of evicted messages reports a gap. With their date, the peer
 //! can leave that gap out of a subscription that began after they were sent. Dates are not
-//! retransmitted, because a lost one costs only an unnecessary gap.
+//! retransmitted, because a lost one costs only an unnecessary gap, or a later one.
 //!
 //! Not every release understands dates, so they wait until a *capability probe* has revealed the
 //! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
 //! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
 //! found a new gap, it sends a probe first, and this node then probes it in return.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Context;
@@ -23,11 +24,15 @@ use crate::ids::{MessageId, NodeId, Origin};
 /// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
 const WAITING_MAX: usize = 32;
 
-/// The dates that wait until a peer's features are known. They are looked up when they are queued,
-/// because their senders may be forgotten meanwhile.
 #[derive(Debug, Default)]
-pub(crate) struct Dates(Vec<Waiting>);
+pub(crate) struct Dates {
+    waiting: Vec<Waiting>,
+    /// The last messages whose dates are passed on once they are given up.
+    postponed: BTreeMap<Origin, MessageId>,
+}
 
+/// Dates that wait until a peer's features are known. They are looked up when they are queued,
+/// because their senders may be forgotten meanwhile.
 #[derive(Debug)]
 struct Waiting {
     to: NodeId,
@@ -49,10 +54,10 @@ impl Dates {
             Some(true) => send_dates(fx, to, &dates),
             // The peer's features are not known yet.
             None if !dates.is_empty() => {
-                if self.0.len() == WAITING_MAX {
-                    self.0.remove(0);
+                if self.waiting.len() == WAITING_MAX {
+                    self.waiting.remove(0);
                 }
-                self.0.push(Waiting { to, feature, dates });
+                self.waiting.push(Waiting { to, feature, dates });
                 if links.to(to).is_some() {
                     fx.send(to, &fx.capability_probe());
                 }
@@ -107,23 +112,48 @@ impl Dates {
             let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
             ledger.set_date(id.origin, date);
         }
+        if cx.store.ledger.awaits_few_senders() {
+            self.pass_on(cx, Some(from), &news);
+        } else {
+            // The neighbours could not search for them all, and would give up on earlier messages
+            // that this node is still fetching.
+            self.postponed.extend(news.iter().map(|ids| (ids.origin, ids.first_id())));
+        }
+    }
+
+    /// Passes on the postponed dates of messages that have been given up.
+    pub(in crate::broadcast) fn tick(&mut self, cx: &mut Context<'_>) {
+        let mut lost = Vec::new();
+        self.postponed.retain(|_, id| {
+            let is_awaited = cx.store.ledger.awaits_up_to(*id);
+            if !is_awaited && !cx.store.knows(*id) {
+                lost.push(IdRange::one(*id));
+            }
+            is_awaited
+        });
+        if !lost.is_empty() {
+            self.pass_on(cx, None, &lost);
+        }
+    }
+
+    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[IdRange]) {
         let links = cx.links;
-        for link in links.alive().filter(|link| link.node != from) {
+        for link in links.alive().filter(|link| Some(link.node) != from) {
             // A peer that cannot search would give up on messages that are still on their way.
-            self.send_if(cx, link.node, SEARCHES, &news);
+            self.send_if(cx, link.node, SEARCHES, news);
         }
     }
 
     /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
     pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
-        if self.0.iter().any(|waiting| waiting.to == from) {
+        if self.waiting.iter().any(|waiting| waiting.to == from) {
             fx.send(from, &fx.capability_probe());
         }
     }
 
     /// Sends the dates that waited for a peer whose features are now known.
     pub(crate) fn send_waiting(&mut self, fx: &mut Effects, to: NodeId) {
-        for Waiting { feature, dates, .. } in self.0.extract_if(.., |it| it.to == to) {
+        for Waiting { feature, dates, .. } in self.waiting.extract_if(.., |it| it.to == to) {
             if fx.sessions.supports(to, feature) == Some(true) {
                 send_dates(fx, to, &dates);
             }

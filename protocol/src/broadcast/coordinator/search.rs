@@ -33,8 +33,9 @@ const TIMEOUTS_MAX: u32 = 60;
 /// A supplied message may make no progress for as long, and at least for this time, because a short
 /// timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
-/// Offers lapse only while at most this many senders are awaited, so that each is sought in every round.
-const SENDERS_PER_ROUND: usize = 32;
+/// A relay stands by an offer for this many RTTs after its lapse or its source's latest answer. The
+/// nodes behind it may have shorter timeouts.
+const CONFIRMING_RTTS: u32 = 2;
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -54,6 +55,8 @@ pub(super) struct Search {
     pub(super) isolated_since: Option<Monotonic>,
     questions: Flooded,
     answers: Flooded,
+    /// Each neighbour's latest *held* answer, and when it came.
+    confirmed: Vec<(NodeId, Monotonic, Vec<IdRange>)>,
     /// The tokens of the latest frames that it handled, oldest first.
     tokens: VecDeque<u64>,
     last_token: u64,
@@ -144,6 +147,8 @@ impl Broadcast {
         self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
         self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
+        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
+        anti_entropy.dates.tick(&mut cx);
     }
 
     /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
@@ -155,7 +160,7 @@ impl Broadcast {
         (search.searched_at, search.strategy_until) = (fx.now, fx.now + delay);
         timed.retain(|range| {
             let offered =
-                self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids));
+                self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids, 0));
             if let Some(ids) = if could_ask { offered } else { Some(*range) } {
                 self.store.ledger.on_supplied(ids);
             }
@@ -171,18 +176,24 @@ impl Broadcast {
 
     /// Returns the first ids in `range` that a live peer has offered or is sending.
     ///
-    /// The peer may have evicted them since. So after half a gap timeout without progress, the offer
-    /// *lapses* if a search can confirm it.
-    fn first_offered(&self, fx: &Effects, range: IdRange) -> Option<IdRange> {
+    /// The peer may have evicted them since. So after half a gap timeout and `extra_rtts` without
+    /// progress, the offer *lapses* if a search can confirm it.
+    fn first_offered(&self, fx: &Effects, range: IdRange, extra_rtts: u32) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
         let can_ask =
             |node| fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) == Some(true);
-        let has_lapsed = self.store.ledger.awaited_senders() <= SENDERS_PER_ROUND
-            && self
-                .last_progress(range.first_id())
-                .is_none_or(|at| fx.now.since(at) > self.search_time(fx) / 2);
+        let may_lapse = self.store.ledger.awaits_few_senders();
+        let lapses_at = may_lapse
+            .then(|| self.last_progress(range.first_id()))
+            .flatten()
+            .map(|at| at + self.search_time(fx) / 2);
+        let has_lapsed = |node| {
+            let extra = fx.sessions.rtt(node).smoothed().unwrap_or_default() * extra_rtts;
+            let until = lapses_at.max(self.confirmed_at(node, range.first_id()));
+            may_lapse && until.is_none_or(|at| fx.now > at + extra)
+        };
         let is_trusted = |node| match self.links.to(node) {
-            Some(_) if has_lapsed && can_ask(node) => false,
+            Some(_) if has_lapsed(node) && can_ask(node) => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
@@ -190,6 +201,12 @@ impl Broadcast {
             self.downloads.as_ref().and_then(|all| all.first_supplied(fx, range, is_trusted));
         let offered = self.recovery.repair.first_offered(&self.store, range, is_trusted);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
+    }
+
+    /// Returns the time of a neighbour's latest *held* answer, if that named `id`.
+    fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
+        let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
+        held.iter().any(|ids| ids.first_id() <= id && Some(id) <= ids.last_id()).then_some(*at)
     }
 
     /// Returns when the wait for a message began, or last advanced.
@@ -219,6 +236,9 @@ impl Broadcast {
                 let mut lacking = self.lacking(ids);
                 lacking.iter().for_each(|range| self.store.ledger.on_supplied(*range));
                 if matches!(step, SearchStep::Held(_)) {
+                    let confirmed = &mut self.search.get_or_insert_default().confirmed;
+                    confirmed.retain(|(node, ..)| *node != from && self.links.to(*node).is_some());
+                    confirmed.push((from, fx.now, lacking.clone()));
                     let mut wanted = lacking.clone();
                     let (_, mut cx) = self.anti_entropy_with(fx);
                     // What only the nodes behind this one await has no timer here to end a deferral.
@@ -259,8 +279,9 @@ impl Broadcast {
         }));
         let (mut coming, mut onward) = (Vec::new(), Vec::new());
         for range in self.lacking(&sought) {
-            let offered = self.first_offered(fx, range);
-            coming.extend(offered.filter(|ids| self.can_promise(ids)));
+            let promised = self.first_offered(fx, range, CONFIRMING_RTTS);
+            coming.extend(promised.filter(|ids| self.can_promise(ids)));
+            let offered = self.first_offered(fx, range, 0);
             let more =
                 offered.map_or(Some(range.more), |ids| (ids.first - range.first).checked_sub(1));
             onward.extend(more.map(|more| IdRange { more, ..range }));

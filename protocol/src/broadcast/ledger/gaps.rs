@@ -19,6 +19,8 @@ use crate::time::Monotonic;
 
 /// The maximum number of gap reports queued for the driver. Older ones are dropped but counted.
 const REPORTS_MAX: usize = 1_024;
+/// This many senders always fit in the packet of a search.
+const SENDERS_PER_SEARCH: usize = 32;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gaps {
@@ -87,9 +89,9 @@ impl Ledger {
         Some(self.gaps.as_ref()?.timers.front()?.started)
     }
 
-    /// Returns the number of senders that may have awaited messages.
-    pub(crate) fn awaited_senders(&self) -> usize {
-        self.gaps.as_ref().map_or(0, |gaps| gaps.timers.len())
+    /// Returns whether every round of a search can name all senders with awaited messages.
+    pub(crate) fn awaits_few_senders(&self) -> bool {
+        self.gaps.as_ref().is_none_or(|gaps| gaps.timers.len() <= SENDERS_PER_SEARCH)
     }
 
     /// Returns since when a sender's first awaited message has made no progress.
