@@ -57,7 +57,9 @@ impl Simulation {
         // A fresh neighbour has nothing to owe, so it counts only if all are fresh. Until the node
         // hears of a restart, its neighbour is the crashed process, whose answer may still arrive.
         let is_fresh = |peer: &&Member| {
-            node.incarnation_of(peer.number).is_none_or(|known| known == peer.incarnation)
+            let is_unnoticed =
+                node.incarnation_of(peer.number).is_some_and(|it| it != peer.incarnation);
+            !(is_unnoticed && peer.knew_stamps)
                 && peer.node.as_ref().is_some_and(|node| !node.knows_stamps())
         };
         let (fresh, others): (Vec<_>, Vec<_>) = peers.partition(is_fresh);

@@ -27,8 +27,8 @@ const WAITING_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct Dates {
     waiting: Vec<Waiting>,
-    /// The last messages whose dates are passed on once they are given up.
-    postponed: BTreeMap<Origin, MessageId>,
+    /// The dates that are passed on once their messages are given up.
+    postponed: BTreeMap<Origin, Date>,
 }
 
 /// Dates that wait until a peer's features are known. They are looked up when they are queued,
@@ -44,12 +44,17 @@ struct Waiting {
 impl Dates {
     /// Sends the dates of the ranges that were just reported to a peer as evicted.
     pub(super) fn send(&mut self, cx: &mut Context<'_>, to: NodeId, evicted: &[IdRange]) {
-        self.send_if(cx, to, DATES, evicted);
+        self.send_if(cx, to, DATES, dates_of(cx.store, evicted));
     }
 
-    fn send_if(&mut self, cx: &mut Context<'_>, to: NodeId, feature: u16, evicted: &[IdRange]) {
-        let Context { fx, store, links, .. } = cx;
-        let dates = dates_of(store, evicted);
+    fn send_if(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: NodeId,
+        feature: u16,
+        dates: Vec<(Origin, Date)>,
+    ) {
+        let Context { fx, links, .. } = cx;
         match fx.sessions.supports(to, feature) {
             Some(true) => send_dates(fx, to, &dates),
             // The peer's features are not known yet.
@@ -112,22 +117,24 @@ impl Dates {
             let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
             ledger.set_date(id.origin, date);
         }
+        let news = dates_of(cx.store, &news);
         if cx.store.ledger.awaits_few_senders() {
             self.pass_on(cx, Some(from), &news);
         } else {
             // The neighbours could not search for them all, and would give up on earlier messages
             // that this node is still fetching.
-            self.postponed.extend(news.iter().map(|ids| (ids.origin, ids.first_id())));
+            self.postponed.extend(news);
         }
     }
 
     /// Passes on the postponed dates of messages that have been given up.
     pub(in crate::broadcast) fn tick(&mut self, cx: &mut Context<'_>) {
         let mut lost = Vec::new();
-        self.postponed.retain(|_, id| {
-            let is_awaited = cx.store.ledger.awaits_up_to(*id);
-            if !is_awaited && !cx.store.knows(*id) {
-                lost.push(IdRange::one(*id));
+        self.postponed.retain(|&origin, date| {
+            let id = MessageId { origin, sequence: date.sequence };
+            let is_awaited = cx.store.ledger.awaits_up_to(id);
+            if !is_awaited && !cx.store.knows(id) {
+                lost.push((origin, *date));
             }
             is_awaited
         });
@@ -136,11 +143,11 @@ impl Dates {
         }
     }
 
-    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[IdRange]) {
+    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[(Origin, Date)]) {
         let links = cx.links;
         for link in links.alive().filter(|link| Some(link.node) != from) {
             // A peer that cannot search would give up on messages that are still on their way.
-            self.send_if(cx, link.node, SEARCHES, news);
+            self.send_if(cx, link.node, SEARCHES, news.to_vec());
         }
     }
 

@@ -19,6 +19,8 @@ pub(crate) struct History {
     pub(crate) was_alone: bool,
     /// When the node first had a live neighbour, and the end of its store then.
     began: Option<(Monotonic, Mark)>,
+    /// Whether it has stored a message that was sent since then.
+    has_traffic: bool,
     /// Whether new messages may soon evict what subscriptions are waiting to read.
     is_crowded: bool,
     /// The store's index when it had first caught up with a neighbour.
@@ -35,10 +37,13 @@ impl History {
 impl Broadcast {
     /// Call this after each flush until the node has caught up.
     pub(super) fn update_history(&mut self, fx: &Effects) {
-        if let Some((_, start)) = self.history.began {
-            let has_new_messages = fx.counters.delivered > fx.counters.repairs_received;
-            self.history.is_crowded =
-                has_new_messages && self.store.exceeds_fraction(&fx.config.limits, start, 2);
+        if let Some((began, start)) = self.history.began {
+            let Self { history, store, .. } = self;
+            let newest = store.messages.end.checked_sub(1).map(Slot);
+            let age = newest.and_then(|slot| store.age(slot, fx.now));
+            history.has_traffic |= age.is_some_and(|age| age < fx.now.since(began));
+            history.is_crowded =
+                history.has_traffic && store.exceeds_fraction(&fx.config.limits, start, 2);
         } else if self.links.alive().next().is_some() {
             self.history.began = Some((fx.now, self.store.next()));
         }
