@@ -33,6 +33,8 @@ struct Storage {
     limit: Option<usize>,
     /// Those since its latest start, and when.
     since_start: BTreeMap<MessageId, u64>,
+    /// Those that it knew from its disk at that start.
+    restored: BTreeSet<MessageId>,
     /// Those of all starts, each with the number under which the node ran.
     ever: BTreeSet<(MessageId, NodeId)>,
     /// The holes between them, over all starts: now, and at most.
@@ -81,6 +83,7 @@ impl Observed {
         storage.started_at = at;
         storage.gaps = 0;
         storage.links.clear();
+        storage.restored.clear();
     }
 
     /// Records the peers of a member to which the scenario leaves a working path.
@@ -125,8 +128,11 @@ impl Observed {
     /// Skips the messages that a member has restored from its disk.
     pub(super) fn on_restored(&mut self, at: u64, member: &Member) {
         self.restored_at = Some(at);
-        let next = member.node.as_ref().map_or(0, |node| node.stored().end);
-        self.members.entry(member.id).or_default().next = next;
+        let Some(node) = &member.node else { return };
+        let storage = self.members.entry(member.id).or_default();
+        storage.next = node.stored().end;
+        storage.restored =
+            storage.ever.iter().map(|(id, _)| *id).filter(|id| node.knows(*id)).collect();
     }
 
     /// Records the messages that a member has stored in a step. Fails if one came twice.
@@ -163,7 +169,8 @@ impl Observed {
             let mut known: Vec<_> = storable.filter(|id| node.knows(*id) && is_new(id)).collect();
             // A node also knows the messages that it has restored or refused.
             known.sort_by_key(|id| {
-                (storage.ever.contains(&(*id, member.number)), storage.given_up.contains(id))
+                let was_stored = storage.ever.contains(&(*id, member.number));
+                (storage.restored.contains(id), was_stored, storage.given_up.contains(id))
             });
             ids.extend(known.into_iter().take(unobserved));
         }

@@ -316,3 +316,9 @@ fn new_download_answers_a_search() {
 fn distant_backlog_is_fetched_at_the_least_request_limit() {
     run(1_798_723_154_635, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// A node stores and evicts messages within one step, which the checker took for restored ones.
+#[test]
+fn refetched_messages_are_told_from_restored_ones() {
+    run(1_798_735_950_113, &[&ALL, &BUSY[..7]].concat());
+}
