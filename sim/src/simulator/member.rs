@@ -44,10 +44,8 @@ pub(super) struct Member {
     pub(super) id: NodeId,
     pub(super) life: Life,
     pub(super) node: Option<Box<Node>>,
-    /// The node as it was when it died, until it restarts.
+    /// The last node that died here, as it was then.
     pub(super) dead: Option<Box<Node>>,
-    /// Whether any node that died here could have vouched for another.
-    pub(super) knew_stamps: bool,
     /// The fault injector for its outgoing datagrams; `None` if it has never had a rule.
     pub(super) faults: Option<Box<Faults>>,
     /// The node number that it runs under. This is `id`, unless the scenario simulates a duplicate
@@ -98,7 +96,6 @@ impl Member {
             life: Life::Waiting,
             node: None,
             dead: None,
-            knew_stamps: false,
             faults: None,
             number: id,
             incarnation: 0,
@@ -181,7 +178,6 @@ impl Member {
 
     /// Stops the node, and discards its timer and its buffered and delayed datagrams.
     pub(super) fn end(&mut self, life: Life) {
-        self.knew_stamps |= self.node.as_ref().is_some_and(|node| node.knows_stamps());
         self.life = life;
         self.dead = self.node.take();
         self.faults = None;

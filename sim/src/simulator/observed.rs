@@ -33,7 +33,9 @@ struct Storage {
     limit: Option<usize>,
     /// Those since its latest start, and when.
     since_start: BTreeMap<MessageId, u64>,
-    /// Those that it knew from its disk at that start.
+    /// The same for the start before.
+    before_start: BTreeMap<MessageId, u64>,
+    /// Those that it knew from its disk at its latest start.
     restored: BTreeSet<MessageId>,
     /// Those of all starts, each with the number under which the node ran.
     ever: BTreeSet<(MessageId, NodeId)>,
@@ -79,7 +81,7 @@ impl Observed {
         let storage = self.members.entry(member).or_default();
         let limit = limits.id_ranges_max.max(limits.messages_max);
         storage.limit = Some(storage.limit.map_or(limit, |before| before.min(limit)));
-        (storage.since_start, storage.next) = (BTreeMap::new(), 0);
+        (storage.before_start, storage.next) = (std::mem::take(&mut storage.since_start), 0);
         storage.started_at = at;
         storage.gaps = 0;
         storage.links.clear();
@@ -195,6 +197,11 @@ impl Observed {
     /// Returns when a member stored a message, if it has since its latest start.
     pub(super) fn stored_at(&self, member: &Member, id: MessageId) -> Option<u64> {
         self.members.get(&member.id)?.since_start.get(&id).copied()
+    }
+
+    /// Like [`Observed::stored_at`], for the start before.
+    pub(super) fn stored_before_restart_at(&self, member: &Member, id: MessageId) -> Option<u64> {
+        self.members.get(&member.id)?.before_start.get(&id).copied()
     }
 
     /// Returns `(member ID, node number)` for each node that has ever stored a message.

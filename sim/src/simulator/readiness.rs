@@ -36,10 +36,24 @@ impl Simulation {
         }
         let Some(since) = behind_since.take() else { return Ok(()) };
         let observed = &self.checker.observed;
+        // Until the node hears of a restart, its neighbour is the crashed process, whose answer may
+        // still arrive.
+        let is_unnoticed = |peer: &Member| {
+            let crashed = peer.node.as_ref().and(peer.dead.as_ref());
+            crashed.is_some_and(|it| {
+                it.knows_stamps() && node.incarnation_of(peer.number) == Some(it.incarnation())
+            })
+        };
         let lacks_of = |peer: &Member| {
+            let has_crashed = is_unnoticed(peer);
             let is_owed = |id: &MessageId| {
-                observed.stored_at(peer, *id).is_some_and(|at| at < since)
-                    && peer.node.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
+                let (process, stored_at) = if has_crashed {
+                    (&peer.dead, observed.stored_before_restart_at(peer, *id))
+                } else {
+                    (&peer.node, observed.stored_at(peer, *id))
+                };
+                stored_at.is_some_and(|at| at < since)
+                    && process.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
             };
             let is_lacking = |id: &MessageId| {
                 let may_be_restored = has_disk && observed.has_ever_stored(member, *id);
@@ -54,13 +68,9 @@ impl Simulation {
         let peers = node.peers().into_iter().filter(|peer| neighbours.contains(&peer.node.0));
         let hosts = Vec::from_iter(peers.filter_map(|peer| node_at(peer.addr)));
         let peers = self.members.iter().filter(|peer| hosts.contains(&peer.id));
-        // A fresh neighbour has nothing to owe, so it counts only if all are fresh. Until the node
-        // hears of a restart, its neighbour is the crashed process, whose answer may still arrive.
+        // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
         let is_fresh = |peer: &&Member| {
-            let is_unnoticed =
-                node.incarnation_of(peer.number).is_some_and(|it| it != peer.incarnation);
-            !(is_unnoticed && peer.knew_stamps)
-                && peer.node.as_ref().is_some_and(|node| !node.knows_stamps())
+            !is_unnoticed(peer) && peer.node.as_ref().is_some_and(|node| !node.knows_stamps())
         };
         let (fresh, others): (Vec<_>, Vec<_>) = peers.partition(is_fresh);
         let peers = if others.is_empty() { fresh } else { others };
