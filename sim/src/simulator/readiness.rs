@@ -47,13 +47,13 @@ impl Simulation {
         let lacks_of = |peer: &Member| {
             let has_crashed = is_unnoticed(peer);
             let is_owed = |id: &MessageId| {
-                let (process, stored_at) = if has_crashed {
+                let (voucher, stored_at) = if has_crashed {
                     (&peer.dead, observed.stored_before_restart_at(peer, *id))
                 } else {
                     (&peer.node, observed.stored_at(peer, *id))
                 };
                 stored_at.is_some_and(|at| at < since)
-                    && process.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
+                    && voucher.as_ref().is_some_and(|peer| peer.holds(*id) && peer.is_relaying())
             };
             let is_lacking = |id: &MessageId| {
                 let may_be_restored = has_disk && observed.has_ever_stored(member, *id);
