@@ -3,8 +3,9 @@
 //! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
 //! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
 //! again nor counted as missing, until their sender is forgotten. Only the *retained value* of each
-//! topic (`values`) and the only copy of the node's own messages outlast eviction (`kept`). The store
-//! knows nothing about neighbours or timeouts.
+//! topic (`values`) and the only copy of the node's own messages outlast eviction (`kept`).
+//! Subscriptions can still read what was evicted before its turn (`reorder`). The store knows nothing
+//! about neighbours.
 //!
 //! The messages are in the *log*, where each has an index in arrival order, its [`Slot`].
 
@@ -13,6 +14,7 @@ mod kept;
 mod large;
 mod log;
 mod record;
+mod reorder;
 mod saved;
 mod values;
 
@@ -23,6 +25,7 @@ use kept::{Kept, Own};
 use large::Large;
 use log::Log;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
+use reorder::Reorder;
 pub use saved::RestoreError;
 use values::Values;
 
@@ -56,6 +59,7 @@ pub(crate) struct Store {
     values: Option<Box<Values>>,
     kept: Option<Box<Kept>>,
     own: Own,
+    reorder: Reorder,
     pub(crate) sparing: Sparing,
     /// The count and fingerprint of the stored messages.
     stored_checksum: Checksum,
@@ -385,6 +389,7 @@ impl Store {
             }
             self.forget_large(record.id);
             self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
+            self.on_left_log(slot, date, record);
         }
         if let Some((ids, last)) = run {
             self.ledger.evict(ids, last);

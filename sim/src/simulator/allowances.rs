@@ -35,8 +35,12 @@ allowances! {
     /// protocol.md: "A node that has evicted or refused the message forwards neither, because it
     /// would not relay the message either."
     BlockedPath,
-    /// delivery.md: "The node had them, but evicted them before this follower read them".
+    /// delivery.md, of a follower that misses evicted messages: "It was stopped or too slow".
     EvictedUnread,
+    /// delivery.md: "More than a retention arrived at once".
+    EvictedOnArrival,
+    /// delivery.md: "More than a retention and these 16 MiB arrived during the wait".
+    ReorderBufferFull,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// retained.md: "A node that cannot have the current value of a topic marks the topic as
@@ -123,6 +127,8 @@ pub(super) const GRACE: Duration = Duration::from_secs(5);
 /// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
 /// and the topic, for one message.
 const RECORD_OVERHEAD_BYTES: usize = 1_000;
+/// The bound of [`Allowance::ReorderBufferFull`].
+const REORDER_BYTES: usize = 16 << 20;
 
 /// simulator.md: "Injected loss of up to 5 % counts as working, unless the gap timeout is below
 /// its default."
@@ -246,6 +252,30 @@ impl Simulation {
 
     fn has_many_senders(&self, member: &Member) -> bool {
         self.checker.observed.senders.len() > self.checker.observed.limit(member) / 2
+    }
+
+    /// Whether a subscriber that has read after every step since `reading_since` may miss a message
+    /// that its node has stored. `first` begins the gap.
+    pub(super) fn may_evict_unread(
+        &self,
+        member: &Member,
+        reading_since: Option<u64>,
+        first: MessageId,
+        id: MessageId,
+    ) -> bool {
+        let (observed, sent) = (&self.checker.observed, &self.checker.sent);
+        let has_just_arrived = |id: &MessageId| observed.stored_at(member, *id) == Some(self.at);
+        let bytes = || sent.values().map(|sent| sent.bytes + RECORD_OVERHEAD_BYTES).sum::<usize>();
+        let allowance = match () {
+            () if !observed.has_ever_stored(member, id) => return false,
+            () if observed.stored_at(member, id) <= reading_since => Allowance::EvictedUnread,
+            () if sent.range(first..=id).rev().any(|(id, _)| has_just_arrived(id)) => {
+                Allowance::EvictedOnArrival
+            }
+            () if bytes() > REORDER_BYTES => Allowance::ReorderBufferFull,
+            () => return false,
+        };
+        self.allowances.grant(allowance, true)
     }
 
     /// Whether a member may evict its own message although no other has stored it.

@@ -416,7 +416,8 @@ impl Simulation {
             let now = (time, member.now(time));
             let records = (&checker.sent, &self.allowances);
             subscriber.read(node, now, filter.as_ref(), *keeps_items, records, on_item)?;
-            gaps.iter().try_for_each(|gap| self.check_read(member, gap))?;
+            gaps.iter()
+                .try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
             if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
                 return Err("read an unnamed gap, although every sender can be named".into());
             }

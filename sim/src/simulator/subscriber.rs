@@ -38,6 +38,8 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
+    /// Since when it has read after every step.
+    pub(super) reading_since: Option<u64>,
     /// When the subscriber last read an unnamed gap.
     pub(super) unnamed_gap_at: Option<u64>,
     late: Option<LateSubscription>,
@@ -111,11 +113,12 @@ struct Delay {
 impl Subscriber {
     pub(super) fn unsubscribe(&mut self) {
         self.subscription = None;
-        self.delayed.clear();
+        self.on_stalled();
     }
 
     /// Stops timing the waits of a subscriber that does not read.
     pub(super) fn on_stalled(&mut self) {
+        self.reading_since = None;
         self.delayed.clear();
     }
 
@@ -238,6 +241,7 @@ impl Subscriber {
         (sent, tally): (&AllSent, &Tally),
         mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
+        self.reading_since.get_or_insert(at);
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());

@@ -42,14 +42,17 @@ impl Simulation {
         }
     }
 
-    /// Checks that a subscriber's gap has only messages that its node has given up or evicted.
-    pub(super) fn check_read(&self, member: &Member, gap: &Gap) -> Result<(), String> {
-        let observed = &self.checker.observed;
+    /// Checks that a subscriber's gap has only messages that its node has given up, or has evicted
+    /// before it could yield them.
+    pub(super) fn check_read(
+        &self,
+        member: &Member,
+        reading_since: Option<u64>,
+        gap: &Gap,
+    ) -> Result<(), String> {
         for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {
-            if !observed.has_given_up(member, id)
-                && !self
-                    .allowances
-                    .grant(Allowance::EvictedUnread, observed.has_ever_stored(member, id))
+            if !self.checker.observed.has_given_up(member, id)
+                && !self.may_evict_unread(member, reading_since, gap.first, id)
                 && !self.may_refuse(member, id)
             {
                 return Err(format!("read a gap of {gap}, but has not given up {id}"));

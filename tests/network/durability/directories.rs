@@ -89,6 +89,29 @@ fn rejoins_through_former_peers() {
     wait_for("node 2 to receive the message", || texts(&lab, "2 all").contains(&"apple".into()));
 }
 
+/// A host image contains a used directory. The error must lead to it, and its advice must work.
+#[test]
+fn copied_directory_is_named_when_its_number_is_taken() {
+    let lab = lab();
+    assert_eq!(start(&lab, 1, "--data-dir data").stop().0, Some(0));
+    let copy = lab.directory().join("from-image");
+    fs::create_dir(&copy).unwrap();
+    for (path, contents) in snapshot(&lab.directory().join("data")) {
+        fs::write(copy.join(path.file_name().unwrap()), contents).unwrap();
+    }
+    let _original = start(&lab, 1, "--data-dir data");
+    lab.ok("send-message local apple");
+
+    let options = format!("--network clone --data-dir from-image --join {}", addr(&lab, 1));
+    let (code, log) = start(&lab, 2, &options).finish();
+    assert_eq!(code, Some(1), "{log}");
+    assert!(log.contains("from-image"), "{log}");
+
+    fs::remove_dir_all(copy).unwrap();
+    let _clone = start(&lab, 2, &options);
+    wait_for("the clone to join", || texts(&lab, "local all --network clone") == ["apple"]);
+}
+
 /// Evicted messages stay evicted, even if the node restarts with a higher limit.
 #[test]
 fn eviction_survives_restart() {

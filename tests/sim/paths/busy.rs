@@ -154,6 +154,30 @@ fn follower_of_a_joining_node_misses_no_new_message() {
     assert_eq!(items.iter().filter(is_new).count(), 500);
 }
 
+/// New messages overtake the full retention that node 2 fetches, so they are the first to be evicted.
+#[test]
+fn history_does_not_evict_new_messages_before_their_turn() {
+    let mut setup = Setup::line(2, millis(80)).behind(1, UPLINK);
+    setup.options.limits = Arc::new(Limits { messages_max: 2_000, ..Limits::default() });
+    let mut simulation = setup.start();
+    simulation.crash(2);
+    simulation.run_for(secs(15)).unwrap();
+    simulation.feed_bytes(1, 2_500, 500);
+    simulation.run_for(secs(15)).unwrap();
+    let mut follower = Application::default();
+    follower.keeps_items = true;
+    simulation.set_application(2, follower);
+    simulation.start(2);
+    for _ in 0..500 {
+        send(&mut simulation, 1, 100);
+        simulation.run_for(millis(10)).unwrap();
+    }
+    simulation.run_for(secs(15)).unwrap();
+    let items = simulation.take_items(2);
+    let is_new = |item: &&Item| matches!(item, Item::Message(it) if it.payload.len() == 100);
+    assert_eq!(items.iter().filter(is_new).count(), 500);
+}
+
 /// Node 3 fetches a full retention much faster than it can upload its own message.
 #[test]
 fn history_does_not_evict_the_only_copy() {

@@ -322,3 +322,21 @@ fn distant_backlog_is_fetched_at_the_least_request_limit() {
 fn refetched_messages_are_told_from_restored_ones() {
     run(1_798_735_950_113, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// A follower waited for history, and one reply evicted the new messages that were held back.
+#[test]
+fn history_in_one_reply_evicts_no_unread_new_message() {
+    run(1_798_742_831_051, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// A follower waited for the predecessor of a message that was refused behind the horizon.
+#[test]
+fn nothing_behind_the_horizon_is_awaited() {
+    run(1_798_744_324_277, &[&ALL, &BUSY[..7]].concat());
+}
+
+/// A request went from one non-neighbour to the next, long after all had evicted the message.
+#[test]
+fn stale_offers_of_non_neighbours_delay_no_gap() {
+    run(1_798_744_324_349, &[&ALL, &BUSY[..7]].concat());
+}

@@ -51,9 +51,10 @@ impl Broadcast {
 
     /// Returns whether subscriptions have to wait for the history.
     pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
+        let wait_max = || self.retention_age().map_or(WAIT_MAX, |age| WAIT_MAX.min(age / 2));
         self.history.end.is_none()
             && !self.history.is_crowded
-            && self.history.began.is_some_and(|(began, _)| now.since(began) < WAIT_MAX)
+            && self.history.began.is_some_and(|(began, _)| now.since(began) < wait_max())
             && (self.recovery.repair.is_waiting() || self.missing() > 0)
     }
 }

@@ -199,7 +199,8 @@ impl Broadcast {
         };
         let downloading =
             self.downloads.as_ref().and_then(|all| all.first_supplied(fx, range, is_trusted));
-        let offered = self.recovery.repair.first_offered(&self.store, range, is_trusted);
+        let offered =
+            self.recovery.repair.first_offered(&self.store, &self.links, range, is_trusted);
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 

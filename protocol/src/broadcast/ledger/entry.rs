@@ -73,6 +73,12 @@ impl Entry {
         self.search(sequence).ok().map(|index| Slot(self.slots[index].1))
     }
 
+    /// Returns the slot of the last message in the log that precedes `sequence`.
+    pub(crate) fn slot_before(&self, sequence: u64) -> Option<Slot> {
+        let (Ok(index) | Err(index)) = self.search(sequence);
+        Some(Slot(self.slots[index.checked_sub(1)?].1))
+    }
+
     pub(super) fn add_known(&mut self, ids: IdRange, stamp: u64) {
         self.known.insert_range(ids.first, ids.first + ids.more);
         self.stamp = self.stamp.max(stamp);

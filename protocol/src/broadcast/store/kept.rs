@@ -141,12 +141,14 @@ impl Store {
     pub(super) fn evict_kept(&mut self, slot: Slot) {
         if let Some(date) = self.date_at(slot).filter(|_| !self.is_value(slot))
             && let Some(kept) = self.kept.as_mut().filter(|kept| !kept.spared.contains(&slot.0))
-            && let Some(Record { id, .. }) = kept.records.remove(&slot.0)
+            && let Some(record) = kept.records.remove(&slot.0)
         {
+            let id = record.id;
             kept.slots.remove(&id);
             self.ledger.evict(IdRange::one(id), date);
             self.forget_large(id);
             self.stored_checksum = self.stored_checksum.minus(Checksum::of(id));
+            self.buffer_if_early(slot, date, record);
         }
     }
 }
