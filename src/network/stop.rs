@@ -81,13 +81,14 @@ impl StateDir {
             let _ = dir.remove(&lock);
             return Err(dir.not_running());
         };
+        let attached = attached(&record.nodes);
         // If this fails, manually started nodes wait for the lock and get signalled instead.
         let _ = dir.mark_removed(&record, |_| true);
 
         // Members on other hosts keep running, and would mistake a silent exit for a crash.
         let has_remote_peers = Cluster::local(&record, ASK_TIMEOUT).extends_beyond(&record);
         let request = if has_remote_peers { Request::Leave } else { Request::Stop };
-        let outcome = dir.stop_by(&request, &record, &lock, progress)?;
+        let outcome = dir.stop_by(&request, &record, attached, &lock, progress)?;
         if !outcome.report.left.is_empty() {
             let mut record = record;
             record.nodes.retain(|node| outcome.report.left.contains(&node.node));
@@ -114,9 +115,10 @@ impl StateDir {
         let _lock = dir.lock_existing()?;
         let record = dir.read()?.ok_or_else(|| dir.not_running())?;
         let leaving = record.find_up(node)?.clone();
+        let attached = attached([&leaving]);
         dir.mark_removed(&record, |other| other == node)?;
         let pid = leaving.process.pid;
-        let outcome = dir.terminate(&record, &[leaving], &Request::Leave, &mut |_| {});
+        let outcome = dir.terminate(&record, &[leaving], attached, &Request::Leave, &mut |_| {});
         if outcome.report.left.is_empty() {
             dir.update_history(|history| history.begin(Matter::Removed(node)));
             return Ok(outcome);
@@ -214,20 +216,22 @@ impl NetworkDir {
         lock: &Lock,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<StopReport, Error> {
-        self.stop_by(&Request::Stop, record, lock, progress).map(|outcome| outcome.report)
+        self.stop_by(&Request::Stop, record, attached(&record.nodes), lock, progress)
+            .map(|outcome| outcome.report)
     }
 
     fn stop_by(
         &self,
         request: &Request,
         record: &Record,
+        attached: Vec<NodeId>,
         lock: &Lock,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Outcome, Error> {
         // Nodes that were removed earlier are not reported again.
         let is_relevant = |node: &&NodeRecord| !node.removed || record.is_up(node);
         let nodes: Vec<_> = record.nodes.iter().filter(is_relevant).cloned().collect();
-        let outcome = self.terminate(record, &nodes, request, progress);
+        let outcome = self.terminate(record, &nodes, attached, request, progress);
         let report = &outcome.report;
         if report.left.is_empty() {
             let ended = (report.asked.len() + report.signalled.len()) as u64;
@@ -242,14 +246,14 @@ impl NetworkDir {
         &self,
         record: &Record,
         nodes: &[NodeRecord],
+        attached: Vec<NodeId>,
         request: &Request,
         progress: &mut dyn FnMut(Progress),
     ) -> Outcome {
-        let detached = nodes.iter().filter(|node| is_attached(node)).map(|it| it.node).collect();
-        let report = terminate(record, nodes.to_vec(), request, progress);
+        let report = terminate(record, nodes.to_vec(), &attached, request, progress);
         let ended = nodes.iter().filter(|node| !report.gone.contains(&node.node));
         let failed = ended.filter_map(|node| Some((node.node, self.failed_exit(node)?))).collect();
-        Outcome { report, detached, failed }
+        Outcome { report, detached: attached, failed }
     }
 
     /// Records when something happened to a node. If that fails, only the time is lost. Requires
@@ -275,11 +279,14 @@ impl NetworkDir {
 fn terminate(
     record: &Record,
     nodes: Vec<NodeRecord>,
+    attached: &[NodeId],
     request: &Request,
     progress: &mut dyn FnMut(Progress),
 ) -> StopReport {
     let total = nodes.len();
-    let (mut up, gone): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| record.is_up(node));
+    let is_attached = |node: &NodeRecord| attached.contains(&node.node);
+    let (mut up, gone): (Vec<_>, Vec<_>) =
+        nodes.into_iter().partition(|node| is_attached(node) || record.is_up(node));
     let mut done = gone.len();
     progress(Progress::new(done, total));
     // Waits for some of the nodes in turn, which is fast because they exit concurrently. Removes
@@ -298,9 +305,9 @@ fn terminate(
         gone.collect::<Vec<_>>()
     };
     // An attached node belongs to another program. `attach-node` sees that it is marked as removed.
-    let (attached, own): (Vec<_>, Vec<_>) = up.iter().cloned().partition(is_attached);
+    let own: Vec<_> = up.iter().filter(|node| !is_attached(node)).cloned().collect();
     let mut leaving = send_to_all(&own, record, request);
-    leaving.extend(numbers(&attached));
+    leaving.extend(attached);
     let timeout = if *request == Request::Leave { LEAVE_TIMEOUT } else { STOP_TIMEOUT };
     let handover_until = clock::monotonic() + HANDOVER_TIMEOUT;
     let mut asked = wait(&mut up, timeout, &leaving);
@@ -326,8 +333,11 @@ fn terminate(
     StopReport { asked, signalled, gone: numbers(&gone), left: numbers(&up) }
 }
 
-fn is_attached(node: &NodeRecord) -> bool {
-    is_attachment(node.process.pid) && node.process.is_alive()
+/// Returns the nodes of other programs. Call it before marking them as removed, because
+/// `attach-node` then exits.
+fn attached<'a>(nodes: impl IntoIterator<Item = &'a NodeRecord>) -> Vec<NodeId> {
+    let is_attached = |it: &&NodeRecord| is_attachment(it.process.pid) && it.process.is_alive();
+    nodes.into_iter().filter(is_attached).map(|it| it.node).collect()
 }
 
 fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
