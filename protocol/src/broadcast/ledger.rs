@@ -123,8 +123,6 @@ impl Ledger {
         if self.is_behind_horizon(id.origin, stamp) {
             // It is usually in the checksum already, and peers may have forgotten it too.
             self.learn(now, ids, |entry| entry.add_known(ids, stamp));
-            // Its sender's earlier messages are behind the horizon too.
-            self.give_up(id.origin, id.sequence);
         } else {
             self.checksum = self.checksum.plus(Checksum::of(id));
             self.insert_gone(now, ids, stamp);

@@ -39,7 +39,7 @@ allowances! {
     EvictedUnread,
     /// delivery.md: "More than a retention arrived at once".
     EvictedOnArrival,
-    /// delivery.md: "More than a retention and these 16 MiB arrived during the wait".
+    /// delivery.md: "More than a retention arrived during the wait, and the buffer was full".
     ReorderBufferFull,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///

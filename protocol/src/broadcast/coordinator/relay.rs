@@ -305,6 +305,9 @@ impl Broadcast {
         }
         self.stamps.observe(fx.now, rumor.stamp());
         self.store.refuse(fx.now, rumor);
+        if is_behind_horizon {
+            self.give_up_before(rumor.id);
+        }
         self.evict(fx);
         false
     }

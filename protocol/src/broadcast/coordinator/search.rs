@@ -260,6 +260,19 @@ impl Broadcast {
         }
     }
 
+    /// Stops awaiting the predecessors of a message behind the horizon, which would be refused too.
+    /// One that is on its way may be a new retained value, so the wait goes on then.
+    pub(super) fn give_up_before(&mut self, id: MessageId) {
+        let Some(more) = id.sequence.checked_sub(2) else { return };
+        let earlier = IdRange { origin: id.origin, first: 1, more };
+        let offered =
+            self.recovery.repair.first_offered(&self.store, &self.links, earlier, |_| true);
+        let arriving = self.store.arriving().and_then(|it| it.ids().common_with(earlier).next());
+        if offered.or(arriving).is_none() {
+            self.store.ledger.give_up(id.origin, id.sequence);
+        }
+    }
+
     /// A node refuses the messages that it has forgotten, so nobody may wait for them to come its way.
     fn can_promise(&self, range: &IdRange) -> bool {
         !self.store.ledger.may_have_forgotten(range.origin)

@@ -117,8 +117,14 @@ impl Repair {
         is_trusted: impl Fn(NodeId) -> bool,
     ) -> Option<IdRange> {
         // No search confirms a non-neighbour's offer, and a request may pass through many stale ones.
-        let is_stale =
-            |it: &Wanted| it.attempts > NON_NEIGHBOUR_RETRIES_MIN && links.to(it.asked).is_none();
+        let is_stale = |it: &Wanted| {
+            it.attempts > NON_NEIGHBOUR_RETRIES_MIN
+                && links.to(it.asked).is_none()
+                && self
+                    .sources
+                    .get(&it.asked)
+                    .is_none_or(|peer| peer.replied_at < it.last_requested)
+        };
         let mut wanted =
             self.wanted.range(range.first_id()..=range.last_id()?).filter(|(_, it)| !is_stale(it));
         // A request is not repeated during the download, so it no longer shows who has the message.

@@ -41,6 +41,8 @@ pub(crate) struct Buffered {
     pub(crate) record: Record,
     /// Whether it was readable at the last sweep.
     was_readable: bool,
+    /// Whether it was blocked at its eviction. Only a sweep removes it then.
+    was_blocked: bool,
 }
 
 impl Buffered {
@@ -51,8 +53,8 @@ impl Buffered {
 }
 
 impl Buffer {
-    fn remove(&mut self, id: MessageId) -> bool {
-        self.messages.remove(&id).inspect(|message| self.bytes -= message.bytes()).is_some()
+    fn remove(&mut self, id: MessageId) {
+        self.bytes -= self.messages.remove(&id).map_or(0, |message| message.bytes());
     }
 }
 
@@ -72,9 +74,11 @@ impl Store {
         {
             // Those that overtook it have been readable for a whole retention.
             for sequence in (id.sequence..=u64::MAX).skip(1) {
-                if !buffer.remove(MessageId { sequence, ..id }) {
+                let id = MessageId { sequence, ..id };
+                if buffer.messages.get(&id).is_none_or(|it| it.was_blocked) {
                     break;
                 }
+                buffer.remove(id);
             }
         }
     }
@@ -91,7 +95,7 @@ impl Store {
         }
         // A message leaves with those before it, so that the buffer empties under a stream.
         let was_readable = !is_blocked && earlier.is_none_or(|it| it.was_readable);
-        let message = Buffered { slot, date, record, was_readable };
+        let message = Buffered { slot, date, record, was_readable, was_blocked: is_blocked };
         let buffer = self.reorder.buffer.get_or_insert_default();
         // A retained value can be stored and evicted twice.
         buffer.remove(id);
@@ -166,7 +170,27 @@ mod tests {
         (0..3).for_each(|sweep| store.update_reorder(Monotonic(0) + SWEEP_INTERVAL * sweep, false));
         assert_eq!(buffered(&store), [5, 6]);
         receive(&mut store, 10..20, 10);
+        store.update_reorder(Monotonic(0) + SWEEP_INTERVAL * 3, false);
         assert_eq!(buffered(&store), [0; 0]);
+    }
+
+    #[test]
+    fn brief_reordering_needs_no_sweep() {
+        let mut store = Store::default();
+        receive(&mut store, [2, 1, 3, 4, 5], 10);
+        assert_eq!(buffered(&store), [2]);
+        receive(&mut store, 6..20, 10);
+        assert_eq!(buffered(&store), [0; 0]);
+    }
+
+    #[test]
+    fn messages_behind_a_gap_outlast_their_predecessor() {
+        let mut store = Store::default();
+        receive(&mut store, [3, 4, 2, 5, 6, 7], 10);
+        store.ledger.give_up(MessageId::new(1, 1, 1).origin, 1);
+        store.update_reorder(Monotonic(0), false);
+        receive(&mut store, [8], 10);
+        assert_eq!(buffered(&store), [3, 4]);
     }
 
     #[test]
