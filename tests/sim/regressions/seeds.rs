@@ -340,3 +340,9 @@ fn nothing_behind_the_horizon_is_awaited() {
 fn stale_offers_of_non_neighbours_delay_no_gap() {
     run(1_798_744_324_349, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// With an RTT of 2.2 s, a stream got one probe per message, 18 s later.
+#[test]
+fn late_probes_are_batched() {
+    run(1_798_749_561_073, &[&ALL, &BUSY[..7]].concat());
+}

@@ -25,6 +25,9 @@ use crate::time::timers::Due;
 
 /// Messages that time out within this interval share a probe.
 const GRANULARITY: Duration = Duration::from_micros(250);
+/// Above this timeout, so do those within an eighth of the excess. Otherwise the probes would repeat
+/// a stream message by message, long after its end.
+const COARSE_FROM: Duration = Duration::from_secs(4);
 
 /// The minimum time between probes while copies wait for a link's congestion window. More probes
 /// would only take bandwidth from those copies.
@@ -281,15 +284,20 @@ impl Probes {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
-        // Once a probe is certain to go out, retries that are due soon join it.
+        // Once a probe is certain to go out, messages that are due soon join it.
         let soon = now + timing.ack_timeout_min;
-        let (mut ids, mut retries_until) = (Vec::new(), now);
+        let first_soon = now + timeout.saturating_sub(COARSE_FROM) / 8;
+        let (mut ids, mut retries_until, mut first_until) = (Vec::new(), now, now);
         let mut has_retry = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
             let (overdue, is_retry) = if let Some(id) = in_flight.take_retry(retries_until) {
                 (id_if_in_flight(store.get(id)), true)
-            } else if in_flight.pending.front().is_some_and(|(time, _)| *time + timeout <= now) {
+            } else if in_flight
+                .pending
+                .front()
+                .is_some_and(|(time, _)| *time + timeout <= first_until)
+            {
                 let Some((_, slot)) = in_flight.pending.pop_front() else { break };
                 (id_if_in_flight(store.at(slot)), false)
             } else {
@@ -298,7 +306,7 @@ impl Probes {
             if let Some(id) = overdue {
                 ids.push(id);
                 has_retry |= is_retry;
-                retries_until = soon;
+                (retries_until, first_until) = (soon, first_soon);
             }
         }
         if !ids.is_empty() {
