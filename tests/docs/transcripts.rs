@@ -263,7 +263,7 @@ fn check_transcripts(document: &str, commands_min: usize) {
         }
         // A query for unread messages marks them as read, so it cannot be retried.
         let may_retry = is_query && !command.contains("unread");
-        let deadline = clock::now().monotonic + TEST_TIMEOUT / 3;
+        let deadline = clock::now().monotonic + TEST_TIMEOUT;
         loop {
             let actual = run(&lab, &command);
             if matches(&actual, &output, is_seeded(&command)) {

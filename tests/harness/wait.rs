@@ -17,20 +17,20 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
-/// Polls `check` until it succeeds, and returns the elapsed time. An error from `check` describes
-/// the current state, and is shown on timeout.
+/// Polls `check` until it succeeds. An error from `check` describes the current state, and
+/// is shown on timeout.
 #[track_caller]
 pub(crate) fn wait_until(
     what: &str,
     within: Duration,
     mut check: impl FnMut() -> Result<(), String>,
-) -> Duration {
+) {
     let start = clock::now().monotonic;
     loop {
         let found = check();
         let waited = clock::now().monotonic.since(start);
         match found {
-            Ok(()) => return waited,
+            Ok(()) => return,
             Err(state) => {
                 assert!(waited < within, "timed out after {within:?} waiting for {what}: {state}")
             }

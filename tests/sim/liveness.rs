@@ -115,6 +115,11 @@ fn broken_link_does_not_stall_senders() {
             [(end, other), (other, end)].map(|(a, b)| peer_state(&simulation, a, b)),
             [PeerState::Cut; 2]
         );
+        let before = simulation.traffic().datagrams;
+        simulation.run_for(secs(60)).unwrap();
+        // 48 links, 60 seconds.
+        let per_link = (simulation.traffic().datagrams - before) as f64 / (48.0 * 60.0);
+        assert!(per_link <= 2.0, "{per_link:.2} idle datagrams per link and second");
         assert_eq!(simulation.counters().peers_dead, 0);
         simulation.set_faults(vec![]);
         let converged = simulation

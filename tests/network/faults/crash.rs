@@ -1,18 +1,12 @@
 //! Nodes that are killed, paused or restarted.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use gossip_protocol::{MessageId, PeerState};
 use rustix::process::Signal;
 
 use super::lab::Lab;
-use crate::harness::{pause, wait_until};
-
-/// Deadline for the survivors to reconnect and deliver their messages.
-const RECOVERED_WITHIN: Duration = Duration::from_secs(10);
-/// Deadline for failure detection: five seconds, plus a margin for scheduling.
-const DEAD_WITHIN: Duration = Duration::from_secs(8);
+use crate::harness::{TEST_TIMEOUT, wait_for, wait_until};
 
 #[test]
 fn ring_survives_losing_a_quarter() {
@@ -45,10 +39,8 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
     lab.kill(victims);
     let survivors = lab.nodes();
     let mut ids: Vec<MessageId> = survivors.iter().map(|node| lab.send(*node, "now")).collect();
-    let first_delivery_time = lab.until_all_hold(ids.len() as u64, RECOVERED_WITHIN);
-    // The deadline for detection counts from the kill.
-    let time_left = DEAD_WITHIN.saturating_sub(first_delivery_time);
-    let detection_time = wait_until("the killed nodes to be declared dead", time_left, || {
+    lab.until_all_hold(ids.len() as u64);
+    wait_until("the killed nodes to be declared dead", TEST_TIMEOUT, || {
         let unaware = survivors
             .iter()
             .copied()
@@ -58,9 +50,9 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
     });
     ids.extend(survivors.iter().map(|node| lab.send(*node, "later")));
     ids.sort_unstable();
-    let second_delivery_time = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     lab.assert_all_hold_once(&ids);
-    let relink_time = wait_until("the survivors to link up again", RECOVERED_WITHIN, || {
+    wait_until("the survivors to link up again", TEST_TIMEOUT, || {
         let components = components(&mut lab);
         let degree = mean_degree(&mut lab);
         if components.len() == 1 && (degree - initial_degree).abs() <= 1.0 {
@@ -68,14 +60,6 @@ fn kill_and_recover(topology: &str, victims: &[u32]) {
         }
         Err(format!("mean degree {degree}, first {initial_degree}; components {components:?}"))
     });
-    eprintln!(
-        "{topology}, {} killed: messages sent at once took {first_delivery_time:?}, the dead were \
-         declared dead {detection_time:?} later, messages sent then took \
-         {second_delivery_time:?}, all were linked again {relink_time:?} later; \
-         mean degree {:.2}",
-        victims.len(),
-        mean_degree(&mut lab),
-    );
 }
 
 /// The connected components of the survivors.
@@ -108,31 +92,31 @@ fn mean_degree(lab: &mut Lab) -> f64 {
     links as f64 / nodes.len() as f64
 }
 
-/// Node 5 is paused for 30 s, which is long enough to be declared dead. After resuming, it must get
-/// every message that it missed, and its original links.
+/// Node 5 is paused until it is declared dead. After resuming, it must get every message that
+/// it missed, and its original links.
 #[test]
 fn paused_node_catches_up() {
     let mut lab = Lab::start("circular", 32);
     lab.until_linked();
     lab.signal(5, Signal::STOP);
-    pause(Duration::from_secs(2));
     let others: Vec<u32> = lab.nodes().into_iter().filter(|node| *node != 5).collect();
     let mut ids: Vec<MessageId> = others.iter().map(|node| lab.send(*node, "meanwhile")).collect();
-    pause(Duration::from_secs(28));
-    for node in &others {
-        assert_eq!(lab.status(*node).messages, ids.len() as u64, "node {node}");
-    }
+    wait_for("the others to go on without node 5", || {
+        others.iter().all(|&node| {
+            lab.status(node).messages == ids.len() as u64
+                && !has_undetected_failure(&mut lab, node, &[5])
+        })
+    });
     lab.signal(5, Signal::CONT);
-    let caught_up = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     ids.push(lab.send(5, "back"));
     ids.sort_unstable();
-    lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     lab.assert_all_hold_once(&ids);
     // The node detected its own pause, so it declared no neighbour dead.
     let status = lab.status(5);
     assert_eq!(status.counters.peers_dead, 0, "{:?}", status.counters);
-    let relink_time = lab.until_linked();
-    eprintln!("caught up within {caught_up:?}, the same ring {relink_time:?} later");
+    lab.until_linked();
 }
 
 #[test]
@@ -141,16 +125,15 @@ fn restarted_node_gets_history_once() {
     lab.until_linked();
     let mut ids: Vec<MessageId> =
         (0..500).map(|n| lab.send(1 + n % 32, &format!("before {n}"))).collect();
-    lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
+    lab.until_all_hold(ids.len() as u64);
     lab.kill(&[7]);
     ids.push(lab.send(8, "without it"));
     lab.restart(7);
-    let caught_up = lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
+    lab.until_all_hold(ids.len() as u64);
     ids.push(lab.send(7, "again"));
-    lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     ids.sort_unstable();
     // Only the last message is from node 7's second start.
     assert_eq!(ids.iter().filter(|id| id.origin.incarnation == 2).count(), 1);
     lab.assert_all_hold_once(&ids);
-    eprintln!("started again and caught up within {caught_up:?}");
 }

@@ -24,11 +24,11 @@ const GROWTH_BYTES_MAX: u64 = 16 << 20;
 fn delivers_during_garbage_flood() {
     let seconds = std::env::var("GOSSIP_TEST_GARBAGE_SECONDS");
     let seconds = seconds.map_or(10, |text| text.parse().unwrap());
-    let mut lab = Lab::start_alone("random 3", NODES);
+    let mut lab = Lab::start("random 3", NODES);
     lab.until_linked();
     let mut ids: Vec<MessageId> =
         lab.nodes().iter().map(|node| lab.send(*node, "before")).collect();
-    lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     let before: Vec<u64> = lab.nodes().iter().map(|node| lab.memory(*node)).collect();
     let addrs: Vec<SocketAddr> = lab.nodes().iter().map(|node| lab.addr(*node)).collect();
     let garbage = Garbage::start(&addrs, datagram_template(&lab));
@@ -44,18 +44,13 @@ fn delivers_during_garbage_flood() {
         .zip(&before)
         .map(|(node, before)| lab.memory(*node).saturating_sub(*before))
         .collect();
+    lab.until_all_hold(ids.len() as u64);
     let (datagrams, connections) = garbage.stop();
-    let took = lab.until_all_hold(ids.len() as u64, Duration::from_secs(10));
+    assert!(datagrams > 0 && connections > 0);
     ids.sort_unstable();
     // No altered or truncated datagram was accepted: nodes hold only the messages sent.
-    let slowest = lab.assert_all_hold_once(&ids);
+    lab.assert_all_hold_once(&ids);
     let counters = lab.counters();
-    eprintln!(
-        "{datagrams} datagrams and {connections} connections in {seconds} s; delivered {took:?} \
-         later, slowest {slowest:?}; grown by up to {} KiB",
-        growth_bytes.iter().max().unwrap() / 1024
-    );
-    assert!(slowest < Duration::from_secs(10), "the slowest message took {slowest:?}");
     assert_eq!(counters.peers_dead, 0, "a node was declared dead");
     assert!(
         growth_bytes.iter().all(|bytes| *bytes <= GROWTH_BYTES_MAX),

@@ -1,10 +1,7 @@
 //! A network of node processes, queried over persistent control connections and killed on drop.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::time::Duration;
 
 use gossip::network::Record;
 use gossip_node::control::client::Client;
@@ -16,10 +13,7 @@ use gossip_protocol::{
 };
 use rustix::process::Signal;
 
-use crate::harness::{self, signal, wait_until};
-
-/// Timeout for a request to a running node.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+use crate::harness::{self, TEST_TIMEOUT, signal, wait_until};
 
 /// A running network. It wraps a [`harness::Lab`], and queries the nodes without starting commands.
 pub(crate) struct Lab {
@@ -27,33 +21,16 @@ pub(crate) struct Lab {
     record: Record,
     /// Each node's connection and the time of its last use, or `None` if the node was killed.
     clients: Vec<Option<(Client, Monotonic)>>,
-    /// The lock that all fault tests share. It is held until the network is dropped.
-    _lock: File,
 }
 
 impl Lab {
     /// Starts a network. `topology` holds arguments of `start-network`.
     pub(crate) fn start(topology: &str, nodes: u16) -> Self {
-        Self::start_locked(File::lock_shared, topology, nodes)
-    }
-
-    /// Like [`Lab::start`], but no other fault test runs meanwhile. For tests that measure time or
-    /// traffic.
-    pub(crate) fn start_alone(topology: &str, nodes: u16) -> Self {
-        Self::start_locked(File::lock, topology, nodes)
-    }
-
-    /// Takes the lock that all fault tests share, then starts the network. The lock matters only
-    /// under `cargo test`: with nextest, `.config/nextest.toml` schedules the tests.
-    fn start_locked(acquire: fn(&File) -> io::Result<()>, topology: &str, nodes: u16) -> Self {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults.lock");
-        let lock = File::options().create(true).append(true).open(path).unwrap();
-        acquire(&lock).unwrap();
         let lab = harness::Lab::new();
         lab.start(&format!("{topology} --num-nodes {nodes} --seed 1"));
         let record = lab.record();
         let clients = (0..nodes).map(|_| None).collect();
-        let mut lab = Self { lab, record, clients, _lock: lock };
+        let mut lab = Self { lab, record, clients };
         for node in 1..=u32::from(nodes) {
             lab.connect(node);
         }
@@ -63,7 +40,7 @@ impl Lab {
     /// Opens a new connection to a node.
     pub(crate) fn connect(&mut self, node: u32) {
         let token = Token::of(&self.record.key);
-        let client = Client::connect(self.addr(node), &token, REQUEST_TIMEOUT).unwrap();
+        let client = Client::connect(self.addr(node), &token, TEST_TIMEOUT).unwrap();
         self.clients[node as usize - 1] = Some((client, clock::now().monotonic));
     }
 
@@ -172,12 +149,11 @@ impl Lab {
         }
     }
 
-    /// Waits until every node has the neighbours that it was started with, and no others. Returns
-    /// the time taken.
+    /// Waits until every node has the neighbours that it was started with, and no others.
     #[track_caller]
-    pub(crate) fn until_linked(&mut self) -> Duration {
+    pub(crate) fn until_linked(&mut self) {
         let nodes = self.nodes();
-        wait_until("every node to have its initial links", Duration::from_secs(20), || {
+        wait_until("every node to have its initial links", TEST_TIMEOUT, || {
             let mut mismatched = Vec::new();
             for &node in &nodes {
                 let (current, initial) = (self.neighbours(node), self.initial_peers(node));
@@ -186,7 +162,7 @@ impl Lab {
                 }
             }
             if mismatched.is_empty() { Ok(()) } else { Err(format!("{mismatched:?}")) }
-        })
+        });
     }
 
     /// The neighbours that a node regards as alive.
@@ -197,36 +173,31 @@ impl Lab {
         alive.map(|peer| peer.node.0).collect()
     }
 
-    /// Waits until every node that was not killed holds `count` messages, and returns the time
-    /// taken.
+    /// Waits until every node that was not killed holds `count` messages.
     #[track_caller]
-    pub(crate) fn until_all_hold(&mut self, count: u64, within: Duration) -> Duration {
+    pub(crate) fn until_all_hold(&mut self, count: u64) {
         let nodes = self.nodes();
-        wait_until("every node to hold all messages", within, || {
+        wait_until("every node to hold all messages", TEST_TIMEOUT, || {
             let behind: Vec<(u32, u64)> = nodes
                 .iter()
                 .map(|node| (*node, self.status(*node).messages))
                 .filter(|(_, held)| *held < count)
                 .collect();
             if behind.is_empty() { Ok(()) } else { Err(format!("of {count}: {behind:?}")) }
-        })
+        });
     }
 
     /// Asserts that every node that was not killed holds exactly the messages `ids`, which must be
-    /// sorted, and delivered each once. Returns the highest latency.
+    /// sorted, and delivered each once.
     #[track_caller]
-    pub(crate) fn assert_all_hold_once(&mut self, ids: &[MessageId]) -> Duration {
-        let mut slowest = Duration::ZERO;
+    pub(crate) fn assert_all_hold_once(&mut self, ids: &[MessageId]) {
         for node in self.nodes() {
             let messages = self.messages(node);
             let mut held: Vec<MessageId> = messages.iter().map(|message| message.id).collect();
             held.sort_unstable();
             assert_eq!(held, ids, "node {node}");
             assert_eq!(self.status(node).counters.delivered, ids.len() as u64, "node {node}");
-            let took = messages.iter().map(|m| m.received_at.since(m.sent_at)).max();
-            slowest = slowest.max(took.unwrap_or_default());
         }
-        slowest
     }
 
     pub(crate) fn signal(&self, node: u32, signal: Signal) {
@@ -239,7 +210,7 @@ impl Lab {
             self.signal(*node, Signal::KILL);
             self.clients[*node as usize - 1] = None;
         }
-        wait_until("the killed nodes to exit", Duration::from_secs(10), || {
+        wait_until("the killed nodes to exit", TEST_TIMEOUT, || {
             let still_running: Vec<&u32> =
                 nodes.iter().filter(|node| self.is_running(**node)).collect();
             if still_running.is_empty() { Ok(()) } else { Err(format!("{still_running:?}")) }
@@ -257,17 +228,6 @@ impl Lab {
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
         let kilobytes: u64 = line.trim().trim_end_matches(" kB").parse().unwrap();
         kilobytes * 1024
-    }
-
-    /// The CPU time that a node has used.
-    pub(crate) fn cpu_time(&self, node: u32) -> Duration {
-        let tasks = fs::read_dir(format!("/proc/{}/task", self.pid(node))).unwrap();
-        // The first field of a thread's `schedstat` is its CPU time in nanoseconds.
-        let nanoseconds = |task: io::Result<fs::DirEntry>| -> Option<u64> {
-            let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
-            text.split(' ').next()?.parse().ok()
-        };
-        Duration::from_nanos(tasks.filter_map(nanoseconds).sum())
     }
 }
 

@@ -3,7 +3,6 @@
 //! The kernel's losses have no seed, so the bounds on latency are tested in `tests/sim/repair.rs`.
 
 use super::lab::Lab;
-use crate::harness::TEST_TIMEOUT;
 use crate::harness::namespace::with_loss;
 
 const MESSAGES: u32 = 50;
@@ -61,8 +60,6 @@ fn assert_delivers(topology: &str) {
         ids.push(lab.send(*node, &format!("message {n}")));
     }
     ids.sort_unstable();
-    lab.until_all_hold(ids.len() as u64, TEST_TIMEOUT);
-    let slowest = lab.assert_all_hold_once(&ids);
-    let dead = lab.counters().peers_dead;
-    eprintln!("{topology}: the slowest arrival took {slowest:?}; {dead} wrongly declared dead");
+    lab.until_all_hold(ids.len() as u64);
+    lab.assert_all_hold_once(&ids);
 }

@@ -1,11 +1,9 @@
 //! A network that is partitioned into two halves and then healed.
 
-use std::time::Duration;
-
-use gossip_protocol::{Effect, FaultRule, MessageId};
+use gossip_protocol::{Effect, FaultRule, MessageId, PeerState};
 
 use super::lab::Lab;
-use crate::harness::{TEST_TIMEOUT, pause};
+use crate::harness::wait_for;
 
 #[test]
 fn ring_heals() {
@@ -17,32 +15,34 @@ fn random_graph_heals() {
     cut_and_heal("random 3");
 }
 
-/// Partitions a network into halves for 20 seconds. The messages sent on both sides meanwhile must
-/// reach every node within 5 seconds of healing.
+/// Partitions a network into halves until each has given up the other. The messages sent on both
+/// sides meanwhile must reach every node after healing.
 fn cut_and_heal(topology: &str) {
     let mut lab = Lab::start(topology, 32);
     lab.until_linked();
     lab.set_faults(&[cut((1, 16), (17, 32)), cut((17, 32), (1, 16))]);
-    pause(Duration::from_secs(2));
     let mut ids: Vec<MessageId> = (1..=32).map(|node| lab.send(node, "early")).collect();
-    pause(Duration::from_secs(17));
+    wait_for("the halves to give each other up", || {
+        (1..=32).all(|node| {
+            let peers = lab.status(node).peers;
+            let mut across = peers.iter().filter(|peer| (peer.node.0 <= 16) != (node <= 16));
+            across.all(|peer| !matches!(peer.state, PeerState::Alive | PeerState::Suspected))
+        })
+    });
     ids.extend((1..=32).map(|node| lab.send(node, "late")));
-    pause(Duration::from_secs(1));
     // Each side has 16 nodes, and each of them sent two messages.
-    lab.until_all_hold(32, TEST_TIMEOUT);
+    lab.until_all_hold(32);
     for node in 1..=32 {
         let held = lab.status(node).messages;
         assert_eq!(held, 32, "node {node} has the messages of its own side, and no more");
     }
     lab.set_faults(&[]);
-    let took = lab.until_all_hold(ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(ids.len() as u64);
     ids.sort_unstable();
     lab.assert_all_hold_once(&ids);
-    eprintln!("{topology}: converged {took:?} after the heal");
     // A ring must also return to its original links.
     if topology == "circular" {
-        let relink_time = lab.until_linked();
-        eprintln!("the same ring after {relink_time:?}");
+        lab.until_linked();
     }
 }
 

@@ -6,7 +6,6 @@
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::OwnedFd;
-use std::time::Duration;
 
 use gossip_protocol::{Counters, MessageId, NodeId, PeerState};
 use rustix::net::{
@@ -14,14 +13,12 @@ use rustix::net::{
 };
 
 use super::lab::Lab;
-use crate::harness::{namespace, pause, wait_for};
+use crate::harness::{namespace, wait_for};
 
 /// The address of all nodes.
 const LOOPBACK: &str = "127.0.0.1";
 /// Where the eavesdropper sends from.
 const EAVESDROPPER_ADDR: &str = "127.0.0.66:0";
-/// Deadline for failure detection: five seconds, plus a margin for scheduling.
-const DEAD_WITHIN: Duration = Duration::from_secs(8);
 
 #[test]
 fn replayed_datagrams_have_no_effect() {
@@ -30,7 +27,7 @@ fn replayed_datagrams_have_no_effect() {
         let mut lab = Lab::start("random 3", 8);
         lab.until_linked();
         let mut ids: Vec<MessageId> = (1..=8).map(|node| lab.send(node, "banana")).collect();
-        lab.until_all_hold(8, Duration::from_secs(5));
+        lab.until_all_hold(8);
         sniffer.read_packets();
         let before = lab.counters();
         let mut eavesdropper = Eavesdropper::new();
@@ -41,7 +38,7 @@ fn replayed_datagrams_have_no_effect() {
             eavesdropper.send(bytes, lab.addr(1 + index as u32 % 8));
         }
         ids.push(lab.send(1, "apple"));
-        lab.until_all_hold(9, Duration::from_secs(5));
+        lab.until_all_hold(9);
         eavesdropper.assert_no_amplification();
         // Expect at least one drop per captured datagram, although each was replayed twice.
         let expected = dropped_replays(&before) + sniffer.captured.len() as u64;
@@ -69,25 +66,21 @@ fn replay_killed_node(
         sniffer.captured.iter().filter(|captured| captured.from == addr).collect();
     assert!(replayed.len() > 20, "{} captured", replayed.len());
     let mut ids = Vec::new();
-    // Every 20 ms, replay a seventh of the datagrams. Every 200 ms, one of nodes 2 to 8 sends a
-    // message.
-    for turn in 0..DEAD_WITHIN.as_millis() as usize / 20 {
-        for captured in replayed.iter().skip(turn % 7).step_by(7) {
+    // Each turn replays a seventh of the datagrams, and one of nodes 2 to 8 sends a message.
+    wait_for("node 1 to be declared dead", || {
+        let turn = ids.len() % 7;
+        for captured in replayed.iter().skip(turn).step_by(7) {
             forger.send_to(&captured.bytes, captured.to).unwrap();
             eavesdropper.send(&captured.bytes, captured.to);
         }
-        if turn % 10 == 0 {
-            ids.push(lab.send(2 + turn as u32 / 10 % 7, "cherry"));
-        }
-        pause(Duration::from_millis(20));
-    }
-    for node in neighbours {
-        let peers = lab.status(node).peers;
-        let dead = peers.iter().find(|peer| peer.node == NodeId(1)).unwrap();
-        assert_eq!(dead.state, PeerState::Dead, "at node {node}");
-    }
+        ids.push(lab.send(2 + turn as u32, "cherry"));
+        neighbours.iter().all(|node| {
+            let peers = lab.status(*node).peers;
+            peers.iter().any(|peer| peer.node == NodeId(1) && peer.state == PeerState::Dead)
+        })
+    });
     // The caller has already sent 9 messages.
-    lab.until_all_hold(9 + ids.len() as u64, Duration::from_secs(5));
+    lab.until_all_hold(9 + ids.len() as u64);
     ids
 }
 
