@@ -119,11 +119,6 @@ mod tests {
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-            ..ProptestConfig::default()
-        })]
-
         #[test]
         fn a_tag_is_split_at_its_first_equals_sign(text in "[a=, ö\\n]{0,6}") {
             let is_valid = text.find('=').is_some_and(|at| at > 0) && !text.contains('\n');

@@ -117,11 +117,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-            ..ProptestConfig::default()
-        })]
-
         #[test]
         fn a_key_sets_only_its_field(text in "skip|on|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
             for key in KEYS {

@@ -138,7 +138,6 @@ impl fmt::Debug for Keys {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -163,8 +162,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..<_>::default() })]
-
         #[test]
         fn parsing_keeps_order_and_drops_duplicates(lines in lines(), mark in "\u{feff}?") {
             let mut expected = Vec::new();

@@ -238,11 +238,6 @@ fn frame() -> impl Strategy<Value = TableFrame> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
-
     #[test]
     fn no_frame_corrupts_the_table(steps in prop::collection::vec((frame(), 0..9_000_u64), 1..30)) {
         let mut fixture = Fixture::new();

@@ -178,13 +178,10 @@ pub(super) fn body(
 mod tests {
     use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..Default::default() })]
-
         #[test]
         fn go_duration_is_the_sum_of_its_parts(minutes in 0..60_u64, millis in 1..60_000_u64) {
             let text = format!("0h{minutes}m{}s2µs3ns", millis as f64 / 1e3);

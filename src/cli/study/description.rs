@@ -112,7 +112,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
     use serde::Deserialize;
     use serde::de::value::{Error, MapDeserializer};
 
@@ -218,13 +217,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config {
-            cases: 12,
-            rng_seed: RngSeed::Fixed(47),
-            failure_persistence: None,
-            max_shrink_iters: 16,
-            ..Config::default()
-        })]
+        #![proptest_config(ProptestConfig::with_cases(12))]
 
         /// Sets each key to each of its values, in a random scenario.
         #[test]

@@ -84,7 +84,6 @@ fn take<'a>(rest: &mut &'a str, end: Option<usize>) -> &'a str {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
 
     use super::super::scenario;
     use super::*;
@@ -119,12 +118,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config {
-            rng_seed: RngSeed::Fixed(36),
-            failure_persistence: None,
-            ..Config::default()
-        })]
-
         #[test]
         fn any_quoted_path_is_kept(
             parts in prop::collection::vec(

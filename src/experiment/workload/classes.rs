@@ -164,7 +164,6 @@ fn share(nodes: &Chosen) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
 
@@ -208,12 +207,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config {
-            rng_seed: RngSeed::Fixed(39),
-            failure_persistence: None,
-            ..Config::default()
-        })]
-
         #[test]
         fn covers_agrees_with_assign(
             parts in prop::collection::vec(

@@ -98,7 +98,6 @@ pub(crate) fn non_relaying(text: &str) -> Result<Chosen, ValueError> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
 
@@ -131,12 +130,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config {
-            rng_seed: RngSeed::Fixed(39),
-            failure_persistence: None,
-            ..Config::default()
-        })]
-
         #[test]
         fn any_size_is_exact_in_any_unit(bytes in 1..=MESSAGE_BYTES_MAX) {
             for (unit, per) in [("B", 1.0), ("kB", 1e3), ("MB", 1e6), ("MiB", 1_048_576.0)] {

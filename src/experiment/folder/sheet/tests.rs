@@ -1,7 +1,6 @@
 //! Tables in the dialects of spreadsheets, intact and damaged.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 
 use super::*;
 
@@ -143,12 +142,6 @@ fn rows() -> impl Strategy<Value = Rows> {
 }
 
 proptest! {
-    #![proptest_config(Config {
-        rng_seed: RngSeed::Fixed(36),
-        failure_persistence: None,
-        ..Config::default()
-    })]
-
     #[test]
     fn any_dialect_gives_the_same_values(dialect in dialect(), mut rows in rows()) {
         // Without an unambiguous number, a file may be rejected but must not be misread.

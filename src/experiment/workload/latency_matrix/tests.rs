@@ -1,7 +1,6 @@
 //! Latency tables in every form, intact and damaged.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 
 use super::*;
 
@@ -239,12 +238,6 @@ fn write(rows: &[Vec<String>], separator: Option<u8>) -> String {
 }
 
 proptest! {
-    #![proptest_config(Config {
-        rng_seed: RngSeed::Fixed(39),
-        failure_persistence: None,
-        ..Config::default()
-    })]
-
     #[test]
     fn any_written_table_is_read_back(
         (names, mut times) in prop::collection::btree_set("r[a-z ,;é-]{0,6}[a-z]", 2..6)

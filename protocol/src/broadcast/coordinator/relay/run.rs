@@ -61,7 +61,6 @@ mod tests {
     use std::time::Duration;
 
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use crate::datagram::annotation::Retain;
     use crate::testing::network::TestNetwork;
@@ -108,11 +107,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            cases: 24,
-            rng_seed: RngSeed::Fixed(1),
-            ..ProptestConfig::default()
-        })]
+        #![proptest_config(ProptestConfig::with_cases(24))]
 
         /// Sends the same bursts with and without runs. Without loss, both networks behave
         /// identically. `lost` holds the numbers of the datagrams to drop.
