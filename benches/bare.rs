@@ -58,6 +58,7 @@ pub(crate) fn forward(socket: &UdpSocket, neighbours: &[u16]) -> io::Result<()> 
 /// The number of ids seen, the stamp of the last, and the stamp of each from `first` on: 0 for one
 /// that was not seen.
 fn answer(seen: &HashMap<u64, u64>, first: u64) -> Vec<u8> {
+    #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
     let last = seen.values().copied().max().unwrap_or(0);
     let stamps = (first..first + STAMPS_MAX).map(|id| seen.get(&id).copied().unwrap_or(0));
     [seen.len() as u64, last].into_iter().chain(stamps).flat_map(u64::to_le_bytes).collect()

@@ -5,6 +5,8 @@
 //! [`Picture`], which [`dot`] writes for Graphviz using the styles in [`look`]. [`page()`] builds
 //! an HTML page that replays a message's spread.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_macros, clippy::disallowed_types))]
+
 use std::collections::BTreeMap;
 
 use gossip_protocol::NodeId;

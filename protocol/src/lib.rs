@@ -167,6 +167,8 @@
 //! Delivery needs no view of the whole network. For that, a node knows only its neighbours, their
 //! neighbours and a small random sample.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_macros, clippy::disallowed_types))]
+
 mod aggregation;
 mod broadcast;
 mod capabilities;

@@ -67,6 +67,8 @@
 //! The simulator checks the protocol's invariants as it runs. A
 //! [`Violation`](simulator::Violation) is a bug in the protocol, not in your experiment.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_macros, clippy::disallowed_types))]
+
 pub mod analysis;
 pub mod hostile;
 #[doc(hidden)]

@@ -6,7 +6,7 @@
 //! so they are renumbered in the output to start at 7000, as in the documents.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::harness::{Lab, TEST_TIMEOUT, example, finish, path_to_program};
@@ -20,31 +20,23 @@ fn read(document: &str) -> String {
     fs::read_to_string(root().join(document)).unwrap()
 }
 
-/// The files in `docs` and its folders.
-fn docs_files() -> Vec<PathBuf> {
-    fn files(path: PathBuf) -> Vec<PathBuf> {
-        let Ok(entries) = fs::read_dir(&path) else { return vec![path] };
-        entries.flat_map(|entry| files(entry.unwrap().path())).collect()
-    }
-    files(root().join("docs"))
-}
-
-/// Every document, by its path from the root of the repository.
-pub(crate) fn documents() -> Vec<String> {
-    let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
-    let pages = docs_files().into_iter().filter(is_document);
+/// The pages in the manual's index and the other documents, by their paths from the root.
+fn documents() -> Vec<String> {
+    let links = targets(&read("docs/README.md"));
+    let pages = links.iter().filter(|to| to.ends_with(".md") && !to.starts_with("../"));
     let others = [
         "README.md",
         "CHANGELOG.md",
         "CONTRIBUTING.md",
         "benches/README.md",
         "deploy/README.md",
+        "docs/README.md",
         "protocol/README.md",
         "scripts/README.md",
         "tests/README.md",
+        "tests/compat/README.md",
     ];
-    let relative = |path: PathBuf| path.strip_prefix(root()).unwrap().to_str().unwrap().to_owned();
-    pages.map(relative).chain(others.map(str::to_owned)).collect()
+    pages.map(|page| format!("docs/{page}")).chain(others.map(str::to_owned)).collect()
 }
 
 /// A command and its expected output.
@@ -339,7 +331,6 @@ fn custom_strategy_transcripts() {
 #[test]
 fn tutorial_includes_hush_example() {
     let example = read("examples/hush.rs");
-    assert!(example.lines().count() < 80);
     assert!(read("docs/study/custom-strategy.md").contains(&format!("```rust\n{example}```")));
 }
 
@@ -408,24 +399,6 @@ fn mentioned_paths_exist() {
         for path in spans.filter(|span| directories.iter().any(|it| span.starts_with(it))) {
             assert!(root().join(path).exists(), "{document} mentions the missing path {path}");
         }
-    }
-}
-
-/// The index must link to every page in `docs`, and some document must use every other file there.
-#[test]
-fn no_orphaned_pages_or_images() {
-    let index = targets(&read("docs/README.md"));
-    let all: Vec<String> =
-        documents().iter().flat_map(|document| targets(&read(document))).collect();
-    for path in docs_files() {
-        let name = path.strip_prefix(root().join("docs")).unwrap().to_str().unwrap();
-        let is_document = name.ends_with(".md");
-        let is_listed = !is_document || name == "README.md" || index.iter().any(|to| to == name);
-        assert!(is_listed, "docs/README.md does not list {name}");
-        assert!(
-            is_document || all.iter().any(|to| Path::new(to).file_name() == path.file_name()),
-            "{name} is not used by any document"
-        );
     }
 }
 

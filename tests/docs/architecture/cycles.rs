@@ -4,6 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CRATES, Source, assert_none, root, sources};
 
+/// The paths in a file's `use` declarations.
+pub(super) fn imports(source: &Source) -> Vec<String> {
+    let code = source.code();
+    let trees = code.split(';').filter_map(|part| Some(part.rsplit_once("use ")?.1));
+    trees.flat_map(expand_use_tree).collect()
+}
+
 /// Expands a `use` tree: `a::{b, c::{d, e}}` becomes `a::b`, `a::c::d` and `a::c::e`.
 fn expand_use_tree(tree: &str) -> Vec<String> {
     let Some((before, rest)) = tree.split_once('{') else { return vec![tree.trim().to_owned()] };
@@ -60,9 +67,7 @@ fn assert_no_cycles(directory: &str) {
     let mut uses: BTreeMap<Vec<String>, BTreeSet<Vec<String>>> = BTreeMap::new();
     for file in &files {
         let importer = module_path(file);
-        let code = file.code();
-        let trees = code.split(';').filter_map(|part| Some(part.rsplit_once("use ")?.1));
-        for path in trees.flat_map(expand_use_tree) {
+        for path in imports(file) {
             let target = resolve(&importer, &path, &modules);
             if !importer.starts_with(&target) {
                 uses.entry(importer.clone()).or_default().insert(target);

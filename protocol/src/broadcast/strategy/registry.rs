@@ -4,6 +4,8 @@
 //! is written once and never changes, so a choice refers to the same strategy for as long as the
 //! program runs.
 
+#![allow(clippy::disallowed_types, reason = "each slot is written once, before a node can use it")]
+
 use std::fmt;
 use std::sync::OnceLock;
 
