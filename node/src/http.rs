@@ -308,14 +308,14 @@ impl Request {
     ///
     /// Fails if the body is malformed, is incomplete after the timeout, or was read before.
     pub fn body(&mut self, bytes_max: usize) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.body_within(&Budget::new(bytes_max), bytes_max)?.map(|body| body.bytes))
+        Ok(self.body_within(&Budget::new(bytes_max), bytes_max)?.map(|body| body.as_ref().to_vec()))
     }
 
     /// Like [`Request::body`]. Beyond 64 KiB, the body waits for room in `budget`.
     ///
     /// # Errors
     ///
-    /// Also fails if it gets no room, or arrives slowly while others wait.
+    /// Also fails if it gets no room, or stalls while others wait.
     pub fn body_within(&mut self, budget: &Budget, bytes_max: usize) -> io::Result<Option<Body>> {
         let state = self.body.take().ok_or(ErrorKind::UnexpectedEof)?;
         let body = self.connection.read_body(state, budget, bytes_max, self.timeout)?;

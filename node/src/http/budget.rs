@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use memmap2::MmapMut;
+
 use crate::requester::{HANG_UP_INTERVAL, Requester};
 use crate::runtime::clock;
 use crate::sync::lock;
@@ -25,8 +27,17 @@ struct State {
 /// A request's body. A large one counts against its [`Budget`] until it is dropped.
 #[derive(Debug, Default)]
 pub struct Body {
-    pub(super) bytes: Vec<u8>,
-    pub(super) reservation: Option<Reservation>,
+    short: Vec<u8>,
+    /// Replaces `short` once the body has its room.
+    long: Option<Long>,
+}
+
+#[derive(Debug)]
+struct Long {
+    /// Not from the allocator, because glibc would keep a freed block in each thread's arena.
+    memory: MmapMut,
+    length: usize,
+    _reservation: Reservation,
 }
 
 #[derive(Debug)]
@@ -77,9 +88,31 @@ impl State {
     }
 }
 
+impl Body {
+    pub(super) fn has_reservation(&self) -> bool {
+        self.long.is_some()
+    }
+
+    /// Moves the body into reserved memory, which must be enough for all of it.
+    pub(super) fn move_to(&mut self, reservation: Reservation) -> io::Result<()> {
+        let memory = MmapMut::map_anon(reservation.bytes)
+            .map_err(|_| io::Error::new(ErrorKind::ResourceBusy, "the node is out of memory"))?;
+        self.long = Some(Long { memory, length: 0, _reservation: reservation });
+        let start = std::mem::take(&mut self.short);
+        self.append(&start);
+        Ok(())
+    }
+
+    pub(super) fn append(&mut self, bytes: &[u8]) {
+        let Some(long) = &mut self.long else { return self.short.extend_from_slice(bytes) };
+        long.memory[long.length..][..bytes.len()].copy_from_slice(bytes);
+        long.length += bytes.len();
+    }
+}
+
 impl AsRef<[u8]> for Body {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        self.long.as_ref().map_or(&self.short, |long| &long.memory[..long.length])
     }
 }
 

@@ -19,12 +19,9 @@ const READ_BYTES: usize = 16 << 10;
 const LINGER: Duration = Duration::from_secs(2);
 /// A longer body needs room in a [`Budget`].
 const SHORT_BODY_BYTES: usize = 64 << 10;
-/// While others wait for that room, a body must bring so many bytes in each such time.
-const PROGRESS_BYTES: usize = 256 << 10;
-const PROGRESS_TIME: Duration = Duration::from_secs(2);
-/// The capacity for a long body, of which only the used pages take memory. glibc returns a block of
-/// this size to the system, but would keep a smaller one in each thread's arena.
-const MAPPED_BYTES: usize = 33 << 20;
+/// While others wait for that room, a body that brings nothing for this long is dropped. On a shared
+/// link, TCP can be silent for several retransmission timeouts.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -108,37 +105,34 @@ impl Connection {
         }
         let expected_bytes = reader.remaining().map_or(bytes_max, |bytes| bytes as usize);
         let mut body = Body::default();
-        let mut progress_due = deadline;
-        while !reader.is_ended() && body.bytes.len() <= bytes_max {
-            let received = body.bytes.len();
-            if received > SHORT_BODY_BYTES && body.reservation.is_none() {
+        let mut progress_at = clock::monotonic();
+        while !reader.is_ended() {
+            let received = body.as_ref().len();
+            if received > SHORT_BODY_BYTES && !body.has_reservation() {
                 let left = deadline.since(clock::monotonic());
-                body.reservation = Some(budget.reserve(expected_bytes, &*self.client)?);
-                body.bytes.reserve(MAPPED_BYTES);
-                deadline = clock::monotonic() + left;
-                progress_due = clock::monotonic() + PROGRESS_TIME;
+                body.move_to(budget.reserve(expected_bytes, &*self.client)?)?;
+                progress_at = clock::monotonic();
+                deadline = progress_at + left;
             }
             match reader.read(&self.input, &mut part).map_err(invalid)? {
                 (0, _) if self.input.len() > READ_BYTES => return Err(invalid("invalid chunk")),
                 (0, _) => {
-                    if progress_due <= clock::monotonic() && budget.has_waiting() {
-                        return Err(io::Error::new(
-                            ErrorKind::TimedOut,
-                            "it is slow, and others wait",
-                        ));
+                    let is_silent = progress_at + SILENCE_MAX <= clock::monotonic();
+                    if is_silent && body.has_reservation() && budget.has_waiting() {
+                        let why = "it has stalled, and others wait";
+                        return Err(io::Error::new(ErrorKind::TimedOut, why));
                     }
-                    self.fill(deadline.min(clock::monotonic() + PROGRESS_TIME))?;
+                    self.fill(deadline.min(clock::monotonic() + SILENCE_MAX / 5))?;
                 }
+                (_, length) if received + length > expected_bytes => return Ok(None),
                 (used, length) => {
                     self.input.drain(..used);
-                    body.bytes.extend_from_slice(&part[..length]);
-                    if body.bytes.len() / PROGRESS_BYTES > received / PROGRESS_BYTES {
-                        progress_due = clock::monotonic() + PROGRESS_TIME;
-                    }
+                    body.append(&part[..length]);
+                    progress_at = clock::monotonic();
                 }
             }
         }
-        Ok((body.bytes.len() <= bytes_max).then_some(body))
+        Ok(Some(body))
     }
 
     /// Closes the connection although the client may still be sending.

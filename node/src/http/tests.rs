@@ -137,7 +137,7 @@ fn mutated_requests_are_read_or_rejected() {
             && let Ok((_, state)) = connection::parse(&head)
             && let Ok(Some(body)) = connection.read_body(state, &Budget::new(3), 3, timeout)
         {
-            assert!(body.bytes.len() <= 3);
+            assert!(body.as_ref().len() <= 3);
             accepted += 1;
         }
     }
@@ -244,4 +244,21 @@ fn stalled_body_yields_only_to_a_waiting_one() {
     assert!(result.unwrap_err().contains("others wait"));
     streams[usize::from(loser == "0")].write_all(b"x").unwrap();
     assert_eq!(results.recv_timeout(TIMEOUT).unwrap().1, Ok(()));
+}
+
+/// The budget has room for one of two bodies, and both trickle for longer than a body may be silent.
+#[test]
+#[ignore = "slow"]
+fn slow_body_keeps_its_turn() {
+    let budget = Budget::new(80_000);
+    let server = server_with(2, move |mut request| {
+        assert_eq!(request.body_within(&budget, 80_000)?.unwrap().as_ref(), [b'x'; 80_000]);
+        request.respond("200 OK", &[], "")
+    });
+    let start = format!("POST / HTTP/1.1\r\nContent-Length: 80000\r\n\r\n{}", "x".repeat(79_930));
+    let mut streams = [(); 2].map(|()| send(&server, &start));
+    for _ in crossbeam_channel::tick(connection::SILENCE_MAX / 50).iter().take(70) {
+        streams.iter_mut().for_each(|stream| stream.write_all(b"x").unwrap());
+    }
+    assert_eq!(streams.each_ref().map(status), ["200"; 2]);
 }

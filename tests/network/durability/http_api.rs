@@ -291,3 +291,29 @@ fn unusable_token_is_a_configuration_error() {
         Some(2)
     );
 }
+
+/// Twenty bodies of 100 kB overlap.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn medium_bodies_reserve_little_address_space() {
+    let lab = lab();
+    let _node = serve(&lab, "");
+    let path = format!("/proc/{}/status", lab.record().nodes[0].process.pid);
+    // Unlike `VmSize`, this leaves out the allocator's unused arenas.
+    let writable_kb = || -> u64 {
+        let status = fs::read_to_string(&path).unwrap();
+        status.split_once("VmData:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+    };
+    let head = format!("POST /v1/messages HTTP/1.1\r\n{AUTHORIZED}\r\nConnection: close");
+    let start = format!("{head}\r\nContent-Length: 100000\r\n\r\n{}", "x".repeat(99_999));
+    let before = writable_kb();
+    let streams = [(); 20].map(|()| TcpStream::connect(addr(&lab, API)).unwrap());
+    streams.iter().for_each(|mut stream| stream.write_all(start.as_bytes()).unwrap());
+    for mut stream in streams {
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        stream.write_all(b"x").unwrap();
+        assert_eq!(answer(stream).0, 200);
+        // A connection's stack takes 1 MiB.
+        assert!(writable_kb() < before + 20 * 4_096);
+    }
+}
