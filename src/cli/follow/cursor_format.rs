@@ -12,6 +12,9 @@ use crate::cli::args::topics::Topics;
 /// 275,000 at the default limits.
 pub(crate) const BYTES_MAX: usize = 32 << 20;
 
+/// The longest JSON string in it. A topic fits even with every byte escaped.
+const TEXT_BYTES_MAX: usize = 2 << 10;
+
 const FORMAT: u64 = 1;
 /// Distinguishes a cursor from other JSON documents, including those of `--json`.
 const KIND: &str = "gossip-cursor";
@@ -23,6 +26,8 @@ pub(crate) enum FormatError {
     Empty,
     #[error("it exceeds the limit of {} MiB", BYTES_MAX >> 20)]
     TooLarge,
+    #[error("it has a text of more than {TEXT_BYTES_MAX} bytes")]
+    LongText,
     #[error("it is not a cursor file of gossip in UTF-8")]
     Foreign,
     #[error("it has format {0}, but this release reads only format {FORMAT}")]
@@ -123,6 +128,9 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
     }
     let corrupt = |error: serde_json::Error| FormatError::Corrupt(error.to_string());
     let names_kind = || bytes.windows(KIND.len()).any(|window| window == KIND.as_bytes());
+    if has_long_text(bytes) {
+        return Err(if names_kind() { FormatError::LongText } else { FormatError::Foreign });
+    }
     match serde_json::from_slice(bytes) {
         Ok(Header { kind, .. }) if kind != KIND => return Err(FormatError::Foreign),
         Ok(Header { format: FORMAT, .. }) => {}
@@ -146,6 +154,22 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
     Ok(((Topics { topic, topic_prefix }, positions?.into(), since), caught_up))
+}
+
+/// Checks the strings before the parser does, which would copy them, also into its errors.
+fn has_long_text(json: &[u8]) -> bool {
+    let mut opened_at = None;
+    let mut bytes = json.iter().enumerate();
+    while let Some((index, byte)) = bytes.next() {
+        match (byte, opened_at) {
+            (b'"', None) => opened_at = Some(index),
+            (b'"', Some(_)) => opened_at = None,
+            (_, Some(start)) if index - start > TEXT_BYTES_MAX => return true,
+            (b'\\', Some(_)) => drop(bytes.next()),
+            _ => {}
+        }
+    }
+    false
 }
 
 fn parse_time(text: &str) -> Option<u64> {
@@ -208,6 +232,27 @@ mod tests {
             encode(&Topics::default(), &positions.into(), None).len()
         };
         assert!(bytes(1) + 350_000 * (bytes(2) - bytes(1)) <= BYTES_MAX);
+    }
+
+    #[test]
+    fn every_text_is_bounded() {
+        let cursor = |field: &str, text: String| {
+            let field = field.replace('%', &text);
+            decode(
+                format!(r#"{{"kind":"gossip-cursor","format":1,"positions":[],{field}}}"#)
+                    .as_bytes(),
+            )
+        };
+        assert!(cursor(r#""topic":"%""#, r"\u0061".repeat(Topic::BYTES_MAX)).is_ok());
+        for field in [r#""since":{"boot_id":"%","uptime_us":1}"#, r#""caught_up":"%""#, r#""%":1"#]
+        {
+            for part in ["x", r#"\""#] {
+                assert_eq!(
+                    cursor(field, part.repeat(TEXT_BYTES_MAX + 1)),
+                    Err(FormatError::LongText)
+                );
+            }
+        }
     }
 
     #[test]

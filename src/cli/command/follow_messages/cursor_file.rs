@@ -138,7 +138,7 @@ fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>,
             FormatError::Newer(_) => "use the release that wrote it, or a later one",
             FormatError::Corrupt(_) => "restore it, or remove it to begin at --from again",
             FormatError::Empty => "remove it; the command creates the file itself",
-            FormatError::Foreign | FormatError::TooLarge => another,
+            FormatError::Foreign | FormatError::TooLarge | FormatError::LongText => another,
         };
         refusal(error.to_string(), next)
     })?;
