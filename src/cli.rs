@@ -42,6 +42,7 @@ mod stopping;
 mod study;
 #[cfg(test)]
 mod test_record;
+mod values;
 mod verbose;
 
 use args::{network_choice, strategy_options};

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_protocol::{Item, Message, Node, Stamp, Topic};
+use gossip_protocol::{Item, Message, Node, Stamp, StartAt, Topic, UnknownValues};
 
 /// A page ends at this many values or once it has this many bytes. Pages are limited because the
 /// node relays nothing while it copies one.
@@ -33,6 +33,15 @@ pub(crate) fn page_with(
     });
     let next = || if bytes.get() < PAGE_BYTES { values.next() } else { None };
     std::iter::from_fn(next).take(PAGE_VALUES).collect()
+}
+
+/// Returns the values that the node lacks on `topic`, or on the topics that begin with it.
+pub(crate) fn unknown(node: &Node, topic: Option<Topic>, is_prefix: bool) -> UnknownValues {
+    let mut subscription = node.subscribe(topic, StartAt::Retained);
+    if is_prefix {
+        subscription.match_prefix();
+    }
+    node.unknown_values(&mut subscription).unwrap_or_default()
 }
 
 /// Collects all pages. `next` returns the page after the given topic, or the first page for `None`.

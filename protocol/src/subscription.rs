@@ -91,6 +91,9 @@ pub struct Batch {
 pub struct UnknownValues {
     /// Its unknown topics. The empty one stands for any that are not named.
     pub topics: BTreeSet<Topic>,
+    /// Those of them whose value is on its way. Releases before 0.1.5 name none.
+    #[serde(default)]
+    pub arriving: BTreeSet<Topic>,
     /// Whether the node has caught up, and the subscription has read all other values.
     pub has_all_others: bool,
 }
@@ -287,8 +290,10 @@ impl Subscription {
         }
         let topics = self.unknown_topics(&broadcast.store).take(UNKNOWN_MAX + 1).enumerate();
         let topics = topics.map(|(index, topic)| if index < UNKNOWN_MAX { topic } else { "" });
-        let topics = topics.map(Topic::from_checked).collect();
-        let unknown = UnknownValues { topics, has_all_others };
+        let topics: BTreeSet<_> = topics.map(Topic::from_checked).collect();
+        let is_arriving = |topic: &&Topic| broadcast.store.is_value_arriving(topic.as_str());
+        let arriving = topics.iter().filter(is_arriving).cloned().collect();
+        let unknown = UnknownValues { topics, arriving, has_all_others };
         let before = std::mem::replace(&mut self.reported_unknown, unknown);
         (before != self.reported_unknown).then(|| self.reported_unknown.clone())
     }

@@ -57,6 +57,8 @@ pub(crate) const RETAINED: &str = "retained";
 /// The named request for the topics whose retained value is unknown. Its arguments are a topic, and
 /// whether that is a prefix.
 pub(crate) const UNKNOWN_RETAINED: &str = "unknown-retained";
+/// The same for the whole [`UnknownValues`](gossip_protocol::UnknownValues), since release 0.1.5.
+pub(crate) const UNKNOWN_VALUES: &str = "unknown-values";
 /// The named request for the node's [`Connectivity`](gossip_protocol::Connectivity).
 pub(crate) const CONNECTIVITY: &str = "connectivity";
 

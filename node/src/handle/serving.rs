@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Message, MessageId, StartAt, Topic};
+use gossip_protocol::{Message, MessageId, StartAt, Topic, UnknownValues};
 
 use super::{Error, Handle};
 use crate::catch_up_goal::{Goal, Outcome};
@@ -25,14 +25,10 @@ impl Handle {
         self.0.queue.block(|_| operation(Caller::Server(&self.0.queue, client)))
     }
 
-    /// Like [`Handle::wait_caught_up`]. Not a stable API.
+    /// Like [`Handle::unknown_retained`], and says which values are on their way. Not a stable API.
     #[doc(hidden)]
-    pub fn wait_caught_up_for(
-        &self,
-        client: &Arc<dyn Requester>,
-        timeout: Duration,
-    ) -> Result<(), Error> {
-        self.block_for(client, |caller| caller.wait_for(Goal::CaughtUp, timeout))
+    pub fn unknown_values(&self, prefix: Option<Topic>) -> Result<UnknownValues, Error> {
+        Ok(self.0.queue.call(move |runtime| retained::unknown(&runtime.node, prefix, true))?)
     }
 
     /// Waits as a retained send does, and returns whether the node knows the cluster's highest stamp.

@@ -34,7 +34,7 @@ use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
     CATCH_UP_WAIT, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse, Permit,
-    Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED,
+    Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED, UNKNOWN_VALUES,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -151,11 +151,11 @@ impl Runtime {
             }
             UNKNOWN_RETAINED => {
                 let (topic, is_prefix) = fields.decode()?;
-                let mut subscription = self.node.subscribe(topic, StartAt::Retained);
-                if is_prefix {
-                    subscription.match_prefix();
-                }
-                Fields::of(&self.node.unknown_values(&mut subscription).unwrap_or_default().topics)
+                Fields::of(&retained::unknown(&self.node, topic, is_prefix).topics)
+            }
+            UNKNOWN_VALUES => {
+                let (topic, is_prefix) = fields.decode()?;
+                Fields::of(&retained::unknown(&self.node, topic, is_prefix))
             }
             "statistics" => Fields::of(&self.node.statistics()),
             "highest-stamp" => Fields::of(&self.node.highest_stamp()),

@@ -17,15 +17,23 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
         .ok_or("expected a positive duration with a unit, such as 500ms, 5s or 2min".into())
 }
 
-/// Calls `poll` until it succeeds. After `timeout`, returns its last error.
+/// Like [`poll`], and keeps the connections to the nodes open meanwhile.
 pub(crate) fn retry<T>(
     timeout: Duration,
-    mut poll: impl FnMut() -> Result<T, Error>,
+    attempt: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {
     let _connections = KeptConnections::new();
+    poll(timeout, attempt)
+}
+
+/// Calls `attempt` until it succeeds. After `timeout`, returns its last error.
+pub(crate) fn poll<T, E>(
+    timeout: Duration,
+    mut attempt: impl FnMut() -> Result<T, E>,
+) -> Result<T, E> {
     let deadline = clock::now().monotonic + timeout;
     loop {
-        match poll() {
+        match attempt() {
             Err(_) if clock::now().monotonic < deadline => thread::park_timeout(POLL_INTERVAL),
             done => return done,
         }

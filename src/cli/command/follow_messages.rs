@@ -15,6 +15,7 @@ use crate::cli::follow::{Handler, Stop, shell_command};
 use crate::cli::render::count;
 use crate::cli::render::item::Lines;
 use crate::cli::render::time::{self, TimeZone};
+use crate::cli::values::Unknown;
 use crate::cli::{Error, Global, output, stopping};
 
 mod cursor_file;
@@ -206,8 +207,8 @@ impl Consumer<'_> {
         }
         if let Some(unknown) = batch.unknown {
             for topic in unknown.topics.difference(&self.unknown) {
-                let (what, next) = Topics::explain_unknown(topic);
-                output::warn(&format!("the node lacks {what}; {next}"));
+                let Unknown { what, why, next } = Unknown::explain(&unknown, topic);
+                output::warn(&format!("the node lacks {what}: {why}; {next}"));
             }
             if unknown.has_all_others {
                 self.seen.clear_vanished(&unknown.topics, &mut batch.items);

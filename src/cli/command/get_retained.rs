@@ -1,9 +1,8 @@
 //! `gossip get-retained`.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_protocol::{Connectivity, Message, NodeId, Topic};
+use gossip_protocol::{Connectivity, Message, Topic};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
@@ -11,7 +10,8 @@ use crate::cli::args::timeout;
 use crate::cli::args::topics::Topics;
 use crate::cli::render::columns::table;
 use crate::cli::render::payload::Payload;
-use crate::cli::render::{escape, item, time};
+use crate::cli::render::{escape, item};
+use crate::cli::values::{Lacking, Unknown};
 use crate::cli::{Error, Global, output};
 use crate::network::StateDir;
 
@@ -44,20 +44,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
     let no_answer = |error| Error::no_answer(node, &error);
     let (topic, is_prefix) = (args.topics.start(), args.topics.topic.is_none());
-    let (mut is_cut_off, mut unknown) = (false, BTreeSet::new());
-    let waited = timeout::retry(args.timeout, || {
-        let state = client.connectivity();
-        match state.and_then(|it| Ok((it, client.unknown_retained(topic, is_prefix)?))) {
-            Ok((state, topics)) => {
-                (is_cut_off, unknown) = (state == Some(Connectivity::CutOff), topics)
-            }
-            // A failed connection ends the wait at once.
-            Err(error) => return Ok(Err(error)),
-        }
-        check(node, args, is_cut_off, &unknown).map(Ok)
+    let waited = Lacking::wait(args.timeout, || {
+        let is_cut_off = client.connectivity()? == Some(Connectivity::CutOff);
+        Ok(Lacking { is_cut_off, unknown: client.unknown_retained(topic, is_prefix)? })
     });
     // A timeout is reported after the values.
-    waited.unwrap_or(Ok(())).map_err(no_answer)?;
+    let mut lacking = waited.map_err(no_answer)?;
     let values = client.retained(topic.map_or("", Topic::as_str));
     let mut values = values.map_err(no_answer)?.ok_or_else(|| {
         let what = format!("cannot list the retained values of node {node}");
@@ -65,10 +57,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     })?;
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
     // A value may have arrived or become unknown during the listing.
-    unknown.retain(|topic| values.binary_search_by(|value| value.topic.cmp(topic)).is_err());
-    unknown.extend(client.unknown_retained(topic, is_prefix).map_err(no_answer)?);
+    lacking
+        .unknown
+        .topics
+        .retain(|topic| values.binary_search_by(|value| value.topic.cmp(topic)).is_err());
+    let since = client.unknown_retained(topic, is_prefix).map_err(no_answer)?;
+    lacking.unknown.topics.extend(since.topics);
+    lacking.unknown.arriving.extend(since.arriving);
+    let unknown = &lacking.unknown.topics;
     values.retain(|value| !unknown.contains(&value.topic));
-    let caught_up = check(node, args, is_cut_off, &unknown);
+    let caught_up = lacking.check(node, args.timeout);
     if global.json {
         let unknown_topics = unknown.iter().map(Topic::to_string).collect();
         let retained_values = values.iter().map(item::value_json).collect();
@@ -85,33 +83,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     // The error names the first one.
     for topic in unknown.iter().skip(1) {
-        output::warn(&format!("node {node} lacks {}", Topics::explain_unknown(topic).0));
-    }
-    caught_up
-}
-
-/// Fails unless the node has all the current values.
-fn check(
-    node: NodeId,
-    args: &Args,
-    is_cut_off: bool,
-    unknown: &BTreeSet<Topic>,
-) -> Result<(), Error> {
-    if let Some((what, next)) = unknown.first().map(Topics::explain_unknown) {
-        let why = format!(
-            "that exceeds its limits, or did not arrive within {}",
-            time::exact(args.timeout)
-        );
-        return Err(Error::failed(format!("node {node} lacks {what}"), why, next));
-    }
-    if is_cut_off {
-        return Err(Error::failed(
-            format!("the values of node {node} may be out of date"),
-            format!("it was cut off or catching up for {}", time::exact(args.timeout)),
-            "check its neighbours with `gossip status`, or allow more time with --timeout",
+        output::warn(&format!(
+            "node {node} lacks {}",
+            Unknown::explain(&lacking.unknown, topic).what
         ));
     }
-    Ok(())
+    caught_up
 }
 
 fn row(value: &Message) -> [String; 3] {

@@ -17,6 +17,7 @@ use crate::cli::args::topics::Topics;
 use crate::cli::follow::cursor_format::{self, Contents, Since};
 use crate::cli::render::escape;
 use crate::cli::render::item::value_json;
+use crate::cli::values::Lacking;
 
 /// The least time that a read gives the node, and all that it waits with `from=now`.
 const READ_TIME_MIN: Duration = Duration::from_millis(50);
@@ -156,16 +157,20 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
 }
 
 pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
-    api.node.wait_caught_up_for(&request.client(), query.timeout.unwrap_or(CATCH_UP_TIMEOUT))?;
-    let check = || match api.node.unknown_retained(query.topic())?.first() {
-        Some(topic) => {
-            let why = format!("the node lacks {}", Topics::explain_unknown(topic).0);
-            Err(Status::UNAVAILABLE.refuse("cannot list all values", why))
-        }
-        None => Ok(()),
-    };
-    check()?;
     let node = api.node.info()?.node;
+    let timeout = query.timeout.unwrap_or(CATCH_UP_TIMEOUT);
+    let unknown = || api.node.unknown_values(query.topics.start().cloned());
+    let check = |lacking: Lacking| {
+        lacking.check(node, timeout).map_err(|error| Refusal(Status::UNAVAILABLE, Box::new(error)))
+    };
+    let mut has_waited = false;
+    check(Lacking::wait(timeout, || {
+        if std::mem::replace(&mut has_waited, true) && request.client().has_left() {
+            return Err(Error::NotCaughtUp);
+        }
+        let is_cut_off = api.node.wait_caught_up(Duration::ZERO).is_err();
+        Ok(Lacking { is_cut_off, unknown: unknown()? })
+    })?)?;
     let empty = api::RetainedList {
         node,
         caught_up: true,
@@ -194,7 +199,7 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
             }
         }
         // A value may have become unknown during the listing.
-        check()?;
+        check(Lacking { is_cut_off: false, unknown: unknown()? })?;
         Ok(to.write_all(END.as_bytes())?)
     })
 }

@@ -75,7 +75,7 @@ pub(super) const ROUTES: &[Route] = &[
         method: "GET",
         path: "/v1/retained",
         name: "getRetained",
-        summary: "Lists the retained values, once the node has caught up",
+        summary: "Lists the retained values, once the node has caught up and has them all",
         parameters: &[ONLY_PREFIX, (TIMEOUT, "How long to wait for that: 40s by default.")],
         takes: None,
         returns: &[json::<api::RetainedList>()],

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{NodeProcess, addr, command_line, lab, start, texts};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal, wait_for};
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.
@@ -316,4 +316,29 @@ fn medium_bodies_reserve_little_address_space() {
         // A connection's stack takes 1 MiB.
         assert!(writable_kb() < before + 20 * 4_096);
     }
+}
+
+/// Over the delayed link, the value needs many round trips.
+#[test]
+#[ignore = "slow"]
+fn listing_waits_for_a_value_in_transit() {
+    let lab = lab();
+    let _node = serve(&lab, "--gap-timeout 100ms --timing suspect-after=10min");
+    let _writer =
+        start(&lab, 2, &format!("2 --peer 1@{} --timing suspect-after=10min", addr(&lab, 1)));
+    lab.ok("send-message 2 old --topic a --retain --replicas 1 --timeout 60s");
+    lab.ok("get-retained 1");
+    let value = "x".repeat(4_000_000);
+    fs::write(lab.directory().join("value"), &value).unwrap();
+    lab.ok("inject-faults --from 2 --to 1 --delay 100ms --loss 30%");
+    lab.ok("send-message 2 --file value --topic a --retain");
+    wait_for("the value to be reported as arriving", || {
+        let (status, error) = ask_with(&lab, "GET /v1/retained?timeout=1ms", AUTHORIZED, "");
+        status == 503 && error["why"].as_str().unwrap().contains("arriving")
+    });
+    assert!(lab.fails("get-retained 1 --timeout 1ms").contains("arriving"));
+    let waiting = open(&lab, "GET /v1/retained?timeout=1min", AUTHORIZED, "");
+    lab.ok("heal-network");
+    let (status, listed) = answer(waiting);
+    assert!(status == 200 && listed["retained_values"][0]["text"] == value, "{status}");
 }

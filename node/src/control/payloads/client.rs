@@ -12,7 +12,6 @@
 //! *large* above 64 KiB, and an *excerpt* is a response whose payloads are cut to that length; see
 //! the [parent module](super). Senders are *held* while a slow peer causes back-pressure.
 
-use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
@@ -21,7 +20,7 @@ use crossbeam_channel::after;
 use gossip_protocol::{
     Connectivity, DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, Message, MessageId,
     NodeOptions, Position, Query, Refused, Reports, RetainError, SecurityStatus, Stamp, StartAt,
-    Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus,
+    Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus, UnknownValues,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +28,7 @@ use serde::de::DeserializeOwned;
 use super::{
     CATCH_UP_WAIT, CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
     Follower, KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED,
-    StampWait, UNKNOWN_RETAINED, UNSAVED, VERSION, WAS_UNORDERED,
+    StampWait, UNKNOWN_RETAINED, UNKNOWN_VALUES, UNSAVED, VERSION, WAS_UNORDERED,
 };
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, classify};
@@ -236,8 +235,13 @@ impl PayloadClient {
         &mut self,
         topic: Option<&Topic>,
         is_prefix: bool,
-    ) -> Result<BTreeSet<Topic>, Error> {
-        Ok(self.ask_named(UNKNOWN_RETAINED, &(topic, is_prefix))?.unwrap_or_default())
+    ) -> Result<UnknownValues, Error> {
+        if let Some(unknown) = self.ask_named(UNKNOWN_VALUES, &(topic, is_prefix))? {
+            return Ok(unknown);
+        }
+        let mut unknown = UnknownValues::default();
+        unknown.topics = self.ask_named(UNKNOWN_RETAINED, &(topic, is_prefix))?.unwrap_or_default();
+        Ok(unknown)
     }
 
     /// Returns whether the node is up to date, or `None` if its release does not report it. Not a

@@ -200,6 +200,12 @@ impl Store {
         self.values.as_ref().is_some_and(|values| values.overdue.contains_key(topic))
     }
 
+    /// Returns whether the value of an unknown topic is being fetched.
+    pub(crate) fn is_value_arriving(&self, topic: &str) -> bool {
+        let head = self.values.as_ref().and_then(|values| values.by_topic.get(topic));
+        self.is_overdue(topic) || head.is_some_and(|head| self.is_arriving(head.stamp.id))
+    }
+
     pub(crate) fn has_overdue(&self) -> bool {
         self.values.as_ref().is_some_and(|values| !values.overdue.is_empty())
     }
