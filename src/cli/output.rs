@@ -1,6 +1,7 @@
 //! Output: results go to stdout, and errors, warnings and hints to stderr.
 
 use std::io::{self, IsTerminal};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -41,7 +42,7 @@ static OPTIONS: OnceLock<Options> = OnceLock::new();
 pub(crate) fn configure(options: Options) {
     // A process has one command line.
     let _ = OPTIONS.set(options);
-    if let Some(width) = terminal_width() {
+    if let Some(width) = terminal_width(io::stdout()) {
         columns::set_max_width(width);
     }
 }
@@ -172,12 +173,25 @@ pub(crate) fn is_closed() -> bool {
     is_null && fs::fcntl_getfl(&stdout).is_ok_and(|flags| flags.contains(OFlags::RDWR))
 }
 
-/// Writes a note to stderr. Control characters are escaped, since it may quote user input.
+/// Escapes control characters, since `text` may quote user input, and wraps it if stderr is a
+/// terminal.
+fn for_stderr(text: &str, indent: usize) -> String {
+    let width = terminal_width(io::stderr()).unwrap_or(usize::MAX);
+    let wrap = |line| columns::wrap_around_commands(line, width, indent);
+    escape::lines(text).split('\n').map(wrap).collect::<Vec<_>>().join("\n")
+}
+
+/// Whether stdout is a pipe.
+pub(crate) fn is_piped() -> bool {
+    fs::fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_fifo())
+}
+
+/// Writes a note to stderr.
 pub(crate) fn note(text: &str) {
     if is_quiet() {
         return;
     }
-    to_stderr(&(escape::lines(text) + "\n"));
+    to_stderr(&(for_stderr(text, 2) + "\n"));
 }
 
 /// Writes a warning to stderr.
@@ -197,7 +211,7 @@ pub(crate) fn hint(text: &str) {
     let stderr = io::stderr();
     if !is_quiet() && io::stdout().is_terminal() && stderr.is_terminal() {
         let style = Style { colour: wants_colour(&stderr) };
-        to_stderr(&format!("{}\n", style.dim(&escape::lines(text))));
+        to_stderr(&format!("{}\n", style.dim(&for_stderr(text, 0))));
     }
 }
 
@@ -208,7 +222,7 @@ pub(crate) fn error_document(document: &impl Document) {
 
 /// Writes an error to stderr, with `error:` in red if colour is enabled.
 pub(crate) fn error(text: &str) {
-    let safe = escape::lines(text);
+    let safe = for_stderr(text, "  next: ".len());
     let shown = match safe.strip_prefix("error:") {
         Some(rest) if wants_colour(&io::stderr()) => format!("\x1b[1;31merror:\x1b[0m{rest}"),
         _ => safe,
@@ -235,11 +249,11 @@ pub(crate) fn wants_colour(stream: &impl IsTerminal) -> bool {
 
 /// Returns the terminal's width in columns, or a readable default.
 pub(crate) fn width() -> usize {
-    terminal_width().unwrap_or(WIDTH_DEFAULT)
+    terminal_width(io::stdout()).unwrap_or(WIDTH_DEFAULT)
 }
 
-fn terminal_width() -> Option<usize> {
-    let columns = rustix::termios::tcgetwinsize(io::stdout()).ok()?.ws_col;
+fn terminal_width(stream: impl AsFd) -> Option<usize> {
+    let columns = rustix::termios::tcgetwinsize(stream).ok()?.ws_col;
     (columns > 0).then(|| usize::from(columns).max(WIDTH_MIN))
 }
 
@@ -253,9 +267,7 @@ pub(crate) fn reader_left() -> Receiver<()> {
             // Linux reports a hangup without any requested events. macOS needs a request, and would
             // then mistake a half-closed socket for a hangup. It returns NVAL for devices such as
             // `/dev/tty`.
-            let is_pipe =
-                fs::fstat(&stdout).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_fifo());
-            let events = if is_pipe { PollFlags::HUP } else { PollFlags::empty() };
+            let events = if is_piped() { PollFlags::HUP } else { PollFlags::empty() };
             let mut waiting = [PollFd::new(&stdout, events)];
             match poll(&mut waiting, None) {
                 Err(Errno::INTR) => {}

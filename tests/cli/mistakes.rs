@@ -75,7 +75,14 @@ fn mistakes_get_advice() {
 fn only_listed_names_are_suggested() {
     let lab = Lab::new();
     let error = |line| lab.run(line).fails_usage(line);
-    assert!(!error("start-network --topology circular").contains("--o"));
+    for line in ["start-network --topology circular -n 4", "start-network --topology=circular -n 4"]
+    {
+        assert!(error(line).contains("`gossip start-network circular`"), "{line}");
+    }
+    for line in ["start-network --loss 5%", "start-network --fanout 3", "bananas"] {
+        let error = error(line);
+        assert!(!error.contains("did you mean") && !error.contains("--plot"), "{error}");
+    }
     assert!(!error("simulate --netwrok a").contains("--network"));
     assert!(error("status --netwrok a").contains("--network"));
     assert!(error("restructure").contains("rewire-network"));

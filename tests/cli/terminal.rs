@@ -82,3 +82,15 @@ fn node_colours_match_across_outputs() {
     assert!(lab.ok("trace-message last --html -").contains("\"colour\":\"#d75f00\""));
     assert!(lab.ok("show-network --color always").contains("\x1b[31mdown\x1b[0m"));
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs script"]
+fn errors_and_hints_wrap_around_commands() {
+    let lab = Lab::new();
+    let start = format!("gossip start-network line -n 2 --ports-origin {}", lab.ports_origin());
+    let script = format!("gossip get-messages 1 || {start}; {start} > /dev/null || true");
+    assert_eq!(overlong_lines(&lab, 40, &script), [""; 0]);
+    let long = overlong_lines(&lab, 40, "gossip start-network --topology small-world || true");
+    assert_eq!(long.concat().trim(), "`gossip start-network small-world`");
+}

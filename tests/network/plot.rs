@@ -102,3 +102,14 @@ fn reports_drawing_errors() {
     harness::finish(command.spawn().unwrap()).ok("DOT needs no Graphviz");
     lab.ok("stop-network");
 }
+
+#[test]
+fn says_how_to_pipe_the_picture() {
+    let lab = Lab::new();
+    lab.start("line -n 2 --network farm");
+    let run = lab.run("plot-network --network farm");
+    assert!(run.stdout.contains("gossip-farm.dot"), "{run:?}");
+    let advice = run.stderr.split('`').nth(1).unwrap();
+    let piped = lab.ok(advice.strip_prefix("gossip").unwrap());
+    assert!(piped.contains("1 -- 2"), "{piped}");
+}

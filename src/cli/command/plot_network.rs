@@ -7,6 +7,7 @@ use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 
 use crate::api;
 use crate::cli::cluster_view::{self, SurveyOptions};
+use crate::cli::error::advice_on;
 use crate::cli::plot::{self, Format, PlotFile, default_file};
 use crate::cli::render::{cluster, escape, faults, kind_json, word};
 use crate::cli::{Error, Global, output};
@@ -67,6 +68,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         return Ok(());
     }
     let path = path.to_string_lossy();
+    if args.file.is_none() && !global.json && output::is_piped() {
+        let advice = match format {
+            Format::Dot => "`gossip plot-network -`".into(),
+            _ => format!("`gossip plot-network - --format {}`", word(&format)),
+        };
+        let advice = advice_on(&advice, &global.network);
+        output::note(&format!("the picture went to {path}; to pipe it, use {advice}"));
+    }
     let document = document(&record, &cluster, &overlay, &path, format);
     output::answer(global, &document, &text(&record, &drawn, &path))
 }

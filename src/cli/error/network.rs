@@ -200,10 +200,13 @@ fn next(error: &E) -> String {
     match error {
         E::Name(_) => "choose another --network".into(),
         E::NoHome => "set HOME or XDG_STATE_HOME to an absolute path".into(),
-        E::NotRunning(..) => "`gossip start-network` starts it; `gossip list-networks` lists the \
-            running networks. Commands cannot see a node in another container: use its HTTP API \
-            (run-node --api)"
-            .into(),
+        E::NotRunning(_, hosts, _) if !hosts.is_empty() => {
+            "run the command there, or use the node's HTTP API (run-node --api)".into()
+        }
+        E::NotRunning(.., running) if !running.is_empty() => {
+            "`gossip start-network` starts it; --network NAME selects a running one".into()
+        }
+        E::NotRunning(..) => "`gossip start-network` starts it".into(),
         E::AllEnded(_) => format!("`gossip start-network` starts it; {BY_HAND}"),
         E::AlreadyRunning(..) => {
             "`gossip stop-network` stops it; use --network NAME to start a second network".into()

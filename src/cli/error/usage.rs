@@ -8,6 +8,7 @@ use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
+use gossip_sim::simulator::experiment::script::command_line;
 
 use super::Error;
 use crate::cli::help;
@@ -121,8 +122,11 @@ impl Rejected<'_> {
             let mut listed =
                 options.filter(|option| !option.is_hide_set()).filter_map(Arg::get_long);
             let next = match listed.find(|long| similar.strip_prefix("--") == Some(long)) {
-                Some(long) => format!("did you mean --{long}? {}", self.help()),
-                None => self.example(),
+                _ if typed == "--topology" && self.takes_topology() => self.topology_form(),
+                Some(long) if resembles(rest.trim_start_matches('-'), long) => {
+                    format!("did you mean --{long}? {}", self.help())
+                }
+                _ => self.help(),
             };
             return Error::usage(
                 format!("unknown or ambiguous option '{typed}'"),
@@ -144,6 +148,20 @@ impl Rejected<'_> {
             _ => self.help(),
         };
         Error::usage(what, format!("too many arguments for {name}"), next)
+    }
+
+    fn takes_topology(&self) -> bool {
+        let mut positionals = self.command.into_iter().flat_map(Command::get_positionals);
+        positionals.any(|argument| argument.get_id() == "topology")
+    }
+
+    /// The start of the command line without `--topology`.
+    fn topology_form(&self) -> String {
+        let mut from_option = self.words.iter().skip_while(|word| !word.starts_with("--topology"));
+        let joined = from_option.next().and_then(|word| word.strip_prefix("--topology="));
+        let topology = joined.or(from_option.next().map(String::as_str)).unwrap_or("circular");
+        let words = [self.name(), topology].map(str::to_owned);
+        format!("the topology needs no option: `{}`", command_line(&words))
     }
 
     fn invalid_value(&self) -> Error {
@@ -201,6 +219,16 @@ impl Rejected<'_> {
     }
 }
 
+/// Whether `typed` may be a misspelling of `name` or of a word in it. For clap, two letters in common
+/// can be enough.
+fn resembles(typed: &str, name: &str) -> bool {
+    let is_close = |word: &str| {
+        word.starts_with(typed)
+            || strsim::osa_distance(typed, word) <= typed.len().max(word.len()) / 3
+    };
+    is_close(name) || name.split('-').any(is_close) || typed.starts_with(name)
+}
+
 fn has_positionals(command: Option<&Command>) -> bool {
     command.is_some_and(|command| command.get_positionals().next().is_some())
 }
@@ -243,7 +271,11 @@ fn likely(typed: &str, all: &Command, similar: &[String]) -> Option<String> {
     let names = all.get_subcommands().map(Command::get_name).enumerate();
     let (_, best) = names.max_by_key(|(at, name)| (common(name), alike(name), Reverse(*at)))?;
     match common(best) {
-        (0, _) => Some(all.find_subcommand(similar.last()?)?.get_name().to_owned()),
+        (0, _) => Some(
+            all.find_subcommand(similar.iter().rfind(|name| resembles(typed, name))?)?
+                .get_name()
+                .to_owned(),
+        ),
         _ => Some(best.to_owned()),
     }
 }

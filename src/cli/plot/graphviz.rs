@@ -40,8 +40,11 @@ fn run(
             (why, "write a .dot file instead, and try another version of Graphviz on it")
         }
         Ok(None) => {
-            let why = format!("Graphviz did not finish timeout {} s", timeout.as_secs());
-            (why, "write a .dot file instead, and render it yourself: dot -Tsvg FILE > picture.svg")
+            let why = format!("Graphviz did not finish within {} s", timeout.as_secs());
+            (
+                why,
+                "write a .dot file instead, and render it yourself: `dot -Tsvg FILE > picture.svg`",
+            )
         }
         Err(error) => {
             let why = match error.kind() {
@@ -113,7 +116,7 @@ mod tests {
             (error("/", &[], TIMEOUT), "could not be started: permission denied"),
             (error("sh", &["-c", "echo oh no >&2; exit 3"], TIMEOUT), "Graphviz failed: oh no"),
             (error("false", &[], TIMEOUT), "no error message"),
-            (error("sleep", &["600"], slow), "did not finish timeout 0 s"),
+            (error("sleep", &["600"], slow), "did not finish within 0 s"),
         ] {
             assert!(text.starts_with("error: cannot draw the picture as svg\n"), "{text}");
             assert!(text.contains(why), "{text}");

@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 
+use textwrap::core::Word;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 use unicode_width::UnicodeWidthStr;
 
@@ -78,6 +79,23 @@ fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
 ///
 /// Words are never split, not even at hyphens, so that options and addresses can be copied.
 pub(crate) fn wrap(line: &str, width: usize, indent: usize) -> String {
+    wrap_at(WordSeparator::AsciiSpace, line, width, indent)
+}
+
+/// Like [`wrap`], but a command between backticks stays in one piece, so that it can be pasted.
+pub(crate) fn wrap_around_commands(line: &str, width: usize, indent: usize) -> String {
+    fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
+        let mut is_in_command = false;
+        let ends_word = move |character| {
+            is_in_command ^= character == '`';
+            character == ' ' && !is_in_command
+        };
+        Box::new(line.split_inclusive(ends_word).map(Word::from))
+    }
+    wrap_at(WordSeparator::Custom(words), line, width, indent)
+}
+
+fn wrap_at(separator: WordSeparator, line: &str, width: usize, indent: usize) -> String {
     if display_width(line) <= width {
         return line.to_owned();
     }
@@ -87,7 +105,7 @@ pub(crate) fn wrap(line: &str, width: usize, indent: usize) -> String {
         .initial_indent(&line[..line.len() - text.len()])
         .subsequent_indent(&indent)
         .break_words(false)
-        .word_separator(WordSeparator::AsciiSpace)
+        .word_separator(separator)
         .word_splitter(WordSplitter::NoHyphenation)
         .wrap_algorithm(WrapAlgorithm::FirstFit);
     textwrap::fill(text, options)
