@@ -168,16 +168,16 @@ fn reports_missing_tool_or_permission() {
          why:  of dumpcap tshark tcpdump none is installed\n  \
          next: apt-get install tshark, or whatever your system calls it\n"
     );
-    let refuse = "echo 'dumpcap: no permission to capture on that device' >&2; exit 2";
-    let bin = bin.with_tool("dumpcap", refuse);
-    let stderr = bin.capture(&lab, &ports).fails("no permission");
-    assert!(
-        stderr.starts_with(
-            "error: cannot capture on the interface lo\n  \
-             why:  dumpcap says: dumpcap: no permission to capture on that device\n  \
-             next: as root, sudo scripts/capture --ports 7001-7016; or for good, "
-        ),
-        "{stderr}"
+    let refuse = r#"[ "$IS_ROOT" ] || { echo 'no permission' >&2; exit 2; }"#;
+    let bin = bin.with_tool("dumpcap", refuse).with_tool("sudo", r#"export IS_ROOT=1; exec "$@""#);
+    let run = bin.capture(&lab, &[&ports[..], &["my ring", "--", "-a", "duration:6"]].concat());
+    assert!(run.code == Some(1) && run.stderr.contains("no permission"), "{run:?}");
+    // The advice keeps the file and the duration, and leaves opening the file to the shell.
+    let advice = run.stderr.lines().find(|line| line.contains("sudo")).unwrap();
+    bin.run(&lab, "bash", &["-c", advice]).ok(advice);
+    assert_eq!(
+        fs::read_to_string(lab.directory().join("my ring")).unwrap(),
+        "dumpcap -i lo -w - -q -f udp portrange 7001-7016 -a duration:6\n"
     );
     let live = bin.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no tshark");
     assert!(live.contains("of tshark none is installed"), "{live}");
