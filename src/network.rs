@@ -459,6 +459,16 @@ impl Record {
         self.is_up(node) && node.process.is_stopped()
     }
 
+    /// Whether `stop-network` has begun. It marks all nodes as removed while they still run.
+    pub(crate) fn is_stopping(&self) -> bool {
+        let was_removed_alone = |node: &NodeRecord| {
+            let mut ongoing =
+                self.history.troubles.iter().filter(|trouble| trouble.until.is_none());
+            ongoing.any(|trouble| trouble.matter == Matter::Removed(node.node))
+        };
+        self.nodes.iter().all(|node| node.removed) && !self.nodes.iter().all(was_removed_alone)
+    }
+
     /// Whether the node is up and neither removed nor paused.
     #[must_use]
     pub fn is_running(&self, node: &NodeRecord) -> bool {

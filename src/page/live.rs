@@ -34,6 +34,9 @@ const SLOW_MOTION_MS_MAX: u32 = 1_000;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// How often to check whether a network that is being stopped has gone.
+const STOPPING_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The open files to allow for the pages' connections and the commands that they run.
 const SERVER_FILES: usize = 128;
 
@@ -111,23 +114,28 @@ impl Live {
     }
 
     /// Polls the nodes, and sends the waiting pages the result. Returns the time until the next
-    /// poll, or `None` if the network has stopped.
+    /// poll, or `None` if the network has stopped. The pages then keep its last picture.
     pub(crate) fn poll(
         &mut self,
         interrupted: &AtomicBool,
     ) -> Result<Option<Duration>, network::Error> {
         let began = self.feed.elapsed();
-        let Some(record) = self.record()? else {
-            self.poller.on_stop(&mut self.feed);
-            return Ok(None);
-        };
+        let Some(record) = self.record()? else { return Ok(None) };
+        if record.is_stopping() {
+            return Ok(Some(STOPPING_INTERVAL));
+        }
         if record.nodes.len() > self.nodes_allowed {
             self.nodes_allowed = record.nodes.len();
             // This is generous, so the current limit may do if it cannot be raised.
             let _ = network::allow_files((self.nodes_allowed + SERVER_FILES) as u64);
         }
         let slow_motion = self.slow_motion.find(&record);
+        let shown_until = self.feed.until;
         let pause = self.poller.poll(&mut self.feed, began, &record, slow_motion, interrupted);
+        // Nodes that were stopped during this round must not appear to have crashed.
+        if self.record()?.is_none_or(|record| record.is_stopping()) {
+            self.feed.until = shown_until;
+        }
         for (cursor, reply) in self.waiting.drain(..) {
             // The page may have hung up.
             let _ = reply.send(self.feed.read(&cursor));

@@ -80,14 +80,6 @@ impl Poller {
         interval + INTERVAL_PER_NODE * record.nodes.len() as u32
     }
 
-    /// Reports that the network has stopped.
-    pub(super) fn on_stop(&self, feed: &mut Feed) {
-        feed.until = feed.elapsed();
-        for &node in self.nodes.keys() {
-            feed.push(feed.until, Change::Node { node, state: NodeState::Down });
-        }
-    }
-
     /// Reports the strategy and the faults, and returns the delay of slow motion.
     fn report_settings(
         &mut self,

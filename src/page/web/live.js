@@ -53,7 +53,7 @@ export class Live {
     if (batch === null) {
       this.hasEnded = true;
       this.stream?.close();
-      return notify("The network has stopped, or the command that showed it has ended. This is its last state.");
+      return notify("The network has stopped, or the command that showed it has ended. This is its last picture.");
     }
     for (const event of batch.events) this.model.add(event);
     this.model.trim(EVENTS_KEPT, MESSAGES_KEPT);

@@ -239,16 +239,33 @@ fn equal_faults_and_later_networks_are_left_alone() {
     // The user replaces the whole network, and injects an equal fault into the new one. That fault
     // must survive the exit of the command.
     slow_motion(20);
-    let mut events = follow(&served);
-    events.find(|event| event["state"] == "up");
     served.suspended(|| {
         lab.ok("stop-network");
         lab.start("line -n 2");
         lab.ok("inject-faults --delay 20ms");
     });
-    events.find(|event| event["state"] == "down");
     served.wait();
     assert_eq!(lab.record().faults.len(), 1);
+}
+
+#[test]
+fn last_picture_shows_running_nodes() {
+    let lab = Lab::new();
+    lab.start("circular -n 8");
+    let served = Served::start(&lab, "open-network");
+    let (mut stream, (host, path)) = (served.connect(), served.host_and_path());
+    write!(stream, "GET {path}events HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+    let mut lines = Lines::of(stream);
+    lines.until("a running node", |line| line.contains(r#""state":"up""#));
+    lab.ok("stop-network");
+    let parse = |line: &String| serde_json::from_str(line.strip_prefix("data: ")?).ok();
+    let batches: Vec<Value> =
+        lines.rest().iter().filter_map(parse).filter(Value::is_object).collect();
+    let until = batches.last().unwrap()["until"].as_f64().unwrap();
+    let events = batches.iter().flat_map(|batch| batch["events"].as_array().unwrap());
+    let mut shown = events.filter(|event| event["at"].as_f64().unwrap() <= until);
+    assert_eq!(shown.find(|event| event["state"] == "down"), None);
+    served.wait();
 }
 
 #[test]
