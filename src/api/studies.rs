@@ -19,7 +19,7 @@ pub(crate) struct Conditions {
     pub(crate) node_count: u32,
     /// The number of measured messages.
     pub(crate) message_count: u32,
-    /// The number of unmeasured messages sent first.
+    /// The number of unmeasured messages sent first. With a tree per sender, each measured sender sends at least one.
     pub(crate) warm_up: u32,
     /// The origin of all messages; null if each had a random one.
     pub(crate) from: Option<u32>,

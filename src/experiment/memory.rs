@@ -56,7 +56,9 @@ pub(super) fn fitting_runs(bytes: u64, wanted: usize) -> usize {
 fn check_run(scenario: &Scenario, nodes: u32, needed_bytes: u64) -> Result<(), Error> {
     match fits(needed_bytes) {
         true => Ok(()),
-        false => Err(Error::OutOfMemory { nodes, messages: messages(scenario), needed_bytes }),
+        false => {
+            Err(Error::OutOfMemory { nodes, messages: messages(scenario, nodes), needed_bytes })
+        }
     }
 }
 
@@ -89,7 +91,7 @@ fn links_bytes(links: u64) -> u64 {
 
 /// The memory of `nodes` nodes, without their links.
 fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
-    let (workload, messages) = (&scenario.workload, messages(scenario));
+    let (workload, messages) = (&scenario.workload, messages(scenario, nodes));
     let (size, retained) =
         (workload.size.unwrap_or(0) as u64, workload.limits.retained_bytes_max as u64);
     let payloads = retained.min(messages * size);
@@ -121,7 +123,7 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
 
 /// The approximate memory of one run.
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
-    let (nodes, messages) = (u64::from(topology.nodes()), messages(scenario));
+    let (nodes, messages) = (u64::from(topology.nodes()), messages(scenario, topology.nodes()));
     let is_flood = scenario.strategy == StrategyChoice::default();
     let sessions = match topology.partners {
         PartnerChoice::Neighbours => 0,
@@ -145,6 +147,9 @@ fn available_bytes() -> u64 {
     crate::platform::available_memory_bytes().unwrap_or(u64::MAX)
 }
 
-fn messages(scenario: &Scenario) -> u64 {
-    u64::from(scenario.messages) + u64::from(scenario.warm_up)
+fn messages(scenario: &Scenario, nodes: u32) -> u64 {
+    // The warm-up of a tree may have a message from each measured sender.
+    let is_extended = scenario.warm_up > 0 && scenario.strategy.name() == "tree";
+    let senders = if is_extended { scenario.messages.min(nodes) } else { 0 };
+    u64::from(scenario.messages) + u64::from(scenario.warm_up.max(senders))
 }

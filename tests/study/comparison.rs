@@ -249,3 +249,12 @@ fn processes_report_repairs_and_apply_delay() {
     assert!(rows.all(|row| row[time_column].parse::<f64>().unwrap() >= 1_000.0), "{messages}");
     lab.until_empty();
 }
+
+#[test]
+fn warm_up_builds_the_tree_of_each_measured_sender() {
+    for messages in [1, 30] {
+        let line = "compare-strategies random 6 -n 30 --strategies flood,tree:roots=separate";
+        let json = Lab::new().json(&format!("{line} -m {messages} --runs 2 --seed 1"));
+        assert_eq!(json["cases"][1]["figures"]["relative_message_redundancy"]["mean"], 0.0);
+    }
+}

@@ -74,3 +74,11 @@ fn building_a_mesh_does_not_delay_detection() {
     let [first, ..] = measure("--kill 5-14 --strategy mesh");
     assert!(first.unwrap() < 3_700_000, "{first:?}");
 }
+
+#[test]
+fn comparison_without_a_crash_has_the_metrics_but_no_table() {
+    let lab = Lab::new();
+    let line = "compare-strategies -n 20 --strategies flood,mesh --loss 20% --runs 2 --seed 1";
+    assert!(lab.json(line)["cases"][1]["figures"]["false_suspicions"]["mean"].as_f64() > Some(0.0));
+    assert!(!lab.ok(line).contains("false suspicions"));
+}

@@ -133,6 +133,17 @@ impl Default for Experiment {
 }
 
 impl Experiment {
+    /// Whether the warm-up has to come from the random senders that are measured, because each has
+    /// a tree of its own. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warms_up_each_sender(&self) -> bool {
+        let strategy = self.spreading.strategy;
+        let has_sender_trees =
+            strategy.name() == "tree" && !format!("{strategy:#}").contains("roots=shared");
+        has_sender_trees && self.warm_up > 0 && self.from.is_none()
+    }
+
     /// Runs the experiment to completion.
     ///
     /// # Errors

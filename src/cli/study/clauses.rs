@@ -195,7 +195,18 @@ impl Writer<'_> {
 
     fn warm_up(&mut self, messages: u32) {
         self.add(Place::Messages, "warm-up", (messages > 0).then(|| "after a warm-up".into()));
-        if messages > 1 {
+        if self.experiment.warms_up_each_sender() {
+            let least = if messages > 1 {
+                format!(", and has at least {messages} messages")
+            } else {
+                String::new()
+            };
+            self.add(
+                Place::Line,
+                "warm-up",
+                format!("the warm-up comes from each measured sender{least}"),
+            );
+        } else if messages > 1 {
             let text = match self.case.workload(self.experiment).sends_warm_up(self.experiment) {
                 true => format!("the warm-up sends {messages} messages"),
                 false => format!("the warm-up skips its {messages} messages"),

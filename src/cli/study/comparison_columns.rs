@@ -33,7 +33,7 @@ pub(crate) const SECTIONS: [Section; 5] = [
 /// The table that is shown only if a message missed a node, or a queue dropped a datagram.
 pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
 
-/// The table that is shown only if a node crashed, or a live node was accused.
+/// The table that is shown only if a node crashed.
 pub(crate) const DETECTION: Section = Section { title: "Failure detection", columns: ACCUSATIONS };
 
 const ACCUSATIONS: &[Column] = &[

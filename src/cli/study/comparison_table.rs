@@ -77,9 +77,16 @@ impl Comparison<'_> {
             let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));
             means.any(|summary| summary.estimate.mean > 0.0)
         };
-        let is_optional =
-            |section: &Section| [MISSES.title, DETECTION.title].contains(&section.title);
-        SECTIONS.iter().filter(move |it| !is_optional(it) || it.columns.iter().any(occurs))
+        // False accusations alone would mislead: they are totals, and the runs differ in length.
+        let shows_crash =
+            |column: &&Column| !["false_suspicions", "false_deaths"].contains(&column.metric);
+        SECTIONS.iter().filter(move |section| match section.title {
+            title if title == MISSES.title => section.columns.iter().any(occurs),
+            title if title == DETECTION.title => {
+                section.columns.iter().filter(shows_crash).any(occurs)
+            }
+            _ => true,
+        })
     }
 
     /// For each case, the mean and the confidence interval of each column of a table.

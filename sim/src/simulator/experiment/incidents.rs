@@ -6,6 +6,7 @@
 //! An experiment may set a *fixed origin* for all its messages. Times, including those named
 //! `after`, count from the end of the warm-up.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_protocol::{Effect, FaultRule, NodeRanges, StrategyChoice};
@@ -170,7 +171,22 @@ impl Plan {
         }
         incidents.for_each(|(after, incident)| plan.plan_incident(after, incident));
         plan.churn_until(Duration::MAX);
+        if experiment.warms_up_each_sender() {
+            plan.warm_up_senders(nodes);
+        }
         plan
+    }
+
+    /// Makes the measured senders take turns in the warm-up, each at least once. Only the first
+    /// `nodes` exist by then.
+    fn warm_up_senders(&mut self, nodes: u32) {
+        let senders = self.actions.iter().filter_map(|(_, action)| match action {
+            Action::Send { node, .. } if *node <= nodes => Some(*node),
+            _ => None,
+        });
+        let senders: BTreeSet<u32> = senders.collect();
+        let count = self.warm_up.len().max(senders.len());
+        self.warm_up = senders.iter().copied().cycle().take(count).collect();
     }
 
     /// Plans the steps of a valid script.

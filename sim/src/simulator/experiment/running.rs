@@ -61,6 +61,7 @@ pub struct Running {
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
     /// full time limit.
     timeout_at: u64,
+    time_limit: u64,
     /// When to check the stop condition next.
     check_at: u64,
     /// How many nodes have started.
@@ -74,27 +75,29 @@ impl Running {
         simulation: Simulation,
         idle_time: Duration,
     ) -> Self {
+        let mut plan = Plan::with_workload(experiment, workload, simulation.nodes());
+        if !workload.sends_warm_up(experiment) {
+            plan.warm_up.clear();
+        }
+        // A warm-up that was extended to all senders gets more time in proportion.
+        let time_limits = (plan.warm_up.len() as u32).div_ceil(experiment.warm_up.max(1)).max(1);
         let mut running = Self {
-            plan: Plan::with_workload(experiment, workload, simulation.nodes()),
+            warm_up_messages: plan.warm_up.len() as u64,
+            plan,
             simulation,
             messages: experiment.messages,
             baseline: None,
             until: experiment.until,
             repair: experiment.spreading.repair,
-            warm_up_messages: if workload.sends_warm_up(experiment) {
-                experiment.warm_up.into()
-            } else {
-                0
-            },
             idle_until: nanos(idle_time),
             relays: experiment.relays,
-            timeout_at: nanos(idle_time + experiment.within),
+            timeout_at: nanos(idle_time + experiment.within.saturating_mul(time_limits)),
+            time_limit: nanos(experiment.within),
             // What happens at the very end of the idle time is already measured.
             check_at: nanos(idle_time).saturating_sub(1),
             started: 0,
         };
         if running.warm_up_messages == 0 {
-            running.plan.warm_up.clear();
             running.schedule_plan(idle_time);
             running.baseline = idle_time.is_zero().then(Baseline::default);
         }
@@ -148,7 +151,7 @@ impl Running {
         }
         self.baseline = Some(Baseline::of(simulation));
         simulation.detections = Default::default();
-        self.timeout_at += simulation.at - self.idle_until;
+        self.timeout_at = simulation.at + self.time_limit;
         self.schedule_plan(Duration::ZERO);
     }
 
