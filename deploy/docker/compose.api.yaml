@@ -6,6 +6,9 @@
 #   docker compose up --detach --scale node=3
 #   docker compose exec node gossip send-message local user:42 --topic cache
 #   docker compose logs app
+#   docker compose up --detach app      # redeploys only the application
+#   docker compose stop app             # first, so that it can send while it drains
+#   docker compose stop
 
 services:
   node:
@@ -18,8 +21,7 @@ services:
   app:
     image: python:3-slim
     command: [python3, /cache.py]
-    # Compose then stops the application first, so it can send while it drains.
-    depends_on: [node]
+    # No `depends_on`: with it, `up app` and `run app` would scale the nodes back to one.
     environment:
       # Any of the nodes: a cursor is valid at all of them.
       API_URL: http://node:7080

@@ -4,10 +4,16 @@
 #   gossip new-key api.token
 #   kubectl create secret generic gossip-api --from-file=api.token
 #   kubectl create configmap gossip-app --from-file=examples/cache.py
-#   kubectl patch statefulset gossip --patch-file deploy/kubernetes/api-patch.yaml
-#   kubectl patch statefulset gossip --type json --patch-file deploy/kubernetes/sidecar-patch.yaml
+#   kubectl apply -k deploy/kubernetes
 #
-# The last command makes the node outlive the application.
+# The last command also applies sidecar-patch.yaml, and can be repeated. It restores the replicas and
+# the image of cluster.yaml, so set yours there. For this patch alone:
+#
+#   kubectl patch statefulset gossip --patch-file deploy/kubernetes/api-patch.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: gossip
 spec:
   template:
     spec:

@@ -18,6 +18,7 @@ from .harness import (
     attempt,
     check,
     check_members,
+    conda_install,
     eventually,
     for_each,
     gossip,
@@ -46,8 +47,10 @@ class Project:
     def __init__(self, lab: Lab) -> None:
         override = lab.directory / "compose.override.json"
         override.write_text(json.dumps(OVERRIDE))
-        has_plugin = attempt("docker", "compose", "version").returncode == 0
-        self.command = ["docker", "compose"] if has_plugin else ["docker-compose"]
+        self.command = ["docker", "compose"]
+        if attempt(*self.command, "version").returncode != 0:
+            # Debian 12 has only Compose 1, which scales by other rules.
+            self.command = [str(conda_install("compose", "docker-compose>=2") / "docker-compose")]
         self.command += ["-p", lab.name, f"--file={DEPLOY}/docker/compose.yaml"]
         self.command += [f"--file={override}"]
         self.lab = lab
@@ -84,7 +87,13 @@ class Project:
         override = self.lab.directory / "compose.app.json"
         override.write_text(json.dumps({"services": {"app": app}}))
         self.command += [f"--file={DEPLOY}/docker/compose.api.yaml", f"--file={override}"]
-        self.compose("run", "--rm", "-T", "new-token")
+        self.create_secret("new-token")
+
+    def create_secret(self, service: str) -> None:
+        words = ("run", "--rm", "-T", service)
+        self.compose(*words)
+        again = attempt(*self.command, *words, env={"IMAGE": self.lab.image})
+        check(again.returncode != 0 and "exists" in again.stderr, f"it was replaced: {again}")
 
     def nodes(self, service: str = "node") -> list[str]:
         """The running containers, in Compose's order."""
@@ -93,8 +102,18 @@ class Project:
         names = run("docker", "ps", *filters, "--format={{.Names}}").split()
         return sorted(names, key=lambda name: (len(name), name))
 
+    def check_leaves_nodes_alone(self, *words: str) -> None:
+        def starts() -> list[str]:
+            return [node["State"]["StartedAt"] for node in inspect(*self.nodes())]
+
+        before = starts()
+        self.compose(*words)
+        check(starts() == before, f"{words} removed or restarted nodes")
+
     def scale(self, count: int) -> list[str]:
-        self.compose("up", "--detach", "--scale", f"node={count}")
+        up = ("up", "--detach", "--scale", f"node={count}")
+        self.compose(*up)
+        self.check_leaves_nodes_alone(*up)
         nodes = self.nodes()
         check(len(nodes) == count, f"expected {count} containers: {nodes}")
         self.volumes.update(mount["Name"] for node in inspect(*nodes) for mount in node["Mounts"])
@@ -189,7 +208,7 @@ def restart(node: str, stream: Stream) -> None:
 
 def exercise(project: Project) -> None:
     step("five nodes find each other by the service's name")
-    project.compose("run", "--rm", "-T", "new-key")
+    project.create_secret("new-key")
     nodes = project.scale(5)
     await_cluster(nodes)
     check_hardened(nodes[0])
@@ -253,8 +272,8 @@ def roll_without_disks(project: Project) -> None:
     for topic, value in values.items():
         send = f"gossip send-message local --retain --topic {topic} --file - --replicas 2"
         run("docker", "exec", "-i", nodes[0], *send.split(), "--timeout=100s", stdin=value)
-    # The procedure of docs/operate/deployment.md.
-    for node in nodes:
+    # The procedure of docs/operate/deployment.md, twice.
+    for node in nodes * 2:
         run("docker", "restart", node)
         gossip(node, "check-node", "--caught-up", "--timeout=100s")
     for node in nodes:
@@ -286,7 +305,16 @@ def check_application(project: Project) -> None:
         eventually(lambda: check_state({"cache": cache, "config": config}))
     check(not run("docker", "logs", nodes[0]), "the node prints events")
 
+    step("redeploying the application leaves five nodes alone")
+    nodes = project.scale(5)
+    python = str(Path(sys.executable).resolve())
+    for _ in range(2):
+        project.check_leaves_nodes_alone("up", "--detach", "app")
+        project.check_leaves_nodes_alone("up", "--detach", "--force-recreate", "app")
+        project.check_leaves_nodes_alone("run", "--rm", "-T", "app", python, "--version")
+
     step("the application stops before its nodes")
+    project.check_leaves_nodes_alone("stop", "app")
     project.compose("stop")
     states = [container["State"] for container in inspect(app, *nodes)]
     ends = [state["FinishedAt"].removesuffix("Z") for state in states]

@@ -100,6 +100,17 @@ def apt_install(packages: Mapping[str, str]) -> None:
         run(CHECKOUT / "scripts/apt-install", *missing, timeout_s=BUILD_PATIENCE_S)
 
 
+def conda_install(name: str, *packages: str) -> Path:
+    """Installs packages of conda-forge under XDG_CACHE_HOME, and returns their programs' folder."""
+    prefix = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "gossip-dev", name)
+    if not (prefix / "installed").exists():
+        check(shutil.which("micromamba"), f"micromamba is needed to install {name}")
+        create = ["micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge"]
+        run(*create, "-p", prefix, *packages, timeout_s=BUILD_PATIENCE_S)
+        (prefix / "installed").touch()
+    return prefix / "bin"
+
+
 def gossip(container: str, *words: str) -> Any:
     """Runs a gossip command in a container, and returns its JSON document."""
     return json.loads(run("docker", "exec", container, "gossip", "--json", *words))

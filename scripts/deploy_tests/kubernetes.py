@@ -9,7 +9,6 @@ import copy
 import json
 import os
 import secrets
-import shutil
 import socket
 import subprocess
 import sys
@@ -18,7 +17,6 @@ from pathlib import Path
 from typing import Any
 
 from .harness import (
-    BUILD_PATIENCE_S,
     DEPLOY,
     CheckError,
     Lab,
@@ -26,6 +24,7 @@ from .harness import (
     attempt,
     check,
     check_members,
+    conda_install,
     eventually,
     gossip,
     run,
@@ -44,15 +43,8 @@ print(connection.getresponse().status)
 
 def install() -> Path:
     """Returns a directory with etcd, the control plane and kubectl."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    prefix = cache / "gossip-dev" / f"kubernetes-{VERSION}"
-    if not (prefix / "installed").exists():
-        check(shutil.which("micromamba"), "micromamba is needed to install Kubernetes")
-        create = ["micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge"]
-        packages = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "etcd"]
-        run(*create, "-p", prefix, *packages, timeout_s=BUILD_PATIENCE_S)
-        (prefix / "installed").touch()
-    return prefix / "bin"
+    packages = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "etcd"]
+    return conda_install(f"kubernetes-{VERSION}", *packages)
 
 
 def free_ports(count: int) -> list[int]:
@@ -135,8 +127,10 @@ class ControlPlane:
         return json.loads(self.kubectl("get", *words, "--output=json"))
 
     def apply(self, file: str) -> None:
-        path = DEPLOY / "kubernetes" / file
-        self.kubectl("apply", "--validate=strict", "--warnings-as-errors", "-f", path)
+        """Applies a file, or the kustomization in ".". A second time must work too."""
+        source = ("-k" if file == "." else "-f", DEPLOY / "kubernetes" / file)
+        for _ in range(2):
+            self.kubectl("apply", "--validate=strict", "--warnings-as-errors", *source)
 
     def await_pods(self, selector: str, count: int) -> Any:
         def probe() -> Any:
@@ -270,11 +264,23 @@ def test_patches(plane: ControlPlane) -> None:
     step("the patches add an application that cannot read the key, and that its node outlives")
     plane.kubectl("set", "image", "statefulset/gossip", "gossip=gossip:custom")
     patch = ["patch", "statefulset", "gossip", "--warnings-as-errors", "--patch-file"]
-    plane.kubectl(*patch, DEPLOY / "kubernetes/api-patch.yaml")
+    for _ in range(2):
+        plane.kubectl(*patch, DEPLOY / "kubernetes/api-patch.yaml")
     plane.kubectl(*patch, DEPLOY / "kubernetes/sidecar-patch.yaml", "--type=json")
+    check_sidecar(plane, "gossip:custom")
+
+    step("the kustomization does the same after the patches, after cluster.yaml, and by itself")
+    for files in (["."], ["cluster.yaml", "."], ["."]):
+        for file in files:
+            plane.apply(file)
+        check_sidecar(plane, "gossip:local")
+        plane.kubectl("delete", "statefulset", "gossip")
+
+
+def check_sidecar(plane: ControlPlane, image: str) -> None:
     pod_spec = plane.get("statefulset", "gossip")["spec"]["template"]["spec"]
     [sidecar] = pod_spec["initContainers"]
-    check(sidecar["image"] == "gossip:custom", "the node has lost its image")
+    check(sidecar["image"] == image, "the node has lost its image")
     check(sidecar["restartPolicy"] == "Always", "the node is not a native sidecar")
     check(sidecar["startupProbe"]["httpGet"] == sidecar["livenessProbe"]["httpGet"], "wrong probe")
     specs = [sidecar, *pod_spec["containers"]]

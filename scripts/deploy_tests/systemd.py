@@ -169,7 +169,8 @@ def await_members(host: Host, names: list[str]) -> None:
 def exercise(deb: Host, tarball: Host, key: str) -> None:
     hosts = [deb, tarball]
     step("the system service joins a cluster, and other users reach it only through sudo")
-    for_each(hosts, lambda host: start_service(host, key))
+    for _ in range(2):
+        for_each(hosts, lambda host: start_service(host, key))
     for host in hosts:
         await_members(host, ["deb", "tarball"])
     message = deb.run("alice", "sudo -u gossip gossip send-message local apple")
@@ -182,7 +183,8 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     for node, host in enumerate(hosts, 1):
         host.write("alice", "/home/alice/cluster.key", key)
         options = f"--join seeds --encrypt --listen 0.0.0.0:7001 --name user-{node}"
-        start_user_service(host, node, f"{options} --key-file /home/alice/cluster.key")
+        for _ in range(2):
+            start_user_service(host, node, f"{options} --key-file /home/alice/cluster.key")
     await_members(deb, ["deb", "tarball", "user-1", "user-2"])
     for host in hosts:
         eventually(partial(host.run, "alice", "gossip check-node"))

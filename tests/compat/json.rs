@@ -143,3 +143,9 @@ fn simulation_matches_d697a66() {
     let stopped = lab.run("simulate circular -n 50 --seed 1 --time-limit 2ms --json").stdout;
     assert_eq!(serde_json::from_str::<Value>(&stopped).unwrap()["complete"], false);
 }
+
+#[test]
+fn schema_keeps_its_released_path() {
+    let current = include_str!("../../docs/reference/json.schema.json");
+    assert!(include_str!("../../docs/json.schema.json") == current);
+}
