@@ -41,6 +41,7 @@ mod drain;
 mod drops;
 mod eavesdropper;
 mod event_queue;
+mod evictions;
 pub mod experiment;
 mod feed;
 mod holders;

@@ -28,6 +28,7 @@ macro_rules! allowances {
 
 allowances! {
     /// delivery.md, of gaps: "their holders had evicted them, had crashed or were cut off".
+    /// [`evictions`](super::evictions) checks that they had to evict them.
     NoHolder,
     /// simulator.md: "A gap is accepted if no holder was connected to the node by working links
     /// throughout the wait."
@@ -36,6 +37,7 @@ allowances! {
     /// would not relay the message either."
     BlockedPath,
     /// delivery.md, of a follower that misses evicted messages: "It was stopped or too slow".
+    /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
     /// delivery.md: "More than a retention arrived at once".
     EvictedOnArrival,
@@ -226,11 +228,11 @@ impl Simulation {
             && later.any(|(id, _)| observed.has_ever_stored(member, *id))
     }
 
-    fn has_expired(&self, sent: &Sent) -> bool {
+    pub(super) fn has_expired(&self, sent: &Sent) -> bool {
         self.node_options.retention_age.is_some_and(|age| sent.at + nanos(age) <= self.at)
     }
 
-    fn may_seem_expired(&self, sent: &Sent) -> bool {
+    pub(super) fn may_seem_expired(&self, sent: &Sent) -> bool {
         self.node_options.retention_age.is_some()
             && Some(sent.at) <= self.checker.observed.restored_at
             && self

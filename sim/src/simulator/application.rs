@@ -365,6 +365,9 @@ impl Simulation {
             self.observe_links(index);
         }
         self.observe_step(index)?;
+        if is_audit {
+            self.check_evictions(index)?;
+        }
         let Self { ref members, ref checker, ref out, .. } = *self;
         let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };

@@ -2,6 +2,7 @@
 //! which links work, and how long datagrams took. Unlike a node, this record forgets no message.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -33,7 +34,13 @@ struct Storage {
     limit: Option<usize>,
     /// Those since its latest start, and when.
     since_start: BTreeMap<MessageId, u64>,
-    /// The same for the start before.
+    /// Those that it has stored or restored since then, and that no audit has found evicted.
+    held: Vec<(MessageId, u64)>,
+    /// The time of the last audit, and the indexes of the node's store then.
+    audited_at: u64,
+    audited: Range<u64>,
+    limits: Limits,
+    /// Like `since_start`, for the start before.
     before_start: BTreeMap<MessageId, u64>,
     /// Those that it knew from its disk at its latest start.
     restored: BTreeSet<MessageId>,
@@ -55,7 +62,37 @@ struct Storage {
     links: BTreeMap<NodeId, u64>,
 }
 
+/// What became of a member's messages between two audits.
+pub(super) struct Evictions {
+    pub(super) evicted: Vec<MessageId>,
+    /// Those that it held all the time.
+    pub(super) stayed: Vec<MessageId>,
+    pub(super) limits: Limits,
+}
+
 impl Observed {
+    /// Returns `None` if the member has never evicted, or its store has not changed.
+    pub(super) fn take_evictions(&mut self, at: u64, member: &Member) -> Option<Evictions> {
+        let stored = member.node.as_ref()?.stored();
+        let storage = self.members.get_mut(&member.id)?;
+        if stored.start == 0 {
+            storage.audited_at = at;
+            return None;
+        }
+        if std::mem::replace(&mut storage.audited, stored.clone()) == stored {
+            return None;
+        }
+        let since = std::mem::replace(&mut storage.audited_at, at);
+        let evicted =
+            storage.held.extract_if(.., |(id, _)| !member.holds(*id)).map(|(id, _)| id).collect();
+        let stayed = storage.held.iter().filter(|(_, stored_at)| *stored_at < since);
+        Some(Evictions {
+            evicted,
+            stayed: stayed.map(|(id, _)| *id).collect(),
+            limits: storage.limits.clone(),
+        })
+    }
+
     pub(super) fn on_flush(&mut self, at: u64, out: &Outputs) {
         let tags = out.datagrams().filter_map(|(_, bytes)| bytes.last_chunk());
         self.flushed_at.extend(tags.map(|tag| (*tag, at)));
@@ -86,6 +123,8 @@ impl Observed {
         storage.gaps = 0;
         storage.links.clear();
         storage.restored.clear();
+        storage.held.clear();
+        storage.limits = limits.clone();
     }
 
     /// Records the peers of a member to which the scenario leaves a working path.
@@ -135,6 +174,8 @@ impl Observed {
         storage.next = node.stored().end;
         storage.restored =
             storage.ever.iter().map(|(id, _)| *id).filter(|id| node.knows(*id)).collect();
+        let held = storage.restored.iter().filter(|id| node.holds(**id));
+        storage.held = held.map(|id| (*id, at)).collect();
     }
 
     /// Records the messages that a member has stored in a step. Fails if one came twice.
@@ -186,6 +227,7 @@ impl Observed {
             let holes = storage.holes + usize::from(has_any(1, u64::MAX));
             storage.holes = holes.saturating_sub(adjacent.iter().sum());
             storage.holes_max = storage.holes_max.max(storage.holes);
+            storage.held.push((id, at));
             storage.ever.insert((id, member.number));
             if storage.since_start.insert(id, at).is_some() {
                 return Err(format!("stored {id} twice"));

@@ -73,6 +73,9 @@ pub const BUSY: &[Hazard] = &[
     Hazard { name: "crashing-writer", one_in: 8, draw: busy::crash_writer },
     Hazard { name: "bursts", one_in: 5, draw: busy::burst },
     Hazard { name: "steady-traffic", one_in: 3, draw: busy::stream },
+    Hazard { name: "quiet-sender", one_in: 8, draw: busy::send_rarely },
+    Hazard { name: "late-consumer", one_in: 4, draw: busy::delay_consumers },
+    Hazard { name: "stale-disk", one_in: 8, draw: busy::return_with_stale_disk },
 ];
 
 impl Hazard {

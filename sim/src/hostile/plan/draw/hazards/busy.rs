@@ -63,13 +63,8 @@ pub(super) fn join_at_once(builder: &mut PlanBuilder) {
     }
 }
 
-/// One node fills a small retention at the start. Another restarts later, and sends before it has
-/// a link or the history.
-pub(super) fn fill_retention(builder: &mut PlanBuilder) {
-    if builder.nodes > LOADED_NODES_MAX {
-        return;
-    }
-    let [filler, node, ..] = running(builder)[..] else { return };
+/// Makes the retention small, and has `filler` fill it at the start. Returns how many messages do.
+fn fill(builder: &mut PlanBuilder, filler: u32) -> u32 {
     let by_bytes = builder.nodes <= 8 && builder.rng.random_bool(0.5);
     let messages = minimum_of(|limits| &mut limits.messages_max, builder.nodes);
     let bytes = minimum_of(|limits| &mut limits.retained_bytes_max, builder.nodes);
@@ -85,11 +80,70 @@ pub(super) fn fill_retention(builder: &mut PlanBuilder) {
     let count = if by_bytes { bytes / size } else { builder.options.limits.messages_max };
     builder.applications[filler as usize - 1].load_bytes = Some(size..size + 1);
     builder.schedule(Duration::ZERO, Action::Feed { node: filler, texts: count as u32 + 1 });
+    count as u32
+}
+
+/// One node fills a small retention at the start. Another restarts later, and sends before it has
+/// a link or the history.
+pub(super) fn fill_retention(builder: &mut PlanBuilder) {
+    if builder.nodes > LOADED_NODES_MAX {
+        return;
+    }
+    let [filler, node, ..] = running(builder)[..] else { return };
+    fill(builder, filler);
     let at = builder.time().max(builder.time());
     let text = "x".repeat([10, 2_000, 50_000][builder.below(3)]);
     builder.schedule(at, Action::Crash(node));
     builder.schedule(at, Action::Start(node));
     builder.schedule(at, Action::Send { node, text, relays: 1 });
+}
+
+/// A quiet sender adds a few messages to a full retention. Another node then restarts without a disk,
+/// and fetches them before most of the history. The busy sender goes on afterwards.
+pub(super) fn send_rarely(builder: &mut PlanBuilder) {
+    let [filler, quiet, node, ..] = running(builder)[..] else { return };
+    if builder.nodes > LOADED_NODES_MAX {
+        return;
+    }
+    let texts = fill(builder, filler) / 2;
+    let at = builder.time() / 2 + builder.faulty_for / 4;
+    for _ in 0..3 {
+        builder.schedule(at, Action::Send { node: quiet, text: "rare".into(), relays: 1 });
+    }
+    builder.applications[node as usize - 1].save_interval = None;
+    builder.schedule(at, Action::Crash(node));
+    builder.schedule(at + builder.faulty_for / 8, Action::Start(node));
+    builder.schedule(Duration::MAX, Action::Feed { node: filler, texts });
+}
+
+/// The consumers of nodes that crash return only after the faults have ended.
+pub(super) fn delay_consumers(builder: &mut PlanBuilder) {
+    let until = builder.faulty_for + Duration::from_secs(3);
+    for (at, action) in &builder.actions {
+        if let Action::Crash(node) = action
+            && let Some(application) = builder.applications.get_mut(*node as usize - 1)
+        {
+            application.stalled = *at..until;
+        }
+    }
+}
+
+/// A node returns with a disk that is a whole retention out of date. Another has started afresh
+/// meanwhile, and so takes that disk's messages.
+pub(super) fn return_with_stale_disk(builder: &mut PlanBuilder) {
+    let [filler, stale, fresh, ..] = running(builder)[..] else { return };
+    if builder.nodes > LOADED_NODES_MAX {
+        return;
+    }
+    let texts = fill(builder, filler);
+    builder.applications[stale as usize - 1].save_interval = Some(Duration::from_millis(20));
+    builder.applications[fresh as usize - 1].save_interval = None;
+    let third = builder.faulty_for / 3;
+    builder.schedule(third, Action::Crash(stale));
+    builder.schedule(third, Action::Crash(fresh));
+    builder.schedule(third, Action::Feed { node: filler, texts });
+    builder.schedule(third * 2, Action::Start(fresh));
+    builder.schedule(Duration::MAX, Action::Start(stale));
 }
 
 /// Moves a plan that is on loopback to hosts with narrow uplinks, and sometimes long RTTs.
