@@ -60,7 +60,7 @@ pub(crate) struct Contents {
     pub(crate) first: u64,
     /// Messages with contiguous indexes, each with its read mark.
     pub(crate) messages: Vec<(Vec<u8>, bool)>,
-    /// The retained values that were not among the messages at the last pruning, by index.
+    /// The retained values and other stored messages that were not in the log at the last pruning, by index.
     pub(crate) retained: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -83,6 +83,8 @@ pub(crate) struct Batch {
     pub(crate) read: Vec<u64>,
     /// Sets entries of [`Contents::retained`], or deletes them with `None`.
     pub(crate) retained: Vec<(u64, Option<Vec<u8>>)>,
+    /// Sets further entries, which releases before 0.1.5 must not see.
+    pub(crate) passed_over: Vec<(u64, Vec<u8>)>,
 }
 
 impl Batch {
@@ -90,6 +92,7 @@ impl Batch {
     fn bytes(&self) -> usize {
         let evicted = self.prune.as_ref().map(|(_, evicted)| evicted);
         let values = self.retained.iter().filter_map(|(_, value)| value.as_ref());
+        let values = values.chain(self.passed_over.iter().map(|(_, message)| message));
         self.messages.iter().chain(&self.identity).chain(evicted).chain(values).map(Vec::len).sum()
     }
 }

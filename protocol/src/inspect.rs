@@ -376,7 +376,7 @@ impl Node {
         let (limits, store, peers) = (&fx.config.limits, &broadcast.store, &membership.peers);
         within("messages held", store.len(), limits.messages_max.max(1))?;
         if store.len() > 1 {
-            within("bytes retained", store.bytes, limits.retained_bytes_max)?;
+            within("bytes retained", store.bytes(), limits.retained_bytes_max)?;
         }
         within("neighbours", peers.linked().count(), limits.neighbours_max)?;
         let others = peers.iter().filter(|peer| !peer.is_linked()).count();

@@ -486,7 +486,6 @@ impl Node {
         self.broadcast.flush(&mut self.fx);
         self.update_catch_up();
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.store.update_reorder(fx.now, broadcast.holds_subscriptions(fx.now));
         // Report the peers whose release is too old for something that broadcast had to send.
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
             && let Some(addr) = fx.sessions.addr_of(node)

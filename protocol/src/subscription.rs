@@ -386,10 +386,7 @@ impl Subscription {
         if count.saturating_sub(self.pruned_to.max(senders_max)) <= senders_max / 10 {
             return;
         }
-        let is_unknown = |&Position { id, .. }: &Position| {
-            store.ledger.entry(id.origin).is_none()
-                && store.buffered_from(MessageId { sequence: 0, ..id }).is_none()
-        };
+        let is_unknown = |position: &Position| store.ledger.entry(position.id.origin).is_none();
         let mut unknown: Vec<Position> = self.cursor.positions().filter(is_unknown).collect();
         unknown.sort_unstable_by_key(|it| (it.stamp_time, it.id.origin.incarnation, it.id));
         for Position { id, .. } in unknown.into_iter().take(count - senders_max) {
@@ -445,16 +442,13 @@ impl Subscription {
         let mut heads: BinaryHeap<_> = heads.collect();
         // One step is reserved for the unnamed gap.
         let (mut steps, mut bytes) = (usize::from(ledger.has_overflowed()), 0);
-        let record_of = |stamp: Stamp, slot: u64| {
-            store.at(Slot(slot)).or_else(|| Some(&store.buffered_from(stamp.id)?.record))
-        };
-        let fits = |bytes: usize, stamp: Stamp, slot: u64| {
+        let fits = |bytes: usize, slot: u64| {
             bytes < BATCH_BYTES
-                || record_of(stamp, slot).is_some_and(|it| bytes + it.payload().len() <= fill_bytes)
+                || store.at(Slot(slot)).is_some_and(|it| bytes + it.payload().len() <= fill_bytes)
         };
         while steps < STEPS_MAX
             && heads.peek().is_some_and(|Reverse(next)| match next {
-                Next::Message { stamp, slot } => fits(bytes, *stamp, *slot),
+                Next::Message { slot, .. } => fits(bytes, *slot),
                 _ => bytes < BATCH_BYTES,
             })
             && let Some(Reverse(next)) = heads.pop()
@@ -476,7 +470,7 @@ impl Subscription {
                 // Fast path: continue without the heap while the sender's next message is in the
                 // next slot and sorts first.
                 Next::Message { mut stamp, mut slot } => loop {
-                    let record = record_of(stamp, slot).filter(|record| self.wants(record));
+                    let record = store.at(Slot(slot)).filter(|record| self.wants(record));
                     if let Some(record) = record {
                         bytes += record.payload().len();
                         entries.push(Entry::Message(record, Slot(slot)));
@@ -486,7 +480,7 @@ impl Subscription {
                         heads.peek().is_none_or(|Reverse(other)| next < *other)
                     };
                     match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
-                        Some(next) if steps < STEPS_MAX && fits(bytes, next, slot + 1) => {
+                        Some(next) if steps < STEPS_MAX && fits(bytes, slot + 1) => {
                             (stamp, slot, steps) = (next, slot + 1, steps + 1);
                         }
                         _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),
@@ -506,7 +500,7 @@ impl Subscription {
             entries.insert(0, Entry::Gap(Gap::unnamed()));
         }
         // An idle sender has no stored message, so with only those next, none is left to read.
-        let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { slot, .. } if store.at(Slot(*slot)).is_some());
+        let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { .. });
         self.read_version = if heads.iter().all(is_stored) {
             ledger.version
         } else {
@@ -567,11 +561,6 @@ impl Subscription {
             let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
             return Some(Next::Message { stamp, slot: slot.0 });
         }
-        let buffered = store.buffered_from(id);
-        if let Some(message) = buffered.filter(|it| it.record.id == id) {
-            let stamp = Stamp { time: message.record.first_copy().stamp(), id };
-            return Some(Next::Message { stamp, slot: message.slot.0 });
-        }
         // The next message is not stored. Messages that were evicted, or that the node has given up
         // waiting for, form a gap. The gap ends before the first message that is stored or still
         // awaited. If that is the very next message, there is no gap.
@@ -580,9 +569,7 @@ impl Subscription {
         let first_not_given_up = given_up.max(last_read).saturating_add(1);
         let awaited = store.known().missing_in(ids_from(first_not_given_up)).next();
         let stored = store.held().common_with(ids_from(id.sequence)).next();
-        let buffered = buffered.map(|message| IdRange::one(message.record.id));
-        let end =
-            awaited.into_iter().chain(stored).chain(buffered).map(|range| range.first - 1).min();
+        let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
         (last > last_read).then_some(Next::Gap { first: id, last })
     }
@@ -596,7 +583,6 @@ impl Subscription {
         // that all earlier ones are too.
         let dates = [
             stored.and_then(|range| store.date_near(range.first_id())),
-            store.buffered_from(next).map(|message| message.date),
             store.ledger.entry(origin).map(|entry| entry.date),
         ];
         let old = dates.into_iter().flatten().filter(|date| date.is_before(start, now));

@@ -343,6 +343,9 @@ fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
         );
         after = page.next;
         if after.is_none() {
+            // A value that has left the log is still listed until its eviction.
+            own.sort_by_key(|message| message.id);
+            own.dedup_by_key(|message| message.id);
             return own;
         }
     }

@@ -77,6 +77,8 @@ pub(super) struct Journal {
     unsaved_since: Option<Monotonic>,
     /// When evicted messages were last deleted from the disk.
     pruned_at: Monotonic,
+    /// [`Node::store_revision`] at that time.
+    pruned_revision: u64,
     identity: Identity,
     is_identity_saved: bool,
     identity_checked_at: Monotonic,
@@ -173,6 +175,7 @@ impl Journal {
             write_started_at: Monotonic(0),
             unsaved_since: None,
             pruned_at: Monotonic(0),
+            pruned_revision: 0,
             identity,
             is_identity_saved: true,
             identity_checked_at: Monotonic(0),
@@ -186,7 +189,7 @@ impl Journal {
 
     #[cfg(feature = "control")]
     pub(super) fn mark_read(&mut self, indexes: impl Iterator<Item = u64>) {
-        self.unsaved_marks.extend(indexes);
+        self.unsaved_marks.extend(indexes.inspect(|index| self.values.on_read(*index)));
     }
 
     /// Notes the node's number, incarnation, stamp clock and neighbours, which may have changed.
@@ -274,9 +277,12 @@ impl Journal {
             // Writing at once would compete for the processor with the message being relayed.
             Some(self.unsaved_since.unwrap_or_default() + LAZY_INTERVAL)
         } else {
-            let has_evicted = stored.start > self.saved.start;
-            has_evicted.then(|| self.pruned_at + SLOW_INTERVAL)
+            self.needs_pruning(node).then(|| self.pruned_at + SLOW_INTERVAL)
         }
+    }
+
+    fn needs_pruning(&self, node: &Node) -> bool {
+        node.stored().start > self.saved.start || node.store_revision() != self.pruned_revision
     }
 
     fn has_unsaved(&self, node: &Node) -> bool {
@@ -293,10 +299,11 @@ impl Journal {
         // Without pruning, messages that were evicted unsaved would leave a hole in the log.
         let has_evicted_unsaved = stored.start > saved.end;
         let has_many_evicted = evicted > (stored.end - stored.start) / PRUNE_DIVISOR;
-        let is_prune_due = || evicted > 0 && self.pruned_at + SLOW_INTERVAL <= now;
+        let is_prune_due = || self.needs_pruning(node) && self.pruned_at + SLOW_INTERVAL <= now;
         // Prune after an error too, because the failed transaction may have deleted messages.
         if self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_prune_due() {
             batch.prune = Some((stored.start, node.save_evicted()));
+            self.pruned_revision = node.store_revision();
             (saved, self.pruned_at) = (stored.start..saved.end.max(stored.start), now);
         }
         batch.first = saved.end;
@@ -310,7 +317,7 @@ impl Journal {
             batch.messages.push(message);
         }
         if batch.prune.is_some() {
-            batch.retained = self.values.changes(node, &saved);
+            self.values.add_changes(node, &saved, &mut batch);
         }
         // The marks of messages that are not saved yet wait for a later transaction.
         let later = self.unsaved_marks.split_off(&saved.end);

@@ -5,7 +5,10 @@
 //! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
 //! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
-//! | `retained` | index | a retained value. The table is created with its first row |
+//! | `retained` | index | a retained value, or an own message that has left the log |
+//! | `passed-over` | index | any other message that has left the log. Releases before 0.1.5 ignore it |
+//!
+//! The last two are created when they are first needed.
 //!
 //! An *index* numbers the messages in the order in which they were stored. A *read mark* records
 //! that a message has been shown to a user.
@@ -26,6 +29,7 @@ const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
 const MESSAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("messages");
 const MARKS: TableDefinition<u64, &[u8]> = TableDefinition::new("marks");
 const RETAINED: TableDefinition<u64, &[u8]> = TableDefinition::new("retained");
+const PASSED_OVER: TableDefinition<u64, &[u8]> = TableDefinition::new("passed-over");
 
 // The keys of the `meta` table.
 const BOUNDS_KEY: u64 = 0;
@@ -77,12 +81,16 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
     }
 
     let (identity, evicted) = (row::get(&meta, IDENTITY_KEY)?, row::get(&meta, EVICTED_KEY)?);
-    let retained = load_retained(transaction)?;
+    let mut retained = load_rows(transaction, PASSED_OVER)?;
+    retained.append(&mut load_rows(transaction, RETAINED)?);
     Ok(Contents { identity, evicted, first: bounds.start, messages, retained })
 }
 
-fn load_retained(transaction: &ReadTransaction) -> Result<BTreeMap<u64, Vec<u8>>, ErrorCause> {
-    let table = match transaction.open_table(RETAINED) {
+fn load_rows(
+    transaction: &ReadTransaction,
+    table: TableDefinition<u64, &[u8]>,
+) -> Result<BTreeMap<u64, Vec<u8>>, ErrorCause> {
+    let table = match transaction.open_table(table) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(BTreeMap::new()),
         table => table?,
     };
@@ -110,13 +118,19 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
     }
     log.write(batch.first, &batch.messages)?;
     log.mark(&batch.read)?;
-    if !batch.retained.is_empty() {
-        let mut table = transaction.open_table(RETAINED)?;
+    if !batch.retained.is_empty() || !batch.passed_over.is_empty() {
+        let mut retained = transaction.open_table(RETAINED)?;
+        let mut passed_over = transaction.open_table(PASSED_OVER)?;
         for (index, value) in &batch.retained {
+            passed_over.remove(index)?;
             match value {
-                Some(value) => row::put(&mut table, *index, value.clone())?,
-                None => drop(table.remove(index)?),
+                Some(value) => row::put(&mut retained, *index, value.clone())?,
+                None => drop(retained.remove(index)?),
             }
+        }
+        for (index, message) in &batch.passed_over {
+            retained.remove(index)?;
+            row::put(&mut passed_over, *index, message.clone())?;
         }
     }
     put_bounds(&mut meta, &log.bounds)

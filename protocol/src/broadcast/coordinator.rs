@@ -26,7 +26,7 @@ use super::holders::{self, Holders};
 use super::links::Links;
 use super::recovery::{IDS_PER_FRAME_MAX, Recovery};
 use super::stamp_clock::StampClock;
-use super::store::{AckLevel, Sparing, Store};
+use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, WHOLE_BYTES_MAX};
@@ -86,16 +86,8 @@ impl Broadcast {
         links.reserve(config.neighbours.len());
         let mut broadcast = Self { links, emits_messages: true, ..Self::default() };
         broadcast.begin_strategy(config);
-        broadcast.update_sparing(config);
+        broadcast.store.spares = config.spreading.repair;
         broadcast
-    }
-
-    fn update_sparing(&mut self, config: &Config) {
-        self.store.sparing = match (config.spreading.repair, self.catch_up.is_done()) {
-            (false, _) => Sparing::None,
-            (true, true) => Sparing::Unshared,
-            (true, false) => Sparing::All,
-        };
     }
 
     /// Switches to a new instance of the configured strategy, and to the kind of acknowledgement

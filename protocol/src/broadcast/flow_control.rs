@@ -232,14 +232,14 @@ impl FlowControl {
     /// of them was still in flight.
     pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {
         let mut evicted_in_flight = 0;
-        store.evict(&fx.config.limits, &mut fx.counters, |record, is_spared| {
+        store.evict(&fx.config.limits, &mut fx.counters, |record, is_kept| {
             let mut too_early = false;
             for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
                 // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
                 let link = links.on_acked(copies.link, 1, record.in_flight_bytes());
                 too_early |= link.is_some_and(|link| link.is_retained_for());
             }
-            evicted_in_flight += u64::from(too_early && !is_spared);
+            evicted_in_flight += u64::from(too_early && !is_kept);
         });
         // A neighbour could not keep up, and may now miss these messages permanently.
         fx.counters.limit_in_flight_evicted += evicted_in_flight;

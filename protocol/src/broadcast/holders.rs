@@ -1,8 +1,6 @@
 //! Knows which peers hold a message: for confirmed sends ([`receipts`]), and for a node that is
 //! stopping ([`handover`]).
 
-use std::time::Duration;
-
 use handover::{Evidence, Handover};
 use receipts::Receipts;
 
@@ -23,9 +21,6 @@ mod receipts;
 
 /// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
 const LOST_MAX: usize = 256;
-/// A message is spared at least until this age, so that shuffle partners can fetch it. Neighbours
-/// that were fetching history too may have evicted it before they passed it on.
-const SPARED_AGE_MIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
@@ -229,9 +224,8 @@ pub(super) fn pass_on_spared(
         return;
     }
     let oldest = store.spared().take(receipts::IDS_MAX);
-    let settled = oldest.filter(|(slot, record)| {
-        store.age(*slot, fx.now) >= Some(SPARED_AGE_MIN)
-            && links.alive().all(|link| record.is_settled_on(link.id))
+    let settled = oldest.filter(|(_, record)| {
+        links.alive().all(|link| record.is_settled_on(link.id))
             && !transport.is_uploading_to_others(record.id, fx.config.node)
     });
     for slot in Vec::from_iter(settled.map(|(slot, _)| slot)) {

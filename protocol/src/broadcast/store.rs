@@ -1,31 +1,29 @@
 //! The message store: payloads, their paths, and the [`Ledger`] of their ids.
 //!
-//! Messages are retained in arrival order, up to a limit on their number and one on their bytes.
-//! Beyond these, the oldest are evicted. Their ids stay known, so that they are neither delivered
-//! again nor counted as missing, until their sender is forgotten. Only the *retained value* of each
-//! topic (`values`) and the only copy of the node's own messages outlast eviction (`kept`).
-//! Subscriptions can still read what was evicted before its turn (`reorder`). The store knows nothing
-//! about neighbours.
+//! Messages are retained up to a limit on their number and one on their bytes. Beyond these, the
+//! oldest are evicted (`eviction`). Their ids stay known, so that they are neither delivered again nor
+//! counted as missing, until their sender is forgotten. The store knows nothing about neighbours.
 //!
-//! The messages are in the *log*, where each has an index in arrival order, its [`Slot`].
+//! Each message has an index in arrival order, its [`Slot`]. It is in one of two places: the *log* of
+//! consecutive slots, or among those that are `kept` after they have left the log.
 
 mod age;
+mod eviction;
 mod kept;
 mod large;
 mod log;
 mod record;
-mod reorder;
 mod saved;
 mod values;
 
 use std::ops::Range;
 
-pub(crate) use kept::Sparing;
+pub(crate) use eviction::RECENT_DIVISOR;
+use eviction::Stamps;
 use kept::{Kept, Own};
 use large::Large;
 use log::Log;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
-use reorder::Reorder;
 pub use saved::RestoreError;
 use values::Values;
 
@@ -35,7 +33,6 @@ use crate::config::Limits;
 use crate::datagram::frame::Rumor;
 use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{MessageId, NodeId};
-use crate::report::statistics::Recorded;
 use crate::report::{MessageInfo, MessagePage, MessageQuery, Which};
 use crate::time::{Monotonic, Wall};
 
@@ -59,16 +56,19 @@ pub(crate) struct Store {
     values: Option<Box<Values>>,
     kept: Option<Box<Kept>>,
     own: Own,
-    reorder: Reorder,
-    pub(crate) sparing: Sparing,
+    /// Allocated when the store is first full.
+    stamps: Option<Box<Stamps>>,
+    /// Whether the only copy of an own message is spared. With repair off, nobody would fetch it.
+    pub(crate) spares: bool,
+    /// Counts the changes that a disk needs beside those of the log.
+    pub(crate) revision: u64,
     /// The count and fingerprint of the stored messages.
     stored_checksum: Checksum,
     /// The messages before this index have expired.
     expired_before: u64,
     /// The index after the last message that was restored from disk, and the time of the restore.
     pub(crate) restored: (u64, Wall),
-    /// Bytes retained.
-    pub(crate) bytes: usize,
+    log_bytes: usize,
     /// The number of stored messages that are unread.
     pub(crate) unread: u64,
     /// The capacity to reserve in the next record, so that duplicates do not allocate: the most
@@ -118,16 +118,32 @@ impl Store {
     }
 
     /// Iterates over the stored messages from slot `first` on, in arrival order.
-    pub(crate) fn records_from(&self, first: u64) -> impl Iterator<Item = (Slot, &Record)> {
+    pub(crate) fn records_from(
+        &self,
+        first: u64,
+    ) -> impl DoubleEndedIterator<Item = (Slot, &Record)> {
         let kept = self.kept.iter().flat_map(move |kept| kept.records.range(first..));
         let log = (first.max(self.messages.first)..self.messages.end).map(Slot);
         let log = log.filter_map(|slot| Some((slot, self.messages.get(slot)?)));
         kept.map(|(slot, record)| (Slot(*slot), record)).chain(log)
     }
 
-    /// Returns the number of messages in the log.
+    /// Like [`Store::records_from`], for the messages that count against the limits.
+    pub(crate) fn retention_from(
+        &self,
+        first: u64,
+    ) -> impl DoubleEndedIterator<Item = (Slot, &Record)> {
+        self.records_from(first).filter(|(_, record)| !self.outlasts_eviction(record.id))
+    }
+
+    /// Returns the number of messages that count against the limits.
     pub(crate) fn len(&self) -> usize {
-        self.messages.len()
+        self.messages.len() + self.kept.as_ref().map_or(0, |kept| kept.passed_over.len())
+    }
+
+    /// Returns their bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.log_bytes + self.kept.as_ref().map_or(0, |kept| kept.passed_over_bytes)
     }
 
     /// Makes [`Store::in_flight`] scan all messages again, because a link that flow control
@@ -191,7 +207,7 @@ impl Store {
         // store, and scale by the ratio of the stored bytes with paths to those without.
         let stored_without_paths = (self.inserted_bytes - self.evicted_bytes).max(1);
         let since_without_paths = self.inserted_bytes - mark.bytes_before;
-        let scaled = u128::from(since_without_paths) * self.bytes as u128;
+        let scaled = u128::from(since_without_paths) * self.log_bytes as u128;
         let bytes = u64::try_from(scaled / u128::from(stored_without_paths)).unwrap_or(u64::MAX);
         (self.messages.end - mark.first, bytes)
     }
@@ -231,6 +247,7 @@ impl Store {
             return Lookup::Held(slot);
         }
         match self.ledger.find(id) {
+            Lookup::Held(slot) if slot.0 < self.messages.first => Lookup::Gone,
             Lookup::Gone if self.accepts_again(id) => Lookup::Unknown,
             found => found,
         }
@@ -274,7 +291,7 @@ impl Store {
         let before = record.bytes();
         let result = change(record);
         let after = record.bytes();
-        self.bytes = self.bytes - before + after;
+        self.log_bytes = self.log_bytes - before + after;
         // Reserve as much in the next record as the paths of this one needed.
         let spare = record.later_paths_bytes().min(SPARE_BYTES_MAX);
         self.spare_bytes_seen = self.spare_bytes_seen.max(spare);
@@ -297,7 +314,7 @@ impl Store {
             let id = arrival.rumor.id;
             debug_assert!(!self.held().contains(id), "a message is stored once");
             let record = Record::new(&arrival, sent_copies, self.spare_bytes);
-            self.bytes += record.bytes();
+            self.log_bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
             self.unread += 1;
             if record.is_own() {
@@ -333,91 +350,27 @@ impl Store {
         }
     }
 
-    /// Evicts the oldest messages while they have expired or a limit is exceeded, and shows each to
-    /// `on_evicted`, with whether it is spared. Only evictions due to a limit are counted.
-    pub(crate) fn evict(
-        &mut self,
-        limits: &Limits,
-        counters: &mut Recorded,
-        mut on_evicted: impl FnMut(&Record, bool),
-    ) {
-        self.limit_values(limits, counters);
-        self.limit_spared(limits);
-        // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
-        // the ids evicted so far, and the date of the last.
-        let mut run: Option<(IdRange, Date)> = None;
-        loop {
-            if self.len() > limits.messages_max.max(1) {
-                counters.limit_messages_evicted += 1;
-            } else if self.bytes > limits.retained_bytes_max && self.len() > 1 {
-                // A single message may exceed the byte limit, or nothing could be sent.
-                counters.limit_bytes_evicted += 1;
-            } else if self.messages.first >= self.expired_before {
-                break;
-            }
-            let slot = Slot(self.messages.first);
-            let (Some(date), Some(mut record)) = (self.date_at(slot), self.messages.pop_first())
-            else {
-                break;
-            };
-            self.bytes -= record.bytes();
-            self.evicted_bytes += record.in_flight_bytes();
-            self.unread -= u64::from(!record.read);
-            self.trim_large_offsets();
-            let is_spared = record.is_own() && self.should_spare(slot, &record, limits);
-            if record.is_own() && !is_spared {
-                self.own.remove(&record);
-            }
-            on_evicted(&record, is_spared);
-            if is_spared || self.is_value(slot) {
-                record.copies.stop_awaiting();
-                self.keep(slot, record, is_spared);
-                continue;
-            }
-            match &mut run {
-                Some((ids, last))
-                    if ids.origin == record.id.origin
-                        && last.sequence.checked_add(1) == Some(date.sequence) =>
-                {
-                    (ids.more, *last) = (ids.more + 1, date);
-                }
-                _ => {
-                    if let Some((ids, last)) = run.replace((IdRange::one(record.id), date)) {
-                        self.ledger.evict(ids, last);
-                    }
-                }
-            }
-            self.forget_large(record.id);
-            self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
-            self.on_left_log(slot, date, record);
-        }
-        if let Some((ids, last)) = run {
-            self.ledger.evict(ids, last);
-        }
-        // Evicted messages count as acknowledged, because nothing waits for them.
-        if self.acknowledged_before < self.messages.first {
-            self.acknowledged_before = self.messages.first;
-            self.acknowledged_bytes = self.evicted_bytes;
-        }
-    }
-
     /// Marks messages as read.
     pub(crate) fn mark_shown(&mut self, ids: &[MessageId]) {
         for id in ids {
-            let found = self.slot(*id);
-            let Some(record) = found.and_then(|slot| self.messages.get_mut(slot)) else { continue };
-            self.unread -= u64::from(!record.read);
-            record.read = true;
+            let Some(slot) = self.slot(*id).filter(|_| !self.outlasts_eviction(*id)) else {
+                continue;
+            };
+            let is_kept = slot.0 < self.messages.first;
+            let record = if is_kept { self.kept_mut(*id) } else { self.messages.get_mut(slot) };
+            if record.is_some_and(|record| !std::mem::replace(&mut record.read, true)) {
+                self.unread -= 1;
+                self.revision += u64::from(is_kept);
+            }
         }
     }
 
     /// Returns up to `PAGE_MESSAGES_MAX` messages in arrival order, with `node` appended to each
     /// path.
     pub(crate) fn page(&self, query: &MessageQuery, node: NodeId) -> MessagePage {
-        let (first, end) = (self.messages.first, self.messages.end);
-        let mut index = query.after.unwrap_or_else(|| self.start_of(query)).max(first);
-        let (mut messages, mut bytes, mut steps) = (Vec::new(), 0, 0);
-        while index < end {
+        let first = query.after.unwrap_or_else(|| self.start_of(query));
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        for (steps, (Slot(index), record)) in self.retention_from(first).enumerate() {
             // The first two limits bound the size of the page. The third bounds the time if few
             // messages match.
             if messages.len() == PAGE_MESSAGES_MAX
@@ -426,26 +379,20 @@ impl Store {
             {
                 return MessagePage { messages, next: Some(index) };
             }
-            steps += 1;
-            let record = self.messages.get(Slot(index)).filter(|r| query.which.matches(r.read));
-            index += 1;
-            let Some(record) = record else { continue };
-            messages.push(record.info(node));
-            bytes += record.bytes();
+            if query.which.matches(record.read) {
+                messages.push(record.info(node));
+                bytes += record.bytes();
+            }
         }
         MessagePage { messages, next: None }
     }
 
     /// Returns the start index that yields only the newest `query.last` matching messages.
     fn start_of(&self, query: &MessageQuery) -> u64 {
-        let (first, end) = (self.messages.first, self.messages.end);
-        let Some(last) = query.last else { return first };
+        let Some(last) = query.last else { return 0 };
         let last = usize::try_from(last).unwrap_or(usize::MAX);
-        let record = |index: &u64| self.messages.get(Slot(*index));
-        let shown =
-            |index: &u64| record(index).is_some_and(|record| query.which.matches(record.read));
-        // Scan backwards until enough messages have matched.
-        (first..end).rev().filter(shown).take(last).last().unwrap_or(end)
+        let shown = self.retention_from(0).filter(|(_, record)| query.which.matches(record.read));
+        shown.rev().take(last).last().map_or(self.messages.end, |(slot, _)| slot.0)
     }
 
     /// Returns the report of one message.
@@ -468,6 +415,7 @@ impl Which {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::statistics::Recorded;
 
     fn id(sequence: u64) -> MessageId {
         MessageId::new(1, 1, sequence)
@@ -536,10 +484,10 @@ mod tests {
     #[test]
     fn evicts_at_byte_limit() {
         let mut store = store_of(4);
-        let each = store.bytes / 4;
+        let each = store.bytes() / 4;
         let limits = Limits { retained_bytes_max: each * 2, ..Limits::default() };
         assert_eq!(evict(&mut store, &limits), (0, 2));
-        assert_eq!((store.len(), store.bytes), (2, each * 2));
+        assert_eq!((store.len(), store.bytes()), (2, each * 2));
         let limits = Limits { retained_bytes_max: 0, ..Limits::default() };
         evict(&mut store, &limits);
         assert_eq!(store.len(), 1, "the newest stays");
@@ -548,11 +496,11 @@ mod tests {
     #[test]
     fn estimates_bytes_since_mark() {
         let mut store = store_of(100);
-        let small = store.bytes as u64;
+        let small = store.bytes() as u64;
         for sequence in 101..=104 {
             insert(&mut store, sequence, &"x".repeat(50_000));
         }
-        let all = store.bytes as u64;
+        let all = store.bytes() as u64;
         // Returns the count and the bytes of the messages from sequence number `first` on.
         let since = |store: &mut Store, first| {
             let mark = store.in_flight(|record| record.id == id(first));
@@ -566,9 +514,9 @@ mod tests {
         // The estimate holds after an eviction, which leaves messages 103 and 104.
         let limits = Limits { messages_max: 2, ..Limits::default() };
         evict(&mut store, &limits);
-        assert_eq!(since(&mut store, 103), (2, store.bytes as u64));
+        assert_eq!(since(&mut store, 103), (2, store.bytes() as u64));
         let (messages, bytes) = since(&mut store, 104);
-        assert_eq!((messages, bytes), (1, store.bytes as u64 / 2));
+        assert_eq!((messages, bytes), (1, store.bytes() as u64 / 2));
         // Message 7 is evicted, so the scan finds nothing in flight.
         assert_eq!(since(&mut store, 7), (0, 0));
     }

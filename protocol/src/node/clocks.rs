@@ -14,7 +14,6 @@ use std::time::Duration;
 use super::Node;
 use crate::broadcast::Broadcast;
 use crate::broadcast::stamp_clock::advance_in;
-use crate::broadcast::store::Slot;
 use crate::datagram::codec;
 use crate::datagram::extension::{CLOCKS, ClockReading, Extension};
 use crate::datagram::frame::Frame;
@@ -79,7 +78,7 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn highest_stamp(&self) -> Option<Stamp> {
-        let records = self.stored().filter_map(|index| self.broadcast.store.at(Slot(index)));
+        let records = self.broadcast.store.retention_from(0).map(|(_, record)| record);
         records.map(|record| Stamp { time: record.first_copy().stamp(), id: record.id }).max()
     }
 

@@ -3,7 +3,7 @@
 //! The store is a log: each message has an index in the order of arrival. A driver saves the
 //! messages in that order and at its own pace. Whenever it deletes saved messages, it must also
 //! save the result of [`Node::save_evicted`], so that their ids stay known, and the
-//! [retained values](Node::retained_indexes) that are not among the saved messages.
+//! [messages that outlast the log](Node::retained_indexes), unless they are among the saved ones.
 
 use std::ops::Range;
 
@@ -13,7 +13,8 @@ use crate::ids::MessageId;
 use crate::time::Now;
 
 impl Node {
-    /// Returns the indexes of the stored messages. Both ends only grow.
+    /// Returns the indexes of the log of stored messages. Both ends only grow. Some earlier messages
+    /// are [still stored](Node::retained_indexes).
     #[must_use]
     pub fn stored(&self) -> Range<u64> {
         self.broadcast.store.messages.first..self.broadcast.store.messages.end
@@ -60,14 +61,32 @@ impl Node {
         self.broadcast.restore(&mut self.fx, evicted, first, messages)
     }
 
-    /// Returns the indexes of the retained values, including cleared ones, and of this node's own
-    /// messages that outlast eviction until its peers have them. [`Node::save_message`] encodes
-    /// them even if they precede [`Node::stored`].
+    /// Returns the indexes of the retained values, including cleared ones, and of the other messages
+    /// that precede [`Node::stored`]: those that arrived before much older ones, and this node's own
+    /// until its peers have them. [`Node::save_message`] encodes them all.
     pub fn retained_indexes(&self) -> impl Iterator<Item = u64> {
         self.broadcast.store.lasting_slots().map(|slot| slot.0)
     }
 
-    /// Adds saved retained values, each with its index. Call it right after [`Node::restore`].
+    /// Returns whether a stored message was sent to be retained, or by this node. Release 0.1.4 can
+    /// restore no others outside the log. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_value_or_own(&self, index: u64) -> bool {
+        let record = self.broadcast.store.at(Slot(index));
+        record.is_some_and(|record| record.is_own() || record.first_copy().retained().is_some())
+    }
+
+    /// Returns a number that changes when a driver should save as it does after deleting messages,
+    /// although [`Node::stored`] may be the same. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn store_revision(&self) -> u64 {
+        self.broadcast.store.revision
+    }
+
+    /// Adds the saved messages of [`Node::retained_indexes`], each with its index. Call it right
+    /// after [`Node::restore`].
     ///
     /// # Errors
     ///

@@ -165,7 +165,7 @@ impl Node {
             value: self.aggregation.value,
             messages: broadcast.store.len() as u64,
             unread: broadcast.store.unread,
-            retained_bytes: broadcast.store.bytes as u64,
+            retained_bytes: broadcast.store.bytes() as u64,
             known_messages: broadcast.store.ledger.checksum.count,
             missing: broadcast.missing(),
             owes_copies: self.owes_copies(),

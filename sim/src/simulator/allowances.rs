@@ -39,10 +39,9 @@ allowances! {
     /// delivery.md, of a follower that misses evicted messages: "It was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// delivery.md: "More than a retention arrived at once".
-    EvictedOnArrival,
-    /// delivery.md: "More than a retention arrived during the wait, and the buffer was full".
-    ReorderBufferFull,
+    /// delivery.md: "The message was evicted before its turn: as it arrived, or while an earlier one
+    /// of its sender was missing."
+    EvictedBeforeTurn,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// retained.md: "A node that cannot have the current value of a topic marks the topic as
@@ -129,8 +128,6 @@ pub(super) const GRACE: Duration = Duration::from_secs(5);
 /// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
 /// and the topic, for one message.
 const RECORD_OVERHEAD_BYTES: usize = 1_000;
-/// The bound of [`Allowance::ReorderBufferFull`].
-const REORDER_BYTES: usize = 16 << 20;
 
 /// simulator.md: "Injected loss of up to 5 % counts as working, unless the gap timeout is below
 /// its default."
@@ -257,24 +254,25 @@ impl Simulation {
     }
 
     /// Whether a subscriber that has read after every step since `reading_since` may miss a message
-    /// that its node has stored. `first` begins the gap.
+    /// that its node has stored.
     pub(super) fn may_evict_unread(
         &self,
         member: &Member,
         reading_since: Option<u64>,
-        first: MessageId,
         id: MessageId,
     ) -> bool {
         let (observed, sent) = (&self.checker.observed, &self.checker.sent);
-        let has_just_arrived = |id: &MessageId| observed.stored_at(member, *id) == Some(self.at);
-        let bytes = || sent.values().map(|sent| sent.bytes + RECORD_OVERHEAD_BYTES).sum::<usize>();
+        let has_just_ended_wait = |id: &MessageId| {
+            [observed.stored_at(member, *id), observed.given_up_at(member, *id)]
+                .contains(&Some(self.at))
+        };
+        let first = MessageId { sequence: 0, ..id };
         let allowance = match () {
             () if !observed.has_ever_stored(member, id) => return false,
             () if observed.stored_at(member, id) <= reading_since => Allowance::EvictedUnread,
-            () if sent.range(first..=id).rev().any(|(id, _)| has_just_arrived(id)) => {
-                Allowance::EvictedOnArrival
+            () if sent.range(first..=id).rev().any(|(id, _)| has_just_ended_wait(id)) => {
+                Allowance::EvictedBeforeTurn
             }
-            () if bytes() > REORDER_BYTES => Allowance::ReorderBufferFull,
             () => return false,
         };
         self.allowances.grant(allowance, true)

@@ -345,7 +345,7 @@ impl Simulation {
     fn observe_step(&mut self, index: usize) -> Result<(), String> {
         let Self { members, checker, out, .. } = self;
         let member = &members[index];
-        let gaps = checker.observed.take_gaps(member, &checker.sent);
+        let gaps = checker.observed.take_gaps(self.at, member, &checker.sent);
         let storable = checker.sent.iter().filter(|(_, sent)| !sent.is_too_large_for(member));
         let has_unobserved =
             checker.observed.on_step(self.at, member, &out.events, storable.map(|(id, _)| *id))?;

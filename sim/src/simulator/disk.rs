@@ -17,8 +17,9 @@ pub(super) struct Disk {
     evicted: Option<Vec<u8>>,
     /// The index in the node's store of the first entry of `messages`.
     first: u64,
+    revision: u64,
     messages: VecDeque<Vec<u8>>,
-    /// The retained values whose index in the store is below `first`, each with that index. They
+    /// The messages whose index in the store is below `first`, each with that index. They
     /// are kept separately because they outlive the eviction of the messages around them.
     retained: Vec<(u64, Vec<u8>)>,
 }
@@ -32,7 +33,8 @@ impl Disk {
     /// Drops the messages that the node has evicted since the last save, and appends the new ones.
     pub(super) fn save(&mut self, node: &Node, at: u64) {
         let stored = node.stored();
-        if stored.start > self.first {
+        if stored.start > self.first || node.store_revision() != self.revision {
+            self.revision = node.store_revision();
             let evicted = (stored.start - self.first).min(self.messages.len() as u64);
             self.messages.drain(..evicted as usize);
             (self.first, self.evicted) = (stored.start, Some(node.save_evicted()));

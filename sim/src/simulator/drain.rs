@@ -80,7 +80,7 @@ impl Drain {
         for id in unreported {
             let lacks_message = |peer: NodeId| {
                 observed.holders(id).all(|(_, number)| number != peer)
-                    && !(observed.has_given_up(member(peer), id)
+                    && !(observed.given_up_at(member(peer), id).is_some()
                         && simulation.may_refuse(member(peer), id))
             };
             let mut running_peers =

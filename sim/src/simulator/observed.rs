@@ -51,8 +51,8 @@ struct Storage {
     holes_max: usize,
     /// The index in the node's store of the first message that has not been observed.
     next: u64,
-    /// The messages that it has reported as gaps, in any start.
-    given_up: BTreeSet<MessageId>,
+    /// The messages that it has reported as gaps, in any start, and when it last did.
+    given_up: BTreeMap<MessageId, u64>,
     /// The number of gaps since its latest start.
     gaps: u64,
     started_at: u64,
@@ -143,6 +143,7 @@ impl Observed {
     /// Records and returns the gaps that a member has reported since the last call.
     pub(super) fn take_gaps<T>(
         &mut self,
+        at: u64,
         member: &Member,
         sent: &BTreeMap<MessageId, T>,
     ) -> Vec<Gap> {
@@ -151,12 +152,12 @@ impl Observed {
         let (count, gaps) = node.gaps_after(storage.gaps);
         storage.gaps = count;
         let messages = gaps.iter().flat_map(|gap| sent.range(gap.first..=gap.last));
-        storage.given_up.extend(messages.map(|(id, _)| *id));
+        storage.given_up.extend(messages.map(|(id, _)| (*id, at)));
         gaps
     }
 
-    pub(super) fn has_given_up(&self, member: &Member, id: MessageId) -> bool {
-        self.members.get(&member.id).is_some_and(|storage| storage.given_up.contains(&id))
+    pub(super) fn given_up_at(&self, member: &Member, id: MessageId) -> Option<u64> {
+        self.members.get(&member.id)?.given_up.get(&id).copied()
     }
 
     /// The earliest time at which a member's node can have known of a message sent at `sent_at`.
@@ -213,7 +214,7 @@ impl Observed {
             // A node also knows the messages that it has restored or refused.
             known.sort_by_key(|id| {
                 let was_stored = storage.ever.contains(&(*id, member.number));
-                (storage.restored.contains(id), was_stored, storage.given_up.contains(id))
+                (storage.restored.contains(id), was_stored, storage.given_up.contains_key(id))
             });
             ids.extend(known.into_iter().take(unobserved));
         }

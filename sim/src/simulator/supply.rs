@@ -51,8 +51,8 @@ impl Simulation {
         gap: &Gap,
     ) -> Result<(), String> {
         for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {
-            if !self.checker.observed.has_given_up(member, id)
-                && !self.may_evict_unread(member, reading_since, gap.first, id)
+            if self.checker.observed.given_up_at(member, id).is_none()
+                && !self.may_evict_unread(member, reading_since, id)
                 && !self.may_refuse(member, id)
             {
                 return Err(format!("read a gap of {gap}, but has not given up {id}"));

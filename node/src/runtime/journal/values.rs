@@ -2,7 +2,8 @@
 //!
 //! The *log* is the contiguous range of messages on disk. A *retained value* is the current value
 //! of a topic. It must survive a restart even if its message is outside that range, so such values
-//! are rows of a separate table, keyed by the message's index.
+//! are rows of a separate table, keyed by the message's index. So are the other messages that the node
+//! keeps outside the log.
 //!
 //! Pruning deletes old messages from the log and records their ids as evicted. The same transaction
 //! must therefore save every value outside the log. That includes a value that is too new to be in
@@ -12,6 +13,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use gossip_protocol::Node;
+
+use crate::storage::Batch;
 
 /// The indexes in the data directory's table of retained values.
 #[derive(Debug, Default)]
@@ -34,20 +37,28 @@ impl SavedValues {
         Self { rows, writing: BTreeSet::new(), unknown }
     }
 
-    /// Returns the rows to set (`Some`) or delete (`None`) in a transaction that prunes. `saved` is
-    /// the range of the log after that transaction.
-    pub(super) fn changes(
-        &mut self,
-        node: &Node,
-        saved: &Range<u64>,
-    ) -> Vec<(u64, Option<Vec<u8>>)> {
+    /// Has a row written again, because it holds the read mark of its message.
+    #[cfg(feature = "control")]
+    pub(super) fn on_read(&mut self, index: u64) {
+        self.unknown.extend(self.rows.get(&index));
+    }
+
+    /// Adds the rows to set or delete to a batch that prunes. `saved` is the range of the log after
+    /// that batch.
+    pub(super) fn add_changes(&mut self, node: &Node, saved: &Range<u64>, batch: &mut Batch) {
         let rows: BTreeSet<u64> =
             node.retained_indexes().filter(|it| !saved.contains(it)).collect();
         self.writing = std::mem::take(&mut self.unknown);
         self.writing.extend(rows.symmetric_difference(&self.rows));
         self.rows = rows;
-        let value = |index| self.rows.get(index).and_then(|index| node.save_message(*index));
-        self.writing.iter().map(|index| (*index, value(index))).collect()
+        for &index in &self.writing {
+            match self.rows.get(&index).and_then(|index| node.save_message(*index)) {
+                Some(message) if !node.is_value_or_own(index) => {
+                    batch.passed_over.push((index, message))
+                }
+                value => batch.retained.push((index, value)),
+            }
+        }
     }
 
     pub(super) fn on_written(&mut self, has_failed: bool) {

@@ -45,7 +45,7 @@ impl Broadcast {
         let owed = self.owed.take().filter(|_| self.catch_up.attempt().is_some());
         let Self { catch_up, store, anti_entropy, .. } = self;
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
-        self.update_sparing(&fx.config);
+        self.store.spares = fx.config.spreading.repair;
         if !self.catch_up.is_done() {
             self.update_history(fx);
             self.owed = owed;

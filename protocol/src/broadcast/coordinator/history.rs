@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Broadcast;
 use crate::broadcast::ledger::Slot;
-use crate::broadcast::store::Mark;
+use crate::broadcast::store::{Mark, RECENT_DIVISOR};
 use crate::effects::Effects;
 use crate::time::Monotonic;
 
@@ -19,8 +19,6 @@ pub(crate) struct History {
     pub(crate) was_alone: bool,
     /// When the node first had a live neighbour, and the end of its store then.
     began: Option<(Monotonic, Mark)>,
-    /// Whether it has stored a message that was sent since then.
-    has_traffic: bool,
     /// Whether new messages may soon evict what subscriptions are waiting to read.
     is_crowded: bool,
     /// The store's index when it had first caught up with a neighbour.
@@ -37,13 +35,12 @@ impl History {
 impl Broadcast {
     /// Call this after each flush until the node has caught up.
     pub(super) fn update_history(&mut self, fx: &Effects) {
-        if let Some((began, start)) = self.history.began {
-            let Self { history, store, .. } = self;
-            let newest = store.messages.end.checked_sub(1).map(Slot);
-            let age = newest.and_then(|slot| store.age(slot, fx.now));
-            history.has_traffic |= age.is_some_and(|age| age < fx.now.since(began));
-            history.is_crowded =
-                history.has_traffic && store.exceeds_fraction(&fx.config.limits, start, 2);
+        if let Some((_, start)) = self.history.began {
+            // A store that was empty has a whole retention of room. Any other is only sure to keep
+            // its recent arrivals. Half of either remains as a margin.
+            let room_divisor = if start.first == 0 { 1 } else { RECENT_DIVISOR };
+            self.history.is_crowded =
+                self.store.exceeds_fraction(&fx.config.limits, start, room_divisor * 2);
         } else if self.links.alive().next().is_some() {
             self.history.began = Some((fx.now, self.store.next()));
         }

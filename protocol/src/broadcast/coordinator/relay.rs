@@ -287,7 +287,7 @@ impl Broadcast {
         bytes: usize,
     ) -> bool {
         let is_behind_horizon = self.store.ledger.is_behind_horizon(rumor.id.origin, rumor.stamp());
-        // Eviction is in arrival order, so an expired message would otherwise stay stored until the
+        // Expiry is in arrival order, so an expired message would otherwise stay stored until the
         // younger ones that arrived before it have expired.
         let is_expired = self.retention_age().is_some_and(|age_max| rumor.age() > age_max);
         if bytes > fx.config.limits.message_bytes_max() {

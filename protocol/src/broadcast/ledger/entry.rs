@@ -31,8 +31,8 @@ impl Slot {
 pub(crate) struct Entry {
     pub(super) known: Numbers,
     pub(super) held: Numbers,
-    /// The sequence number and slot of each message in the log, sorted by sequence number. Kept
-    /// values are left out, because they would stay at the front, and each eviction would have to
+    /// The sequence number and slot of each message, sorted by sequence number. Those that outlast
+    /// eviction are left out, because they would stay at the front, and each eviction would have to
     /// move them.
     slots: VecDeque<(u64, u64)>,
     /// The highest number that is known to exist.
@@ -71,12 +71,6 @@ impl Entry {
     /// Returns the slot of a message in the log.
     pub(super) fn slot(&self, sequence: u64) -> Option<Slot> {
         self.search(sequence).ok().map(|index| Slot(self.slots[index].1))
-    }
-
-    /// Returns the slot of the last message in the log that precedes `sequence`.
-    pub(crate) fn slot_before(&self, sequence: u64) -> Option<Slot> {
-        let (Ok(index) | Err(index)) = self.search(sequence);
-        Some(Slot(self.slots[index.checked_sub(1)?].1))
     }
 
     pub(super) fn add_known(&mut self, ids: IdRange, stamp: u64) {

@@ -89,13 +89,6 @@ impl Ledger {
         self.gaps.as_ref().map_or(0, |gaps| gaps.count)
     }
 
-    /// Returns whether a gap after the first `count` precedes this message of its sender.
-    pub(crate) fn has_gap_before(&self, id: MessageId, count: u64) -> bool {
-        let newest =
-            self.gaps.iter().flat_map(|gaps| (count..gaps.count).zip(gaps.reports.iter().rev()));
-        newest.map(|(_, gap)| gap.last).any(|last| last.origin == id.origin && last < id)
-    }
-
     /// Returns when the oldest running gap timer started.
     pub(crate) fn waiting_since(&self) -> Option<Monotonic> {
         Some(self.gaps.as_ref()?.timers.front()?.started)

@@ -353,11 +353,11 @@ mod tests {
             network.node(1).broadcast.store.insert(&arrival, Default::default());
         }
         let all = IdRange { more: 99, ..IdRange::one(id) };
-        let bytes = network.node(1).broadcast.store.bytes;
+        let bytes = network.node(1).broadcast.store.bytes();
         Arc::make_mut(&mut network.node(1).fx.config.limits).retained_bytes_max = bytes;
         for neighbour in 2..=5 {
             network.feed(1, neighbour, &[Frame::Got(vec![all])]);
         }
-        assert!(network.node(1).broadcast.store.bytes <= bytes);
+        assert!(network.node(1).broadcast.store.bytes() <= bytes);
     }
 }

@@ -46,11 +46,16 @@ impl Store {
         self.slot(id).map_or_else(evicted, |slot| self.date_at(slot))
     }
 
-    /// Marks the messages at the front that are older than `age_max` for eviction.
+    /// Marks the messages that are next in line and older than `age_max` for eviction.
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
         self.release_while(|store, slot| store.age(slot, now) > Some(age_max));
         let is_kept = |index: &u64| self.age(Slot(*index), now).is_none_or(|age| age <= age_max);
+        let passed_over = self.kept.iter().flat_map(|kept| &kept.passed_over);
+        let expired = passed_over.take_while(|(_, index)| !is_kept(index)).count();
         let (first, end) = (self.messages.first, self.messages.end);
         self.expired_before = (first..end).find(is_kept).unwrap_or(end).max(self.expired_before);
+        if let Some(kept) = &mut self.kept {
+            kept.expired = expired;
+        }
     }
 }

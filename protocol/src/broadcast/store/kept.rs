@@ -1,42 +1,37 @@
 //! The messages that stay stored after their turn to be evicted.
 //!
-//! A *kept* message has left the log. It is no longer relayed and does not count against the log's
-//! limits, but keeps its slot, so repair and subscriptions still find it. It is either a retained
-//! value, or *spared*, or both.
+//! A *kept* message has left the log. It is no longer relayed, but keeps its slot, so repair and
+//! subscriptions still find it. Either it was [passed over](super::eviction) and still counts against
+//! the limits, or it *outlasts eviction*, as a retained value or because it is *spared*.
 //!
 //! **History never displaces the only copy.** A node spares a message that it has accepted itself,
-//! if no peer has stored it. Its own messages, spared or in the log, together have the log's limits,
+//! if no peer has stored it. Its own messages, spared or not, together have the same limits,
 //! so only its own newer ones can displace such a message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Record, Slot, Store};
+use super::{Lookup, Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::MessageId;
 use crate::ids::set::{Checksum, IdRange};
-
-/// Which of its own messages a node spares.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Sparing {
-    /// With repair off, nobody would fetch them.
-    #[default]
-    None,
-    Unshared,
-    /// Until the node has caught up, the peers that have stored them may be fetching history too.
-    All,
-}
 
 /// Allocated with the first kept message.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
     /// By slot.
     pub(super) records: BTreeMap<u64, Record>,
+    /// The stamp and slot of each record that was passed over. The ledger still has these slots.
+    pub(super) passed_over: BTreeSet<(u64, u64)>,
+    pub(super) passed_over_bytes: usize,
+    /// How many of the oldest of them have expired.
+    pub(super) expired: usize,
+    /// The slots of the others.
     slots: BTreeMap<MessageId, Slot>,
     /// The slots of the spared records.
     spared: BTreeSet<u64>,
 }
 
-/// The number of a node's own messages that are spared or in the log, and their in-flight bytes.
+/// The number of a node's own messages that are spared or not yet evicted, and their in-flight bytes.
 #[derive(Debug, Default)]
 pub(super) struct Own {
     messages: usize,
@@ -60,24 +55,52 @@ impl Own {
 }
 
 impl Store {
-    /// Returns whether to spare the node's own message that has just left `slot` of the log.
-    pub(super) fn should_spare(&self, slot: Slot, record: &Record, limits: &Limits) -> bool {
-        let is_at_risk = match self.sparing {
-            Sparing::None => false,
-            Sparing::Unshared => record.is_unshared(),
-            Sparing::All => true,
-        };
-        let spared = self.kept.as_ref().map_or(0, |kept| kept.spared.len());
-        // `own` still counts this record, and the log does not.
-        let is_displaced_by_others = self.own.messages - spared <= self.len();
-        is_at_risk
-            && is_displaced_by_others
-            && self.own.fit(limits)
-            && slot.0 >= self.expired_before
+    /// Keeps a message that has left the log, but is too new to be evicted.
+    pub(super) fn pass_over(&mut self, slot: Slot, mut record: Record) {
+        record.copies.stop_awaiting();
+        let kept = self.kept.get_or_insert_default();
+        kept.passed_over.insert((record.stamp(), slot.0));
+        kept.passed_over_bytes += record.bytes();
+        kept.records.insert(slot.0, record);
     }
 
-    /// Keeps a message that has left the log.
-    pub(super) fn keep(&mut self, slot: Slot, record: Record, is_spared: bool) {
+    /// Returns the stamp and index of the oldest message that was passed over.
+    pub(super) fn oldest_passed_over(&self) -> Option<(u64, u64)> {
+        self.kept.as_ref()?.passed_over.first().copied()
+    }
+
+    /// Returns that message's slot, if it has expired.
+    pub(super) fn expired_passed_over(&self) -> Option<Slot> {
+        let kept = self.kept.as_ref().filter(|kept| kept.expired > 0)?;
+        kept.passed_over.first().map(|(_, slot)| Slot(*slot))
+    }
+
+    /// Removes that message.
+    pub(super) fn pop_passed_over(&mut self) -> Option<Record> {
+        let kept = self.kept.as_mut()?;
+        let (_, slot) = kept.passed_over.pop_first()?;
+        let record = kept.records.remove(&slot)?;
+        kept.passed_over_bytes -= record.bytes();
+        kept.expired = kept.expired.saturating_sub(1);
+        self.revision += 1;
+        Some(record)
+    }
+
+    pub(super) fn outlasts_eviction(&self, id: MessageId) -> bool {
+        self.kept.as_ref().is_some_and(|kept| kept.slots.contains_key(&id))
+    }
+
+    /// Returns whether to spare the node's own message that is being evicted.
+    pub(super) fn should_spare(&self, record: &Record, limits: &Limits) -> bool {
+        let spared = self.kept.as_ref().map_or(0, |kept| kept.spared.len());
+        // `own` still counts this record, and `len` does not.
+        let is_displaced_by_others = self.own.messages - spared <= self.len();
+        self.spares && record.is_unshared() && is_displaced_by_others && self.own.fit(limits)
+    }
+
+    /// Lets a message outlast its eviction.
+    pub(super) fn keep(&mut self, slot: Slot, mut record: Record, is_spared: bool) {
+        record.copies.stop_awaiting();
         self.ledger.keep(record.id);
         let kept = self.kept.get_or_insert_default();
         kept.slots.insert(record.id, slot);
@@ -86,7 +109,11 @@ impl Store {
     }
 
     pub(super) fn kept_slot(&self, id: MessageId) -> Option<Slot> {
-        self.kept.as_ref()?.slots.get(&id).copied()
+        let kept = self.kept.as_ref()?;
+        match self.ledger.find(id) {
+            Lookup::Held(slot) => (slot.0 < self.messages.first).then_some(slot),
+            _ => kept.slots.get(&id).copied(),
+        }
     }
 
     /// Returns a kept message, which [`Store::update`] does not cover.
@@ -140,6 +167,7 @@ impl Store {
     /// Evicts a kept message, unless there is still a reason to keep it.
     pub(super) fn evict_kept(&mut self, slot: Slot) {
         if let Some(date) = self.date_at(slot).filter(|_| !self.is_value(slot))
+            && self.at(slot).is_some_and(|record| self.outlasts_eviction(record.id))
             && let Some(kept) = self.kept.as_mut().filter(|kept| !kept.spared.contains(&slot.0))
             && let Some(record) = kept.records.remove(&slot.0)
         {
@@ -148,7 +176,7 @@ impl Store {
             self.ledger.evict(IdRange::one(id), date);
             self.forget_large(id);
             self.stored_checksum = self.stored_checksum.minus(Checksum::of(id));
-            self.buffer_if_early(slot, date, record);
+            self.revision += 1;
         }
     }
 }

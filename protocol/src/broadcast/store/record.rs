@@ -161,6 +161,11 @@ impl Record {
         self.shared.as_deref().map_or_else(|| &self.body[..self.annotation_start()], Vec::as_slice)
     }
 
+    /// The time of the message's order stamp.
+    pub(crate) fn stamp(&self) -> u64 {
+        self.first_copy().stamp()
+    }
+
     /// Where the annotation begins in the body.
     fn annotation_start(&self) -> usize {
         if self.shared.is_some() { 0 } else { self.payload_bytes as usize }
@@ -177,7 +182,7 @@ impl Record {
     }
 
     /// Returns whether this node accepted the message, in this start or an earlier one.
-    pub(super) fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         self.first_path().0 == 0
     }
 

@@ -35,6 +35,9 @@ pub enum RestoreError {
 /// The first copy without its payload, the annotation, the arrival time, and the payload's length.
 /// The payload comes last, after any later fields.
 type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
+/// Since release 0.1.5, one byte with these flags follows the head of a message that was passed over.
+const PASSED_OVER: u8 = 1;
+const READ: u8 = 2;
 /// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
 type Evicted = (u64, Checksum, Vec<IdRange>);
 /// What follows [`Evicted`] since release 0.1.2: the horizon, which summarises the forgotten
@@ -61,6 +64,9 @@ impl Store {
         let head: MessageHead<'_> = (fields, rumor.annotation, record.received_at, length);
         let mut bytes = Vec::with_capacity(rumor.payload.len() + 64);
         codec::encode_into(&head, &mut bytes);
+        if slot.0 < self.messages.first && !self.outlasts_eviction(record.id) {
+            bytes.push(if record.read { PASSED_OVER | READ } else { PASSED_OVER });
+        }
         bytes.extend_from_slice(rumor.payload);
         Some(bytes)
     }
@@ -130,7 +136,7 @@ impl Store {
         let is_new = |Arrival { rumor, .. }: &Arrival<'_>| {
             !self.knows(rumor.id) || (rumor.retained().is_some() && self.slot(rumor.id).is_none())
         };
-        let arrival = decode_message(me, now, bytes).filter(is_new);
+        let arrival = decode_message(me, now, bytes).map(|(arrival, _)| arrival).filter(is_new);
         let arrival = arrival.ok_or(RestoreError::Message(self.messages.end))?;
         self.insert(&arrival, SentCopies::default());
         if is_read {
@@ -139,8 +145,8 @@ impl Store {
         Ok(arrival.rumor.stamp())
     }
 
-    /// Adds a saved retained value or spared message that was at `index` of the log, unless its id
-    /// is known, and returns its stamp.
+    /// Adds a kept message or retained value that was at `index` of the log, unless its id is known,
+    /// and returns its stamp.
     pub(crate) fn restore_value(
         &mut self,
         me: NodeId,
@@ -148,16 +154,19 @@ impl Store {
         index: u64,
         bytes: &[u8],
     ) -> Result<Stamp, RestoreError> {
-        let arrival = decode_message(me, now, bytes)
-            .filter(|Arrival { rumor, .. }| rumor.retained().is_some() || rumor.hops == 0);
-        let arrival = arrival.ok_or(RestoreError::Message(index))?;
+        let (arrival, flags) =
+            decode_message(me, now, bytes).ok_or(RestoreError::Message(index))?;
         let (rumor, slot) = (&arrival.rumor, Slot(index));
+        let is_passed_over = flags & PASSED_OVER != 0;
+        let is_spared = !is_passed_over && rumor.retained().is_none();
+        if is_spared && rumor.hops > 0 {
+            return Err(RestoreError::Message(index));
+        }
         let stamp = Stamp { time: rumor.stamp(), id: rumor.id };
         if self.knows(rumor.id) {
             return Ok(stamp);
         }
-        let is_spared = rumor.retained().is_none();
-        if !is_spared && !self.is_new_value(rumor) {
+        if !is_passed_over && !is_spared && !self.is_new_value(rumor) {
             // The value has been superseded, so only its id is remembered.
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             let date = Date::new(rumor.id.sequence, rumor.sent_at, now, rumor.age());
@@ -167,16 +176,22 @@ impl Store {
             // message. Append it.
             self.insert(&arrival, SentCopies::default());
         } else {
-            // The value had already left the log. Keep it under its old slot.
+            // It had already left the log. Keep it under its old slot.
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(rumor.id));
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             self.track_large_or_incompatible(slot, rumor);
             self.track_value(slot, rumor);
-            let record = Record::new(&arrival, SentCopies::default(), 0);
-            if is_spared {
+            let mut record = Record::new(&arrival, SentCopies::default(), 0);
+            if is_spared || (is_passed_over && record.is_own()) {
                 self.own.add(&record);
             }
-            self.keep(slot, record, is_spared);
+            if is_passed_over {
+                record.read = flags & READ != 0;
+                self.unread += u64::from(!record.read);
+                self.pass_over(slot, record);
+            } else {
+                self.keep(slot, record, is_spared);
+            }
         }
         Ok(stamp)
     }
@@ -212,8 +227,8 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details)> {
     is_valid.then_some((evicted, (horizon, senders), (spans, unknown)))
 }
 
-/// Decodes and validates the result of [`Store::save_message`].
-fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_>> {
+/// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.
+fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'_>, u8)> {
     let ((fields, annotation, received_at, length), used): (MessageHead<'_>, _) =
         codec::decode_prefix(bytes).ok()?;
     let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
@@ -228,10 +243,7 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<Arrival<'_
     let has_valid_id = IdRange::one(rumor.id).last().is_some();
     let is_valid = length > 0 && has_valid_id && rumor.path.len() <= u16::MAX.into();
     // With `LinkId::NONE`, no link gets a copy. Peers learn of the message through anti-entropy.
-    (is_valid && (is_own || is_relayed())).then_some(Arrival {
-        rumor,
-        received_at,
-        arrived: now,
-        newest_link: LinkId::NONE,
-    })
+    let arrival = Arrival { rumor, received_at, arrived: now, newest_link: LinkId::NONE };
+    let flags = bytes[used..start].first().copied().unwrap_or(0);
+    (is_valid && (is_own || is_relayed())).then_some((arrival, flags))
 }
