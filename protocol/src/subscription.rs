@@ -554,7 +554,8 @@ impl Subscription {
             return Some(Next::Skip { last: self.known_at_start[index] });
         }
         let id = MessageId { origin, sequence: last_read.checked_add(1)? };
-        if let Some(sequence) = self.last_before_start(now, store, id) {
+        if let Some(sequence) = self.start.and_then(|start| store.last_sent_before(start, now, id))
+        {
             return Some(Next::Skip { last: MessageId { origin, sequence } });
         }
         if let Some(slot) = store.slot(id) {
@@ -572,21 +573,6 @@ impl Subscription {
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
         (last > last_read).then_some(Next::Gap { first: id, last })
-    }
-
-    /// Returns the last sequence number of `next`'s sender that is known to have been sent before
-    /// the subscription began, or `None` if that would be below `next`.
-    fn last_before_start(&self, now: Now, store: &Store, next: MessageId) -> Option<u64> {
-        let (start, MessageId { origin, sequence }) = (self.start?, next);
-        let stored = store.held().common_with(IdRange::starting_at(next)).next();
-        // A sender's messages are sent in order, so any one that is dated before the start shows
-        // that all earlier ones are too.
-        let dates = [
-            stored.and_then(|range| store.date_near(range.first_id())),
-            store.ledger.entry(origin).map(|entry| entry.date),
-        ];
-        let old = dates.into_iter().flatten().filter(|date| date.is_before(start, now));
-        old.map(|date| date.sequence).filter(|last| *last >= sequence).max()
     }
 
     /// Whether the consumer gets this message. A marker is skipped, like a message on another

@@ -12,6 +12,7 @@ mod eviction;
 mod kept;
 mod large;
 mod log;
+mod misses;
 mod record;
 mod saved;
 mod values;
@@ -23,6 +24,7 @@ use eviction::Stamps;
 use kept::{Kept, Own};
 use large::Large;
 use log::Log;
+use misses::Misses;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 use values::Values;
@@ -56,6 +58,7 @@ pub(crate) struct Store {
     values: Option<Box<Values>>,
     kept: Option<Box<Kept>>,
     own: Own,
+    pub(crate) misses: Option<Box<Misses>>,
     /// Allocated when the store is first full.
     stamps: Option<Box<Stamps>>,
     /// Whether the only copy of an own message is spared. With repair off, nobody would fetch it.

@@ -138,9 +138,10 @@ impl Node {
     /// Returns the counts of gaps, and the state of the driver's storage.
     #[must_use]
     pub fn delivery_status(&self) -> DeliveryStatus {
-        let gaps = self.broadcast.store.ledger.gaps.as_ref();
-        let (gaps, gap_messages, late_messages) =
-            gaps.map(|it| (it.count, it.messages, it.late)).unwrap_or_default();
+        let store = &self.broadcast.store;
+        let (gaps, gap_messages) =
+            store.misses.as_ref().map_or((0, 0), |misses| (misses.gaps, misses.messages));
+        let late_messages = store.ledger.gaps.as_ref().map_or(0, |gaps| gaps.late);
         let storage = self.broadcast.delivery.as_ref().and_then(|it| it.storage.clone());
         let (durable, storage_error) = (storage.is_some(), storage.and_then(Result::err));
         DeliveryStatus { gaps, gap_messages, late_messages, durable, storage_error }

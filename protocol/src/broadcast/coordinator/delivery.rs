@@ -6,6 +6,7 @@ use super::Broadcast;
 use crate::broadcast::store::RestoreError;
 use crate::config::DeliveryOptions;
 use crate::effects::Effects;
+use crate::time::Wall;
 use crate::time::timers::Due;
 
 const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
@@ -76,6 +77,11 @@ impl Broadcast {
             self.stamps.observe(fx.now, stamp);
         }
         self.store.restored = (self.store.messages.end, fx.wall);
+        // If all messages have expired, the last stamp still says when the node was there.
+        let oldest = self.store.records_from(0).next().map(|(_, record)| record.received_at);
+        if let Some(since) = oldest.or(evicted.map(|_| Wall(lowest_next_stamp))) {
+            self.store.misses.get_or_insert_default().disk_age = fx.wall.since(since);
+        }
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())

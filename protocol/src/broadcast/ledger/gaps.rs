@@ -29,10 +29,10 @@ pub(crate) struct Gaps {
     /// The lowest sequence number of each such sender that was supplied since its timer started.
     pub(super) supplied: BTreeMap<Origin, u64>,
     pub(crate) reports: VecDeque<Gap>,
-    /// The totals of reported gaps, of the messages in them, and of such messages that arrived
-    /// later.
+    /// The gaps that the store has yet to count as misses or not.
+    pub(crate) unjudged: Vec<IdRange>,
+    /// The totals of reported gaps, and of their messages that arrived later.
     pub(crate) count: u64,
-    pub(crate) messages: u64,
     pub(crate) late: u64,
 }
 
@@ -62,7 +62,7 @@ impl Gaps {
     pub(super) fn report(&mut self, ids: IdRange) {
         let gap = Gap::new(ids.origin, ids.first, ids.first + ids.more);
         self.count += 1;
-        self.messages = self.messages.saturating_add(gap.count());
+        self.unjudged.push(ids);
         if self.reports.len() == REPORTS_MAX {
             self.reports.pop_front();
         }

@@ -9,10 +9,11 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::Store;
-use crate::broadcast::ledger::{Date, Slot};
+use crate::broadcast::ledger::{Date, Moment, Slot};
 use crate::datagram::annotation::Annotation;
 use crate::ids::MessageId;
-use crate::time::Monotonic;
+use crate::ids::set::IdRange;
+use crate::time::{Monotonic, Now};
 
 impl Store {
     /// Returns the age of a stored message.
@@ -44,6 +45,20 @@ impl Store {
     pub(crate) fn date_near(&self, id: MessageId) -> Option<Date> {
         let evicted = || Some(self.ledger.entry(id.origin)?.date).filter(|date| date.sequence > 0);
         self.slot(id).map_or_else(evicted, |slot| self.date_at(slot))
+    }
+
+    /// Returns the last sequence number of `id`'s sender that is known to have been sent before
+    /// `moment`, or `None` if that would be below `id`.
+    pub(crate) fn last_sent_before(&self, moment: Moment, now: Now, id: MessageId) -> Option<u64> {
+        let stored = self.held().common_with(IdRange::starting_at(id)).next();
+        // A sender's messages are sent in order, so any one that is dated before the moment shows
+        // that all earlier ones are too.
+        let dates = [
+            stored.and_then(|range| self.date_near(range.first_id())),
+            self.ledger.entry(id.origin).map(|entry| entry.date),
+        ];
+        let old = dates.into_iter().flatten().filter(|date| date.is_before(moment, now));
+        old.map(|date| date.sequence).filter(|last| *last >= id.sequence).max()
     }
 
     /// Marks the messages that are next in line and older than `age_max` for eviction.

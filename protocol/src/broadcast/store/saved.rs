@@ -50,6 +50,8 @@ type Incarnations = (Incarnation, Incarnation);
 /// What follows [`Senders`] and a [stamp](no_floor) since release 0.1.3: the horizon's
 /// ranges of incarnations, and the unknown topics.
 type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
+/// What follows [`Details`] since release 0.1.5: the ids that have been counted as missed.
+type Missed = Vec<IdRange>;
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
 /// send time, and age in milliseconds.
 type SavedSender = (u64, u64, Wall, u64);
@@ -71,8 +73,8 @@ impl Store {
         Some(bytes)
     }
 
-    /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`] and
-    /// [`Details`]. `stamp_floor` is the lowest stamp for the next message.
+    /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`],
+    /// [`Details`] and [`Missed`]. `stamp_floor` is the lowest stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -87,7 +89,9 @@ impl Store {
         let evicted: Evicted = (stamp_floor, checksum, ranges);
         let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
-        codec::encode(&(evicted, senders, no_floor(), details))
+        let missed: Missed =
+            self.misses.iter().flat_map(|misses| misses.counted.ids().iter()).collect();
+        codec::encode(&(evicted, senders, no_floor(), details, missed))
     }
 
     /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
@@ -102,7 +106,7 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, checksum, ranges), (horizon, senders), (incarnations, unknown)) =
+        let ((stamp_floor, checksum, ranges), (horizon, senders), (incarnations, unknown), missed) =
             decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -120,6 +124,7 @@ impl Store {
         }
         unknown.iter().for_each(|(topic, stamp)| self.set_unknown(topic, *stamp));
         self.ledger.checksum = checksum;
+        self.misses.get_or_insert_default().counted.extend(missed);
         (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
         Ok(stamp_floor)
     }
@@ -205,7 +210,7 @@ fn no_floor() -> Stamp {
 
 /// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
 /// first parts.
-fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details)> {
+fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, Missed)> {
     fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -220,11 +225,12 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details)> {
     let (horizon @ (_, span, _), senders): Senders = next(&mut bytes, Some(unstamped))?;
     next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
+    let missed: Missed = next(&mut bytes, Some(Vec::new()))?;
     let is_valid = senders.len() == ranges.len()
-        && ranges.iter().all(|range| range.last().is_some())
+        && ranges.iter().chain(&missed).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), (spans, unknown)))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), missed))
 }
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.
