@@ -337,11 +337,11 @@ table! {
     sample_max = 16;
     /// Maximum missing messages requested from one peer at a time.
     ///
-    /// Higher values fetch a history of short messages faster; lower values keep bursts short.
-    /// Typically 16 to 1,024, the most that one frame requests.
+    /// Above 256, a node requests only twice what the peer delivers in an RTT. This limit bounds the
+    /// memory for that, and the messages fetched per RTT.
     ///
-    /// Default: 256.
-    wanted_per_peer_max = 256;
+    /// Default: 4,096.
+    wanted_per_peer_max = 4_096;
     /// Maximum bytes of copies sent at once in response to a neighbour's strategy, such as a pull.
     /// A single message may exceed it.
     ///
@@ -355,8 +355,8 @@ table! {
     /// Higher values avoid repeated requests, for a few bytes per entry. Allow
     /// `wanted_per_peer_max` for each neighbour that may be catching up at the same time.
     ///
-    /// Default: 4,096. Counter: `limit_repair_replies_cut`.
-    repair_replies_max = 4_096;
+    /// Default: 16,384. Counter: `limit_repair_replies_cut`.
+    repair_replies_max = 16_384;
     /// Maximum remembered peers that are not neighbours, such as dead ones. At the limit, the least
     /// useful and longest silent is forgotten.
     ///

@@ -13,6 +13,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use source::Source;
 
+use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::downloads;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
@@ -224,6 +225,7 @@ impl Repair {
             wanted_max = wanted_max.min(downloads::RESERVED.div_ceil(others.count() + 1));
         }
         let Some(peer) = self.sources.get_mut(&from) else { return false };
+        let wanted_max = peer.window(wanted_max);
         // Request in batches, instead of once for each reply: wait until a quarter of the limit is
         // free.
         if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
@@ -312,14 +314,14 @@ impl Repair {
         // A large message is fetched separately, so its arrival says nothing about other requests.
         let is_short_answer = is_answer && rumor.payload.len() <= CHUNK_BYTES;
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_short_answer) {
-            peer.replied_at = fx.now;
+            let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
+            peer.on_reply(fx.now, rtt);
             let was_requested_once = wanted.first_requested == wanted.last_requested;
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
             // after a short reordering window.
             if was_requested_once && peer.answered < wanted.last_requested {
                 peer.answered = wanted.last_requested;
                 // An eighth of a round trip (RFC 9002, section 6.1.2).
-                let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
                 let retry_at = fx.now + (rtt / 8).max(GRANULARITY);
                 let is_lost = |other: &&mut Wanted| {
                     other.asked == wanted.asked
@@ -481,15 +483,16 @@ fn next_source(
     wanted.other_sources.push(wanted.asked);
     // Drop the sources that have been removed.
     wanted.other_sources.retain(|node| sources.contains_key(node));
-    let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
+    let has_room =
+        |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < peer.window(asked_max));
     wanted.other_sources.iter().position(has_room)
 }
 
-/// Sends a request, unless `ids` is empty.
+/// Requests `ids`, in as many frames as they need.
 fn send_request(fx: &mut Effects, to: NodeId, ids: Vec<MessageId>) {
-    if !ids.is_empty() {
+    for ids in ids.chunks(IDS_PER_FRAME_MAX) {
         fx.counters.wants_sent += 1;
-        fx.send_timed(to, Frame::Want, ids);
+        fx.send_timed(to, Frame::Want, ids.to_vec());
     }
 }
 

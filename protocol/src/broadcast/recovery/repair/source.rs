@@ -1,11 +1,16 @@
 //! A peer as a source of missing messages.
 
+use std::time::Duration;
+
 use crate::ids::set::IdSet;
 use crate::ids::{MessageId, Origin};
 use crate::time::Monotonic;
 
 /// The most messages of one sender that are requested before the next sender has its turn.
 const TURN_MESSAGES: u8 = 32;
+
+/// How many messages are requested from a peer before its pace is known.
+const WINDOW_MIN: usize = 256;
 
 /// The repair state for one peer, which need not be a neighbour.
 #[derive(Debug, Default)]
@@ -20,9 +25,28 @@ pub(crate) struct Source {
     pub(crate) replied_at: Monotonic,
     /// The sender whose turn it is, and how many of its messages were taken.
     turn: Option<(Origin, u8)>,
+    /// When the current round trip began, and the replies in it and in the one before.
+    round_began: Monotonic,
+    replies: usize,
+    replies_before: usize,
 }
 
 impl Source {
+    /// Returns how many requests may be outstanding: twice the replies of a round trip. The peer then
+    /// always has some queued, so its congestion window sets the pace, and a slow peer holds few.
+    pub(super) fn window(&self, limit: usize) -> usize {
+        (2 * self.replies.max(self.replies_before)).max(WINDOW_MIN).min(limit)
+    }
+
+    pub(super) fn on_reply(&mut self, now: Monotonic, rtt: Duration) {
+        if now.since(self.round_began) > rtt {
+            self.round_began = now;
+            self.replies_before = std::mem::take(&mut self.replies);
+        }
+        self.replies += 1;
+        self.replied_at = now;
+    }
+
     /// Takes the oldest offer of a sender. They take turns, so that none waits for another's stream.
     pub(super) fn pop_offer(&mut self) -> Option<MessageId> {
         let offers = self.offers.ids();
