@@ -25,9 +25,6 @@ use crate::time::timers::Due;
 
 /// Messages that time out within this interval share a probe.
 const GRANULARITY: Duration = Duration::from_micros(250);
-/// Above this timeout, so do those within an eighth of the excess. Otherwise the probes would repeat
-/// a stream message by message, long after its end.
-const COARSE_FROM: Duration = Duration::from_secs(4);
 
 /// The minimum time between probes while copies wait for a link's congestion window. More probes
 /// would only take bandwidth from those copies.
@@ -195,12 +192,7 @@ impl Probes {
     /// have the same effect there.
     fn settle_known(&mut self, fx: &Effects, store: &mut Store, links: &mut Links, link: LinkId) {
         let Some(record) = links.get(link) else { return };
-        let mut timeout = links.ack_timeout(fx, record);
-        // On a very long path, the link would otherwise be pinged for many RTTs.
-        let suspect_after = fx.config.timing.suspect_after;
-        if fx.sessions.overall_rtt().smoothed() > Some(suspect_after) {
-            timeout = timeout.min(suspect_after * 2);
-        }
+        let timeout = links.ack_timeout(fx, record);
         let known_before = record.known_before;
         while let Some(pending) = links.get_mut(link).map(|record| &mut record.in_flight.pending)
             && let Some(&(sent_at, slot)) = pending.front()
@@ -284,20 +276,15 @@ impl Probes {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
-        // Once a probe is certain to go out, messages that are due soon join it.
+        // Once a probe is certain to go out, retries that are due soon join it.
         let soon = now + timing.ack_timeout_min;
-        let first_soon = now + timeout.saturating_sub(COARSE_FROM) / 8;
-        let (mut ids, mut retries_until, mut first_until) = (Vec::new(), now, now);
+        let (mut ids, mut retries_until) = (Vec::new(), now);
         let mut has_retry = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
             let (overdue, is_retry) = if let Some(id) = in_flight.take_retry(retries_until) {
                 (id_if_in_flight(store.get(id)), true)
-            } else if in_flight
-                .pending
-                .front()
-                .is_some_and(|(time, _)| *time + timeout <= first_until)
-            {
+            } else if in_flight.pending.front().is_some_and(|(time, _)| *time + timeout <= now) {
                 let Some((_, slot)) = in_flight.pending.pop_front() else { break };
                 (id_if_in_flight(store.at(slot)), false)
             } else {
@@ -306,7 +293,7 @@ impl Probes {
             if let Some(id) = overdue {
                 ids.push(id);
                 has_retry |= is_retry;
-                (retries_until, first_until) = (soon, first_soon);
+                retries_until = soon;
             }
         }
         if !ids.is_empty() {
