@@ -4,25 +4,48 @@ use std::fs::{self, File};
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
-use gossip_node::{Builder, Item, Key, NodeId, StartAt};
+use gossip_node::{Builder, Handle, Item, Key, NodeId, StartAt};
 
 use crate::harness::Lab;
 
 /// A database in format 1. `stored/README.md` describes its contents.
 const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
+const WITH_SPARED: &[u8] = include_bytes!("stored/data-dir-75a20af1.redb.gz");
 
-#[test]
-fn format_1_opens_intact() {
-    let lab = Lab::new();
+/// Starts node 7 on a copy of a database.
+fn open(lab: &Lab, compressed: &[u8]) -> Handle {
     let path = lab.directory().join("data");
     fs::create_dir(&path).unwrap();
     File::create(path.join("gossip-format-1")).unwrap();
     let mut database = File::create(path.join("gossip.redb")).unwrap();
-    std::io::copy(&mut GzDecoder::new(FORMAT_1), &mut database).unwrap();
+    std::io::copy(&mut GzDecoder::new(compressed), &mut database).unwrap();
 
     // With a number and no seed, the node contacts none of the stored peers.
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
-    let node = builder.number(NodeId(7)).data_dir(&path).spawn().unwrap();
+    builder.number(NodeId(7)).data_dir(&path).spawn().unwrap()
+}
+
+#[test]
+fn spared_messages_open_intact() {
+    let lab = Lab::new();
+    let node = open(&lab, WITH_SPARED);
+    assert_eq!(node.status().unwrap().messages, 32, "the spared ones are beyond the retention");
+    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
+    let text = |item| match item {
+        Item::Message(message) => String::from_utf8(message.payload).unwrap(),
+        Item::Gap(gap) => format!("gap of {}", gap.count()),
+    };
+    let items = reader.read(Duration::from_secs(60)).unwrap().items;
+    let mut expected = vec!["gap of 8".to_owned()];
+    expected.extend((9..=40).map(|number| number.to_string()));
+    expected.extend(["apple".into(), "pear".into()]);
+    assert_eq!(Vec::from_iter(items.into_iter().map(text)), expected);
+}
+
+#[test]
+fn format_1_opens_intact() {
+    let lab = Lab::new();
+    let node = open(&lab, FORMAT_1);
     let status = node.status().unwrap();
     // Of the 43 messages, the limit of 32 evicted the first 11. The last 3 are unread.
     assert_eq!((status.messages, status.unread, status.known_messages), (32, 3, 43));

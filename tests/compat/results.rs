@@ -54,8 +54,13 @@ fn folder_with_rejected_inputs_merges() {
 #[test]
 fn mixed_versions_warn_and_each_run_keeps_its_own() {
     let new = env!("CARGO_PKG_VERSION");
-    let releases =
-        [("577b404", "0.1.0"), ("dc9e2ea", "0.1.1"), ("9194e42", "0.1.2"), ("e09dd798", "0.1.3")];
+    let releases = [
+        ("577b404", "0.1.0"),
+        ("dc9e2ea", "0.1.1"),
+        ("9194e42", "0.1.2"),
+        ("e09dd798", "0.1.3"),
+        ("75a20af1", "0.1.4"),
+    ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));
         let read = |name: String| fs::read_to_string(lab.directory().join(name)).unwrap();

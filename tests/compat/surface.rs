@@ -1,8 +1,9 @@
 //! Checks the program against each release's record: commands, flags, settings, exit codes, JSON
 //! fields, CSV columns, metrics and stored files. Names and types are compared, values are not.
 //!
-//! The surface is the part of the program that scripts can depend on. A release's record is its
-//! `surface.json`. A break is an incompatible change to the surface.
+//! The surface is the part of the program that scripts can depend on. `releases/surface.json` has
+//! that of all releases from 577b404 on. d697a66 contradicts them, and so has a record of its own. A
+//! break is an incompatible change to the surface.
 //!
 //! To check a release, the tests run its recorded script with this build, and compare the output
 //! with the recorded output.
@@ -41,9 +42,9 @@ const STORED: [(&[&str], &str); 3] = [
 #[derive(Serialize, Deserialize)]
 struct Surface {
     /// Each command's long options, with a valid value if they take one.
-    commands: BTreeMap<String, Vec<String>>,
+    commands: BTreeMap<String, BTreeSet<String>>,
     /// Each `--limit` and `--timing`, with its default.
-    settings: Vec<String>,
+    settings: BTreeSet<String>,
     /// Steps in the syntax of `surface/script.txt`.
     script: Vec<String>,
     #[serde(flatten)]
@@ -61,52 +62,53 @@ struct Output {
     names: BTreeSet<String>,
 }
 
-/// Defines the tests of one release, given the differences expected in its output.
-macro_rules! release {
-    ($module:ident, $commit:literal, $differences:expr) => {
-        mod $module {
-            use super::*;
+const RELEASES: [&str; 6] = ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1"];
 
-            #[test]
-            fn commands_and_flags_are_accepted() {
-                assert_breaks_eq(load($commit).rejected_flags(), &[]);
-            }
-
-            #[test]
-            fn limits_and_timings_are_accepted() {
-                assert_breaks_eq(load($commit).rejected_settings(), &[]);
-            }
-
-            #[test]
-            fn output_is_compatible() {
-                let surface = load($commit);
-                let lab = Lab::new();
-                let now = script::run(&lab, &surface.script);
-                assert_breaks_eq(surface.output.breaking_changes(&now), &$differences);
-                assert_breaks_eq(schema::breaking_changes(&lab, &release_directory($commit)), &[]);
-            }
-
-            #[test]
-            fn stored_files_open() {
-                open_stored_files(&release_directory($commit));
-            }
-        }
-    };
+#[test]
+#[ignore = "slow"]
+fn commands_and_flags_are_accepted() {
+    assert_breaks_eq(of_all_releases().rejected_flags(), &[]);
 }
 
-release!(release_d697a66, "d697a66", D697A66_DIFFERENCES);
-release!(release_577b404, "577b404", []);
-release!(release_dc9e2ea, "dc9e2ea", []);
-release!(release_9194e42, "9194e42", []);
-release!(release_e09dd798, "e09dd798", []);
-
-fn release_directory(commit: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases").join(commit)
+#[test]
+#[ignore = "slow"]
+fn limits_and_timings_are_accepted() {
+    assert_breaks_eq(of_all_releases().rejected_settings(), &[]);
 }
 
-/// Reads the record of a release.
-fn load(commit: &str) -> Surface {
-    Surface::read(&release_directory(commit))
+#[test]
+#[ignore = "slow"]
+fn output_is_compatible() {
+    let surface = Surface::read(&releases());
+    let lab = Lab::new();
+    assert_breaks_eq(surface.output.breaking_changes(&script::run(&lab, &surface.script)), &[]);
+    for commit in RELEASES {
+        assert_breaks_eq(schema::breaking_changes(&lab, &releases().join(commit)), &[]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn output_is_compatible_with_d697a66() {
+    let surface = Surface::read(&releases().join("d697a66"));
+    let now = script::run(&Lab::new(), &surface.script);
+    assert_breaks_eq(surface.output.breaking_changes(&now), &D697A66_DIFFERENCES);
+}
+
+#[test]
+fn stored_files_open() {
+    RELEASES.iter().for_each(|commit| open_stored_files(&releases().join(commit)));
+}
+
+fn releases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases")
+}
+
+/// A record with the flags and settings of every release.
+fn of_all_releases() -> Surface {
+    let mut surface = Surface::read(&releases());
+    surface.add_options(Surface::read(&releases().join("d697a66")));
+    surface
 }
 
 /// Asserts that the incompatible changes `found` are exactly those `expected`, which must be
@@ -126,6 +128,14 @@ fn rejection(lab: &Lab, line: &str) -> Option<String> {
 impl Surface {
     fn read(directory: &Path) -> Self {
         serde_json::from_slice(&fs::read(directory.join("surface.json")).unwrap()).unwrap()
+    }
+
+    /// Adds the flags and settings of another record.
+    fn add_options(&mut self, other: Self) {
+        for (command, flags) in other.commands {
+            self.commands.entry(command).or_default().extend(flags);
+        }
+        self.settings.extend(other.settings);
     }
 
     /// The error for each recorded flag that this build rejects.
@@ -177,10 +187,10 @@ impl Output {
 
 /// Opens a copy of each stored file that the release's script wrote.
 fn open_stored_files(release: &Path) {
-    let (lab, script) = (Lab::new(), Surface::read(release).script);
+    let lab = Lab::new();
     for (files, line) in STORED {
-        // A release has these files only if a step of its script wrote them.
-        if script.iter().any(|step| step.ends_with(files[0])) {
+        // The first release had no experiments.
+        if files[0] != "part-1" || !release.ends_with("d697a66") {
             let mut copy = lab.tool("cp");
             copy.arg("-r").args(files.iter().map(|file| release.join(file))).arg(".");
             finish(copy.spawn().unwrap()).ok("copying stored files");

@@ -3,11 +3,13 @@
 //! The surface is the part of the program that scripts can depend on. Commands, flags and settings
 //! are read from the help, and everything else from the output of `script.txt`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs};
 
-use super::{Output, STORED, Surface, load, open_stored_files, release_directory, schema, script};
+use super::{
+    Output, STORED, Surface, assert_breaks_eq, open_stored_files, releases, schema, script,
+};
 use crate::harness::{Lab, finish};
 
 /// A flag is recorded with the first of these values that it accepts.
@@ -19,21 +21,21 @@ const VALUES: &str = "1 4 info 1s 1% 1.1 1/2 2-3 flood on auto dot fixed everybo
 /// all runs share is recorded.
 const RUNS: usize = 3;
 
-/// Records into `releases/$GOSSIP_RECORD_RELEASE`, or else into a temporary directory.
+/// Records `$GOSSIP_RECORD_RELEASE` in `releases`, or else in a temporary directory.
 #[test]
 fn this_build_can_be_recorded() {
     let lab = Lab::new();
     // Outside a release, two runs are enough to test that runs are compared.
     let (directory, runs) = match env::var("GOSSIP_RECORD_RELEASE") {
-        Ok(commit) => (release_directory(&commit), RUNS),
+        Ok(commit) => (releases().join(commit), RUNS),
         Err(_) => (lab.directory().join("record"), 2),
     };
     fs::create_dir(&directory).expect("a release is recorded only once");
-    record(&lab, &directory, runs);
+    let new = record(&lab, &directory, runs);
 
     open_stored_files(&directory);
     // Commands and flags are parsed from the help. Check that its layout can still be parsed.
-    let (new, old) = (Surface::read(&directory), load("577b404"));
+    let old = Surface::read(&releases());
     for command in old.commands.keys() {
         assert!(new.commands[command].iter().any(|flag| flag == "--help"), "{command}");
     }
@@ -43,10 +45,29 @@ fn this_build_can_be_recorded() {
     for setting in ["--limit paths-max=", "--timing suspect-after="] {
         assert!(new.settings.iter().any(|found| found.starts_with(setting)), "{setting}");
     }
+    let json = serde_json::to_string_pretty(&merge(old, new)).unwrap();
+    fs::write(directory.with_file_name("surface.json"), json + "\n").unwrap();
 }
 
-/// Runs the script `runs` times, and writes `surface.json` and the stored files to `directory`.
-fn record(lab: &Lab, directory: &Path, runs: usize) {
+/// Adds a new release's surface to that of all earlier ones.
+fn merge(mut all: Surface, mut new: Surface) -> Surface {
+    let removed = all.script.iter().filter(|step| !new.script.contains(step));
+    assert_breaks_eq(removed.cloned().collect(), &[]);
+    all.script = std::mem::take(&mut new.script);
+    let Output { exits, fields, names } = std::mem::take(&mut new.output);
+    for (step, code) in exits {
+        all.output.exits.entry(step).or_insert(code);
+    }
+    for (source, fields) in fields {
+        all.output.fields.entry(source).or_default().extend(fields);
+    }
+    all.output.names.extend(names);
+    all.add_options(new);
+    all
+}
+
+/// Runs the script `runs` times, and writes the stored files to `directory`.
+fn record(lab: &Lab, directory: &Path, runs: usize) -> Surface {
     let is_step = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let script: Vec<_> =
         include_str!("script.txt").lines().filter(is_step).map(str::to_owned).collect();
@@ -61,14 +82,12 @@ fn record(lab: &Lab, directory: &Path, runs: usize) {
     // lines a meaning. The exception is the step that is meant to stay invalid.
     output.exits.retain(|step, code| *code != 2 || step.contains("--no-such-option"));
 
-    let surface = Surface { commands: commands(lab), settings: settings(lab), script, output };
-    let json = serde_json::to_string_pretty(&surface).unwrap();
-    fs::write(directory.join("surface.json"), json + "\n").unwrap();
     schema::record(lab, directory);
     for (files, _) in STORED {
         let copy = lab.tool("cp").arg("-r").args(files).arg(directory).spawn().unwrap();
         finish(copy).ok("copying stored files");
     }
+    Surface { commands: commands(lab), settings: settings(lab), script, output }
 }
 
 /// Keeps only the names and fields that `other` has too.
@@ -90,7 +109,7 @@ fn table_row(line: &str) -> Option<(&str, &str)> {
 }
 
 /// Maps each command in the help to its flags.
-fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
+fn commands(lab: &Lab) -> BTreeMap<String, BTreeSet<String>> {
     let help = lab.ok("--help");
     let names =
         help.lines().filter_map(table_row).map(|(name, _)| name).filter(|name| *name != "help");
@@ -100,7 +119,7 @@ fn commands(lab: &Lab) -> BTreeMap<String, Vec<String>> {
 
 /// Lists a command's flags. `values` caches the value that each flag accepted in an earlier
 /// command, which is tried first.
-fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<String> {
+fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> BTreeSet<String> {
     let parse_flag = |line: &str| {
         let (indent, rest) = line.split_once("--")?;
         // Skip lines that merely mention a flag. On the flag's own line, `--name` follows either an
@@ -125,8 +144,8 @@ fn flags(lab: &Lab, command: &str, values: &mut BTreeMap<String, &str>) -> Vec<S
 }
 
 /// Lists each limit and timing with its default, as in `--limit NAME=VALUE`.
-fn settings(lab: &Lab) -> Vec<String> {
-    let (mut found, mut section_flag) = (Vec::new(), None);
+fn settings(lab: &Lab) -> BTreeSet<String> {
+    let (mut found, mut section_flag) = (BTreeSet::new(), None);
     for line in lab.ok("help limits").lines() {
         // A heading such as `(--limit NAME=VALUE)` says which flag the rows below it belong to.
         let is_heading = |flag: &&str| line.contains(&format!("({flag} NAME"));
@@ -134,7 +153,7 @@ fn settings(lab: &Lab) -> Vec<String> {
         if let (Some(flag), Some((name, rest))) = (section_flag, table_row(line))
             && rest.starts_with(char::is_numeric)
         {
-            found.push(format!("{flag} {name}={}", rest.split(' ').next().unwrap()));
+            found.insert(format!("{flag} {name}={}", rest.split(' ').next().unwrap()));
         }
     }
     found
