@@ -218,8 +218,6 @@ pub struct Simulation {
     last_difference_at: Option<u64>,
     /// When a node last received a copy of a message.
     last_arrival_at: Option<u64>,
-    /// When a running node last raised its incarnation.
-    last_raise_at: Option<u64>,
     /// The number of datagrams that full queues have dropped.
     queue_drops: u64,
     /// The fault rules that nodes apply to outgoing datagrams.
@@ -307,7 +305,6 @@ impl Simulation {
             last_activity_at: 0,
             last_difference_at: None,
             last_arrival_at: None,
-            last_raise_at: None,
             queue_drops: 0,
             node_faults: Vec::new(),
             exited_counters: Counters::default(),
@@ -480,9 +477,6 @@ impl Simulation {
             log_event(trace, *time, || format!("{} {event:?}", members[index].id));
             checker.on_event(*time, (members, index), event);
             self.detections.on_event(*time, members, &members[index], event);
-            if matches!(event, protocol::Event::IncarnationRaised { .. }) {
-                self.last_raise_at = Some(*time);
-            }
             // Like a real process, the node exits if another node already uses its number.
             if matches!(event, protocol::Event::NumberTaken { .. }) {
                 ended = Some(Life::Crashed);

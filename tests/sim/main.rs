@@ -25,6 +25,7 @@ mod encryption;
 mod flood;
 mod harness;
 mod hazards;
+mod idle;
 mod liveness;
 mod members;
 mod overlay;
@@ -115,15 +116,6 @@ fn random_faults_with_every_strategy() {
 #[test]
 fn random_faults_with_tutorial_strategy() {
     gossip::hostile::check(plan::strategy_named("hush"), SEEDS.take(10)).unwrap();
-}
-
-/// A pull strategy with a round of 5 ms exceeds the bound on idle traffic, which the checks must
-/// report.
-#[test]
-fn never_idle_strategy_is_rejected() {
-    let error = gossip::hostile::check("mongering:mode=pull,round=5ms".parse().unwrap(), 1..2);
-    let error = error.unwrap_err().to_string();
-    assert!(error.contains("seed 1") && error.contains("datagrams"), "{error}");
 }
 
 #[test]

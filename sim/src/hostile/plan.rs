@@ -50,8 +50,12 @@ const LOADED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const STEADY_FOR: Duration = Duration::from_secs(5);
 /// How often the conditions are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The most datagrams a second that each end of a link sends in a network at rest.
-const IDLE_DATAGRAMS_PER_END: f64 = 1.0;
+/// How long idle traffic is measured. One-off work, such as a last search, then hardly counts.
+const IDLE_FOR: Duration = Duration::from_secs(60);
+/// The usual datagrams a second at rest: heartbeats from each end of a link, and each node's
+/// shuffles (exchanges of peer addresses) and polls.
+const IDLE_RATE_PER_END: f64 = 0.8;
+const IDLE_RATE_PER_NODE: f64 = 0.6;
 
 /// A scenario: a network, and the faults and messages scheduled in it.
 #[derive(Clone, Debug)]
@@ -180,7 +184,7 @@ impl Plan {
         simulation.allowances.grant(Allowance::SlowPath, is_slow && self.hosts.is_some());
         let rest_after =
             everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
-        self.check_idle(simulation, allowance)?;
+        self.check_idle(simulation)?;
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
         if simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
@@ -289,78 +293,27 @@ impl Plan {
         }
     }
 
-    /// Checks the idle traffic. A node may still learn of a lost message from a shuffle partner, so a
-    /// busy period is measured again if a gap ends it.
-    fn check_idle(
-        &self,
-        simulation: &mut Simulation,
-        allowance: Duration,
-    ) -> Result<(), Box<dyn Error>> {
-        let gaps = |s: &Simulation| -> u64 {
-            let nodes = s.living().into_iter().filter_map(|node| s.node(node));
-            nodes.map(|node| node.delivery_status().gaps).sum()
-        };
-        let deadline = simulation.elapsed() + QUIESCENCE_TIMEOUT + allowance;
-        loop {
-            let before = gaps(simulation);
-            let datagrams = Self::datagrams_at_rest(simulation)?;
-            let Err(error) = self.check_quiet(simulation, datagrams) else { return Ok(()) };
-            let gap = simulation
-                .run_until(simulation.search_time_max(), CHECK_INTERVAL, |s| gaps(s) > before)?;
-            let was_searching = gap.is_some() && simulation.elapsed() < deadline;
-            if !simulation.allowances.grant(Allowance::SearchBeforeGap, was_searching) {
-                return Err(error.into());
-            }
-        }
-    }
-
-    /// Returns the number of datagrams sent in the first period of `QUIET_FOR` that is really idle.
-    ///
-    /// A network at rest can still be busy for legitimate reasons. A period is skipped if:
-    ///
-    /// - A message is delivered. With low retention limits, a node that exchanges peer addresses
-    ///   with a distant node may get messages from it that all its neighbours have evicted.
-    /// - A peer is declared dead. A neighbour that was being waited for may never answer.
-    /// - A node raises its incarnation, in this period or the preceding one. That happens whenever
-    ///   it first meets a peer that knows a later incarnation. It then renews all its sessions,
-    ///   which takes several round trips.
-    fn datagrams_at_rest(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        let activity = |it: &Simulation| (it.counters().delivered, it.counters().peers_dead);
-        for _ in 0..QUIESCENCE_TIMEOUT.as_secs() / QUIET_FOR.as_secs() {
-            let activity_before = activity(simulation);
-            let datagrams_before = simulation.traffic().datagrams;
-            simulation.run_for(QUIET_FOR)?;
-            let is_renewing_sessions = simulation.has_raised_incarnation_within(QUIET_FOR * 2);
-            if activity(simulation) == activity_before && !is_renewing_sessions {
-                return Ok(simulation.traffic().datagrams - datagrams_before);
-            }
-        }
-        Err("at rest, and deliveries, deaths of peers or raised incarnations continue".into())
-    }
-
-    /// Checks that the `datagrams` sent in `QUIET_FOR` are only idle traffic: heartbeats from each
-    /// end of a link, four datagrams per shuffle (an exchange of peer addresses), and probes of
-    /// dead peers.
-    fn check_quiet(&self, simulation: &Simulation, datagrams: u64) -> Result<(), String> {
+    /// Checks that a network at rest sends at most twice its usual traffic.
+    fn check_idle(&self, simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
+        let before = simulation.traffic().datagrams;
+        simulation.run_for(IDLE_FOR)?;
+        let rate = (simulation.traffic().datagrams - before) as f64 / IDLE_FOR.as_secs_f64();
         let living = simulation.living();
         let link_ends: usize = living.iter().map(|node| simulation.links(*node)).sum();
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
         let poll_rate = if self.options.spreading.strategy.calls_at_rest() { 20.0 } else { 0.0 };
-        // Each node shuffles every seven seconds on average, on either side of the exchange, and a
-        // node without neighbours asks for a link every second.
-        let shuffle_and_link_rate = 1.5;
-        let node_rate = living.len() as f64 * (shuffle_and_link_rate + poll_rate);
         // A heartbeat is sent together with the name of the node's connected component and a
         // summary of its messages. The three take a datagram each if they do not fit into one.
         let is_packed = self.options.limits.packed_datagram_bytes_max >= 128;
         let datagrams_per_heartbeat = if is_packed { 1.0 } else { 3.0 };
-        let limit =
-            (link_ends as f64 * IDLE_DATAGRAMS_PER_END + node_rate) * datagrams_per_heartbeat;
-        let rate = datagrams as f64 / QUIET_FOR.as_secs_f64();
+        let nodes = living.len() as f64;
+        let usual = link_ends as f64 * IDLE_RATE_PER_END + nodes * IDLE_RATE_PER_NODE;
+        let limit = (2.0 * usual + nodes * poll_rate) * datagrams_per_heartbeat;
         if rate > limit {
             return Err(format!(
                 "at rest with {rate:.1} datagrams a second, of {limit:.1} at most"
-            ));
+            )
+            .into());
         }
         Ok(())
     }

@@ -86,8 +86,6 @@ allowances! {
     ///
     /// protocol.md: "The node has no live neighbour | Up to 60 more gap timeouts".
     ExtendedWait,
-    /// protocol.md, of a missing message: the node "searches for it, up to 16 times per gap timeout".
-    SearchBeforeGap,
     /// protocol.md: "A slow peer reads from its neighbours' stores at its own pace and delays
     /// nobody, until it lags by a quarter of their retention."
     SlowPeer,
@@ -165,11 +163,6 @@ impl Simulation {
         let rtt = self.checker.observed.transit_max * 2 + Duration::from_millis(25);
         let pauses = if self.checker.is_flood { Duration::ZERO } else { self.pauses_max };
         options.gap_timeout.max(rtt * 8) + pauses
-    }
-
-    /// The bound of [`Allowance::SearchBeforeGap`].
-    pub(crate) fn search_time_max(&self) -> Duration {
-        self.gap_timeout_max(&self.node_options) * GAP_TIMEOUTS
     }
 
     /// Whether a member may report a gap for a message that it can get.

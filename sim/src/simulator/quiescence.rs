@@ -28,11 +28,6 @@ impl Simulation {
             .or_else(|| self.inaccurate_table())
     }
 
-    /// Whether a node raised its incarnation less than `time` ago.
-    pub(crate) fn has_raised_incarnation_within(&self, time: Duration) -> bool {
-        self.last_raise_at.is_some_and(|at| Duration::from_nanos(self.at - at) < time)
-    }
-
     /// Describes the first node that has only part of a message. Even if no peer can supply the
     /// rest, the node must eventually abandon the message.
     fn incomplete_message(&self) -> Option<String> {
