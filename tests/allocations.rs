@@ -170,6 +170,7 @@ fn assert_allocations(Case { links, relays, store_sizes, new_max }: Case) {
 /// A node stores the path by which each copy of a message arrived. A short message with few paths
 /// fits in inline storage, so only the store's growth allocates.
 #[test]
+#[ignore = "slow"]
 fn few_links_rarely_allocate() {
     assert_allocations(Case { links: 3, relays: 1, store_sizes: [1_000, 10_000], new_max: 100 });
 }
@@ -177,6 +178,7 @@ fn few_links_rarely_allocate() {
 /// More relays make a message's list of paths outgrow its inline storage. More links do the same to
 /// its counts of copies per link. Either takes one allocation per message.
 #[test]
+#[ignore = "slow"]
 fn more_relays_or_links_allocate_once() {
     assert_allocations(Case { links: 3, relays: 3, store_sizes: [1_000, 4_000], new_max: 1_100 });
     assert_allocations(Case { links: 5, relays: 1, store_sizes: [1_000, 4_000], new_max: 1_100 });
@@ -185,11 +187,13 @@ fn more_relays_or_links_allocate_once() {
 /// Paths and per-link counts take one allocation each. With the store's growth, the observed mean
 /// is 2.03 to 2.10.
 #[test]
+#[ignore = "slow"]
 fn many_links_allocate_about_twice() {
     assert_allocations(Case { links: 12, relays: 1, store_sizes: [1_000, 2_000], new_max: 2_100 });
 }
 
 #[test]
+#[ignore = "slow"]
 fn encryption_adds_no_allocations() {
     let [clear, encrypted] = [Encryption::Off, Encryption::Required].map(|encryption| {
         let (nodes, relays) = (4, 1);

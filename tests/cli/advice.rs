@@ -50,7 +50,7 @@ fn no_chmod_advice_for_devices() {
 
 /// In a new network namespace, the loopback interface is down.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn reports_loopback_interface_down() {
     let lab = Lab::new();
     let start = format!("start-network -n 2 --ports-origin {}", lab.ports_origin());
@@ -61,7 +61,7 @@ fn reports_loopback_interface_down() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn reports_inotify_limit() {
     let lab = Lab::new();
     lab.start("circular -n 2");

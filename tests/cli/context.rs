@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::harness::{Lab, finish, namespace};
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn busy_default_ports_are_skipped() {
     // The default ports are shared by all tests, so use a private network namespace.
     namespace::inside(|| {

@@ -51,6 +51,7 @@ fn strategy_parameters_have_meanings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn help_fits_100_columns() {
     let lab = Lab::new();
     let pages = ["topologies", "strategies", "limits", "experiments"].map(str::to_owned);

@@ -160,6 +160,7 @@ fn session(lab: &Lab) -> Vec<Printed> {
 }
 
 #[test]
+#[ignore = "needs jsonschema"]
 fn every_command_matches_its_schema() {
     let (lab, schema) = (Lab::new(), json_schema());
     let (printed, documents) = (session(&lab), schema["anyOf"].as_array().unwrap());

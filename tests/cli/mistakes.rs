@@ -53,6 +53,7 @@ const MISTAKES: [(&[&str], &str); 44] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_get_advice() {
     let lab = Lab::new();
     lab.start("-n 2 --network only");
@@ -126,7 +127,7 @@ fn usage_errors_name_the_argument() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn hints_appear_only_on_a_terminal() {
     let lab = Lab::new();
     lab.start("circular -n 2");

@@ -71,6 +71,7 @@ const PICTURES: [(&str, &[u8]); 8] = [
 ];
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn extension_selects_the_format() {
     let lab = Lab::new();
     lab.start("circular -n 3 --plot first.PDF");
@@ -100,7 +101,7 @@ fn closed_plot_pipe_leaves_network_running() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn full_disk_leaves_no_partial_file() {
     let lab = Lab::new();
     lab.start("circular -n 6");
@@ -128,7 +129,7 @@ fn full_disk_leaves_no_partial_file() {
 /// because it cannot remove their record. Exit codes 3 to 5 identify a command that wrongly
 /// succeeded.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn stops_network_with_read_only_state() {
     let lab = Lab::new();
     lab.start("circular -n 3");

@@ -21,7 +21,7 @@ fn assert_units_start(directory: &Path, program: &str) {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and dpkg"]
 fn packages_install_run_and_uninstall() {
     let lab = Lab::new();
     let run = |words: &str| {

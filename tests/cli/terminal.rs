@@ -14,7 +14,7 @@ fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn help_fits_40_and_80_columns() {
     let lab = Lab::new();
     // The empty topic, `''`, gives the top-level help.
@@ -32,7 +32,7 @@ fn help_fits_40_and_80_columns() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn results_fit_40_columns() {
     let lab = Lab::new();
     lab.start("-n 8");
@@ -52,7 +52,7 @@ fn results_fit_40_columns() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn paths_are_shortened_only_for_a_terminal() {
     let lab = Lab::new();
     lab.start("line -n 10 --overlay fixed");

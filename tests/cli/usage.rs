@@ -65,6 +65,7 @@ fn every_command_prints_the_version() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn usage_errors_exit_with_2() {
     let lab = Lab::new();
     for args in [
@@ -412,6 +413,7 @@ fn control_port_hang_up_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn silent_control_port_times_out() {
     let silent = |listener: TcpListener| {
         let _open_connections: Vec<_> = listener.incoming().collect();

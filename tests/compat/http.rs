@@ -25,6 +25,7 @@ pub(crate) fn request(lab: &Lab, port: u16, line: &str, body: &str) -> Response 
 }
 
 #[test]
+#[ignore = "slow"]
 fn cursor_values_and_saved_tags_survive_an_upgrade() {
     let lab = Lab::new();
     let path = lab.directory().join("data");

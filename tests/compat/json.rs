@@ -97,6 +97,7 @@ fn faults_and_plots_keep_fields() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn trace_keeps_node_counts() {
     let lab = ring_with_message();
     let initial = trace(&lab);

@@ -45,6 +45,7 @@ fn obsolete_settings_only_warn() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn pictures_accept_any_extension() {
     let lab = Lab::new();
     lab.start("circular -n 3 --plot start.txt");

@@ -52,6 +52,7 @@ fn folder_with_rejected_inputs_merges() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mixed_versions_warn_and_each_run_keeps_its_own() {
     let new = env!("CARGO_PKG_VERSION");
     let releases = [

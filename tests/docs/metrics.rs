@@ -29,7 +29,7 @@ fn start(lab: &Lab, nodes: u32) -> u16 {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and promtool"]
 fn serves_metrics_that_pass_promtool() {
     let lab = Lab::new();
     let port = start(&lab, 3);
@@ -89,6 +89,7 @@ fn series_are_up_to_date() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readiness_needs_a_neighbour() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

@@ -5,7 +5,7 @@ use crate::harness::{Lab, finish, namespace, path_to_program};
 const RECIPES: &str = include_str!("../../docs/learn/recipes.md");
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces and jq"]
 fn every_recipe_works() {
     // The recipes use the default ports, so they need their own network namespace.
     namespace::inside(|| {

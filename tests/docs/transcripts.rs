@@ -284,6 +284,7 @@ fn readme_transcripts() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn tour_transcripts() {
     check_transcripts("docs/learn/tour.md", 40);
 }
@@ -299,6 +300,7 @@ fn topologies_transcripts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulator_transcripts() {
     check_transcripts("docs/study/simulator.md", 4);
 }
@@ -309,21 +311,25 @@ fn workloads_transcripts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn experiments_transcripts() {
     check_transcripts("docs/study/experiments.md", 6);
 }
 
 #[test]
+#[ignore = "slow"]
 fn aggregation_transcripts() {
     check_transcripts("docs/study/aggregation.md", 6);
 }
 
 #[test]
+#[ignore = "slow"]
 fn exercises_transcripts() {
     check_transcripts("docs/learn/exercises.md", 22);
 }
 
 #[test]
+#[ignore = "slow"]
 fn custom_strategy_transcripts() {
     check_transcripts("docs/study/custom-strategy.md", 6);
 }

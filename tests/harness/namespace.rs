@@ -41,7 +41,12 @@ pub(crate) fn inside(body: impl FnOnce()) {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--net", "--pid", "--mount", "--fork", "--kill-child", "--mount-proc"]);
-    unshare.arg(std::env::current_exe().unwrap()).args(["--exact", name, "--nocapture"]);
+    unshare.arg(std::env::current_exe().unwrap()).args([
+        "--exact",
+        name,
+        "--include-ignored",
+        "--nocapture",
+    ]);
     let status = unshare.env(INSIDE, &marker_file).status();
     let status = status.unwrap_or_else(|error| panic!("cannot run `unshare`: {error}. {HELP}"));
     // The inner run also succeeds if it matches no test, so check that the body completed.

@@ -12,6 +12,7 @@ fn datagrams(lab: &Lab, node: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn batches_share_datagrams_and_flush() {
     let lab = Lab::new();
     // `GOSSIP_BATCH` is the environment variable for `--batch`.

@@ -213,6 +213,7 @@ fn every_command_sees_all_five_members() {
 /// Both other members are paused. The first node has its own message, but must not take that for
 /// success: every command must fail, and name a member that did not answer.
 #[test]
+#[ignore = "slow"]
 fn isolated_node_reports_failure() {
     let hosts = cluster(&NAMES[..3]);
     hosts[1..].iter().for_each(|host| host.signal(Signal::STOP));
@@ -254,6 +255,7 @@ fn unjoined_node_has_partial_view() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_paused_and_killed_members() {
     let hosts = cluster(&NAMES);
     let lab = &hosts[0].lab;
@@ -302,6 +304,7 @@ fn reports_paused_and_killed_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_member_counts_as_not_reached() {
     let hosts = cluster(&NAMES[..3]);
     let lab = &hosts[0].lab;
@@ -340,6 +343,7 @@ fn dead_member_counts_as_not_reached() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn names_select_local_nodes() {
     // The second node's name, `gossip-node-7`, is also a valid way to write the first node's
     // number. The number takes precedence. Two nodes share a name, and the last name has a control

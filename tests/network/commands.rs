@@ -81,6 +81,7 @@ fn usage_error(lab: &Lab, args: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ring_survives_churn() {
     let lab = Lab::new();
     lab.start("circular -n 5");
@@ -276,6 +277,7 @@ fn rewiring_loses_no_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn strategy_change_loses_no_message() {
     let lab = Lab::new();
     lab.start("random 3 -n 8");
@@ -341,6 +343,7 @@ fn impossible_links_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_peers_by_depth() {
     let lab = Lab::new();
     lab.start("circular -n 6");
@@ -507,6 +510,7 @@ fn rejects_invalid_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn enforces_control_connection_limit() {
     let lab = Lab::new();
     lab.start("circular -n 1 --limit control-connections-max=1");

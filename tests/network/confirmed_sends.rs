@@ -11,6 +11,7 @@ use crate::follow::{Background, parse, send_numbers};
 use crate::harness::{Lab, finish};
 
 #[test]
+#[ignore = "slow"]
 fn waits_for_distant_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 6");
@@ -50,6 +51,7 @@ fn reports_too_few_replicas() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn remove_node_reports_lost_messages() {
     let lab = Lab::new();
     lab.start("circular -n 3");

@@ -243,6 +243,7 @@ fn reports_agree_on_healthy_network() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_agree_with_failed_and_late_nodes() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");
@@ -258,6 +259,7 @@ fn reports_agree_with_failed_and_late_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_agree_after_healed_partition() {
     let lab = Lab::new();
     lab.start("circular -n 12");
@@ -269,6 +271,7 @@ fn reports_agree_after_healed_partition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_agree_on_lossy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");

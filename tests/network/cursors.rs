@@ -100,6 +100,7 @@ fn cursor_keeps_from_now_start_time_until_reboot() {
 
 /// Each start of node 2 is a new sender, and node 1 remembers at most 32.
 #[test]
+#[ignore = "slow"]
 fn unnamed_gap_is_marked_and_leaves_a_usable_cursor() {
     let lab = Lab::new();
     lab.start("line -n 2 --limit messages-max=32 --limit id-ranges-max=2");

@@ -111,7 +111,7 @@ fn rejects_unsendable_files_early() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn output_protects_files_and_terminals() {
     let lab = Lab::new();
     lab.start("circular -n 2");

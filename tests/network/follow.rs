@@ -127,6 +127,7 @@ fn filters_topics_and_preserves_bytes() {
 
 /// Nothing reads the follower's stdout until the whole burst has been sent.
 #[test]
+#[ignore = "slow"]
 fn stalled_consumer_gets_whole_burst() {
     let lab = Lab::new();
     lab.start("circular -n 2");
@@ -194,6 +195,7 @@ fn replays_in_causal_order() {
 /// During a partition, node 1 sends more messages than it retains. `--slow-peers skip` lets it
 /// evict messages that node 2 lacks. After healing, node 2 must report those as one gap.
 #[test]
+#[ignore = "slow"]
 fn reports_gap_after_partition() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

@@ -36,7 +36,7 @@ fn later_nodes_inherit_encryption() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn reloads_key_file() {
     // Nodes started with `--join` listen on all addresses, so the test needs its own namespace.
     crate::harness::namespace::inside(|| {

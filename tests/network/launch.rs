@@ -142,7 +142,7 @@ fn interrupted_start_leaves_nothing() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and script"]
 fn nodes_outlive_their_terminal() {
     let lab = Lab::new();
     let words = ["start-network", "circular", "-n", "3", "--ports-origin"];
@@ -351,6 +351,7 @@ fn dual_stack_hub_shares_usable_addresses() {
 
 /// Starts within the same second must not share an incarnation, or message ids would repeat.
 #[test]
+#[ignore = "slow"]
 fn rapid_restarts_lose_no_message() {
     const STARTS: usize = 100;
     let lab = Lab::new();

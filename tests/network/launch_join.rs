@@ -65,7 +65,7 @@ fn assert_named(members: &[MemberInfo], first: u32, ordinal: u32) {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn two_rings_form_one_cluster() {
     namespace::inside(|| {
         let (first_lab, second_lab) = (Lab::new(), Lab::new());
@@ -94,7 +94,7 @@ fn two_rings_form_one_cluster() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn later_nodes_join_too() {
     namespace::inside(|| {
         let (first_lab, second_lab) = (Lab::new(), Lab::new());
@@ -120,7 +120,7 @@ fn later_nodes_join_too() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn validates_stored_join_settings() {
     namespace::inside(|| {
         let lab = Lab::new();

@@ -18,6 +18,7 @@ fn next_about(lines: &mut Lines, node: u32) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follows_hosts_through_tags_a_crash_and_a_leave() {
     // Node 1 is the seed, through which `db` (node 2) and `web` (node 3) join. Each has its own
     // lab, in which `local` names that node.
@@ -108,6 +109,7 @@ fn follower_ends_at_its_count_or_timeout() {
 
 /// The follower starts while its node is still waiting for the seed.
 #[test]
+#[ignore = "slow"]
 fn marker_and_tag_filter_wait_for_a_new_cluster() {
     let seed_lab = Lab::new();
     seed_lab.ok("new-key my.key");

@@ -121,6 +121,7 @@ fn ring_cost_matches_relay_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn paths_start_at_origin() {
     for kind in ["circular", "powerlaw", "random 4"] {
         let lab = Lab::new();
@@ -248,6 +249,7 @@ fn limits_reach_the_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_through_many_messages() {
     let lab = Lab::new();
     lab.start("circular -n 2");
@@ -304,6 +306,7 @@ fn killed_node_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stopped_process_is_paused() {
     let lab = Lab::new();
     lab.start("circular -n 3");

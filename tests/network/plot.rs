@@ -17,6 +17,7 @@ fn links(reply: &Value, property: &str) -> Vec<(u64, u64)> {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn draws_current_overlay() {
     let lab = Lab::new();
     lab.start("circular -n 8");
@@ -60,6 +61,7 @@ fn draws_current_overlay() {
 /// The infection tree has an arrow to each node from the node that first gave it the message, so 8
 /// nodes have 7 arrows. The text of the message must be escaped.
 #[test]
+#[ignore = "needs Graphviz"]
 fn draws_infection_tree() {
     let lab = Lab::new();
     lab.start("circular -n 8 --plot ring.svg");

@@ -13,7 +13,7 @@ fn connections_opened() -> u64 {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn connections_do_not_grow_with_polls() {
     namespace::inside(|| {
         let (local, cluster) = (Lab::new(), Lab::new());
@@ -55,6 +55,7 @@ fn waits_for_nodes_that_allow_one_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn waits_for_manual_node_that_allows_one_connection() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

@@ -25,6 +25,7 @@ fn next_event(lines: &mut Lines) -> String {
 
 /// Retained values outlive both their sender and the eviction of ordinary messages.
 #[test]
+#[ignore = "slow"]
 fn new_node_gets_values_that_other_traffic_has_passed() {
     let lab = Lab::new();
     lab.start("circular -n 2 --limit messages-max=100");
@@ -54,6 +55,7 @@ fn new_node_gets_values_that_other_traffic_has_passed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_gets_changes_and_connectivity_across_a_restart() {
     let lab = Lab::new();
     lab.start("circular -n 2");
@@ -106,6 +108,7 @@ fn second_node(lab: &Lab, arguments: &str) -> Background {
 }
 
 #[test]
+#[ignore = "slow"]
 fn value_above_the_limit_is_unknown() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
@@ -132,6 +135,7 @@ fn value_above_the_limit_is_unknown() {
 
 /// Node 2 has room for four topics, and keeps a fifth as the sign that it is full.
 #[test]
+#[ignore = "slow"]
 fn dropped_topics_concern_only_those_without_a_value() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
@@ -147,6 +151,7 @@ fn dropped_topics_concern_only_those_without_a_value() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retained_sends_wait_for_the_cluster() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
@@ -174,6 +179,7 @@ fn retained_sends_wait_for_the_cluster() {
 
 /// The first two sends end their own waits, and the discovery time ends that of the third.
 #[test]
+#[ignore = "slow"]
 fn first_host_sets_values_with_a_warning() {
     for (discovery, timeout) in [("1h", "--timeout 1ms"), ("1h", "--timeout 2001ms"), ("1ms", "")] {
         let lab = Lab::new();
@@ -199,6 +205,7 @@ fn first_host_sets_values_with_a_warning() {
 
 /// Both nodes restart. Of the follower's two values, one is gone and one is unknown.
 #[test]
+#[ignore = "slow"]
 fn follower_clears_only_the_values_that_are_gone() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

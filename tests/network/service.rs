@@ -46,6 +46,7 @@ fn terminate(mut child: Child) -> Option<i32> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_stops_with_blocked_output() {
     let lab = Lab::new();
     let (_reader, full) = full_pipe();
@@ -56,6 +57,7 @@ fn node_stops_with_blocked_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn foreground_network_stops_with_blocked_output() {
     let lab = Lab::new();
     let (_reader, full) = full_pipe();
@@ -111,6 +113,7 @@ fn ignored_signals_stay_ignored() {
 /// Node 1 cannot log the death of node 2, because its log file is over the size limit. It must keep
 /// running, and report the dropped lines once the log is writable again.
 #[test]
+#[ignore = "slow"]
 fn survives_unwritable_log() {
     let lab = Lab::new();
     // A file size limit of 64 blocks simulates a full disk.
@@ -216,7 +219,7 @@ fn bad_configuration_exits_with_2() {
 /// As pid 1 of a container, `start-network --foreground` must collect the exit status of a node
 /// that dies, or the node would remain as a zombie.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn pid_1_reaps_nodes() {
     let lab = Lab::new();
     let mut unshare = lab.tool("unshare");

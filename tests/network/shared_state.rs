@@ -34,7 +34,7 @@ fn in_container(lab: &Lab, script: &str) -> Run {
 /// The host's pids mean nothing in a container. Commands there must report that the network belongs
 /// elsewhere, and must not change its state.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn container_leaves_host_networks_alone() {
     let lab = Lab::new();
     lab.start("circular -n 3");
@@ -91,6 +91,7 @@ fn refuses_symbolic_links() {
 ///
 /// Unless it runs as root, `scripts/test` skips tests with `needs_root` in their name, and says so.
 #[test]
+#[ignore = "needs root"]
 fn needs_root_preserves_file_ownership() {
     assert!(geteuid().is_root(), "this test needs root; pass `--skip needs_root` to leave it out");
     const USER: u32 = 12_345;

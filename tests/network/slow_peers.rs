@@ -18,6 +18,7 @@ const LOW_RETENTION: &str =
     "circular -n 2 --limit retained-bytes-max=3000000 --timing suspect-after=10min";
 
 #[test]
+#[ignore = "slow"]
 fn wait_policy_blocks_senders() {
     let lab = Lab::new();
     lab.start(LOW_RETENTION);
@@ -65,6 +66,7 @@ fn wait_policy_blocks_senders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn skip_policy_blocks_no_sender() {
     let lab = Lab::new();
     let args = format!("start-network {LOW_RETENTION} --ports-origin {}", lab.ports_origin());

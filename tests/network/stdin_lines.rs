@@ -188,6 +188,7 @@ fn ctrl_c_interrupts_blocked_stdout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_unreadable_stdin_and_paused_node() {
     let lab = Lab::new();
     lab.start("circular -n 3");

@@ -117,6 +117,7 @@ fn message_keeps_its_strategy() {
 
 /// The same graph and message must have the same [`Costs`] on processes as in the simulator.
 #[test]
+#[ignore = "slow"]
 fn costs_match_simulator() {
     for kind in [Kind::Circular, Kind::Random { degree: Some(3) }, Kind::POWERLAW] {
         let mut simulation = simulated::started(kind, NODES as u32, 7);
@@ -239,6 +240,7 @@ fn lists_messages_in_requested_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explains_missing_deliveries() {
     let lab = Lab::new();
     lab.start("circular -n 8 --limit messages-max=128");
@@ -273,6 +275,7 @@ fn explains_missing_deliveries() {
 
 /// Faults that begin after a message's last delivery must not change its trace.
 #[test]
+#[ignore = "slow"]
 fn ignores_later_events() {
     let lab = Lab::new();
     lab.start("circular -n 8");
@@ -335,6 +338,7 @@ fn ignores_later_events() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_untraceable_messages() {
     let lab = Lab::new();
     assert!(lab.fails("trace-message last").contains("no network default is running"));

@@ -74,6 +74,7 @@ impl Watcher {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_events_of_all_nodes() {
     let lab = Lab::new();
     lab.start("circular -n 4");
@@ -117,6 +118,7 @@ fn reports_events_of_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ends_at_count_or_network_stop() {
     let lab = Lab::new();
     lab.start("circular -n 3");
@@ -167,6 +169,7 @@ fn prints_one_line_per_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_command_events() {
     let lab = Lab::new();
     lab.start("circular -n 4");
@@ -194,6 +197,7 @@ fn reports_command_events() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn filters_by_node_and_message() {
     let lab = Lab::new();
     lab.start("circular -n 4");
@@ -217,6 +221,7 @@ const TEXT_BYTES: usize = 50_000;
 /// Two watchers stop reading: a direct subscription to node 2, and a suspended `watch-network`. The
 /// nodes must keep delivering, and both watchers must learn that they lost events.
 #[test]
+#[ignore = "slow"]
 fn stalled_watcher_reports_lost_events() {
     let lab = Lab::new();
     lab.start("circular -n 2");

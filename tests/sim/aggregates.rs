@@ -86,6 +86,7 @@ fn assert_mass_conserved(all: &[Mass], nodes: u32, seed: u64) {
 /// If any node can contact any other, each round multiplies the variance by 1/(2√e) = 0.303 for
 /// push-pull (Jelasity et al. 2005), and by 1/2 − 1/2n for push-sum (Kempe et al. 2003).
 #[test]
+#[ignore = "slow"]
 fn variance_decays_as_published() {
     for (mixing, expected_ratio) in [(Mixing::PushPull, 0.303), (Mixing::PushSum, 0.495)] {
         let mut ratios = Vec::new();
@@ -120,6 +121,7 @@ fn runs() -> impl Iterator<Item = (Mixing, u64)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mass_survives_loss_and_duplication() {
     let effect = Effect { loss: 0.3, duplicate: 0.3, reorder: 0.2, ..Effect::default() };
     for (mixing, seed) in runs() {
@@ -152,6 +154,7 @@ fn mass_survives_a_pause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_lose_only_their_own_mass() {
     for (mixing, seed) in runs() {
         let mut simulation =
@@ -180,6 +183,7 @@ fn crashes_lose_only_their_own_mass() {
 
 /// In every round, every leaf starts an exchange with the hub.
 #[test]
+#[ignore = "slow"]
 fn star_hub_answers_every_exchange() {
     let mut options = Options::new(&graph(Kind::Star, 300, 1), 1);
     options.limits = Limits { neighbours_max: 300, ..Limits::default() }.into();
@@ -193,6 +197,7 @@ fn star_hub_answers_every_exchange() {
 
 /// The expected results are those of the values 1 to 60.
 #[test]
+#[ignore = "slow"]
 fn every_aggregate_converges() {
     for (aggregate, expected) in [
         (Aggregate::Average, 30.5),

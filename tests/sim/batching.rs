@@ -28,6 +28,7 @@ fn run(experiment: &Experiment, workload: &Workload, Size { degree, nodes }: Siz
 /// median delivery time below 400 ms and a maximum below 600 ms. Only batching also keeps the cost
 /// below 40 datagrams per message.
 #[test]
+#[ignore = "slow"]
 fn gossip_glomers_bounds_need_batching() {
     for (batch_ms, seed) in [(145, 1), (145, 2), (0, 1)] {
         let experiment = Experiment {
@@ -55,6 +56,7 @@ fn gossip_glomers_bounds_need_batching() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idontwant_and_fetching_save_duplicates() {
     // `large` selects how the mesh strategy sends large payloads: `push` always sends them,
     // `idontwant` adds that signal, and `auto` announces payloads of this size for nodes to fetch.

@@ -111,6 +111,7 @@ fn mass_joins_and_restarts(rng_seed: u64) -> Result<(), Box<dyn Error>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn holds_under_mass_joins_and_restarts() {
     let rng_seeds = super::seed_from_env().map_or(super::SEEDS, |it| it..it + 1);
     let failures: Vec<String> = rng_seeds.filter_map(|it| run(it).err()).collect();
@@ -120,6 +121,7 @@ fn holds_under_mass_joins_and_restarts() {
 /// The survivors must not spend their poll on the seed that has just crashed. The RNG seeds vary
 /// the order and phase of their polls.
 #[test]
+#[ignore = "slow"]
 fn restarted_seed_is_found_while_another_is_silent() {
     for rng_seed in 0..30 {
         let mut simulation = cluster(5, &[1, 2], 1, rng_seed);
@@ -168,6 +170,7 @@ fn fresh_nodes_wait_for_the_members_of_a_survivor_that_was_cut_off() {
 
 /// With ten joins a second and an RTT of 80 ms, some member tables differ at any time.
 #[test]
+#[ignore = "slow"]
 fn steady_joins_do_not_prolong_the_wait_of_a_new_cluster() {
     let mut simulation = cluster(150, &[1], 1, 2);
     (1..=150).for_each(|node| simulation.schedule(millis(100) * (node - 1), Action::Start(node)));

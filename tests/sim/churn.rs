@@ -244,17 +244,20 @@ fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn E
 /// Most nodes stop, and two peer samples then list only each other. Those nodes have to find further
 /// links among their neighbours' neighbours.
 #[test]
+#[ignore = "slow"]
 fn closed_peer_samples_still_lead_to_links() {
     run(CLOSED_SAMPLES_SEED).unwrap();
 }
 
 /// The names are checked 60 ms after a new link.
 #[test]
+#[ignore = "slow"]
 fn name_is_known_before_the_first_heartbeat() {
     run(1_798_705_487_129).unwrap();
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_converges_after_churn() {
     let all = || super::SEEDS.collect();
     let rng_seeds: Vec<u64> = super::seed_from_env().map_or_else(all, |rng_seed| vec![rng_seed]);

@@ -107,6 +107,7 @@ fn stop_cleanly(simulation: &mut Simulation, nodes: impl IntoIterator<Item = u32
 }
 
 #[test]
+#[ignore = "slow"]
 fn fifty_nodes_join_within_five_seconds() {
     let all: Vec<u32> = (1..=50).collect();
     for (rng_seed, seed_nodes) in (0..12).zip([&all[..1], &all[..3], &all].into_iter().cycle()) {
@@ -123,6 +124,7 @@ fn fifty_nodes_join_within_five_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sequential_joins_form_random_overlay() {
     let mut simulation =
         unstarted_cluster(200, RNG_SEED, |options| options.checks = Checks::Deliveries);
@@ -137,6 +139,7 @@ fn sequential_joins_form_random_overlay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_nodes_join_through_one_seed_node() {
     let mut simulation =
         unstarted_cluster(10_000, RNG_SEED, |options| options.checks = Checks::Deliveries);
@@ -165,6 +168,7 @@ fn overlay_survives_seed_crash() {
 /// All seed nodes stop and later restart. `rng_seed` also selects the size of the cluster, whether
 /// they leave or crash, and how long they stay down.
 #[test]
+#[ignore = "slow"]
 fn restarted_seeds_rejoin() {
     for rng_seed in 0..24 {
         let (nodes, seed_count) = [(5, 1), (8, 3), (30, 6)][rng_seed as usize % 3];
@@ -240,6 +244,7 @@ fn launched_node_is_ready_only_once_its_seed_node_answers() {
 /// The partition lasts so long that each half forgets its dead peers, so the halves can find each
 /// other only through the seed node.
 #[test]
+#[ignore = "slow"]
 fn islands_merge_after_long_partition() {
     for rng_seed in 0..4 {
         let mut simulation = settled_cluster(20, &[1], rng_seed);

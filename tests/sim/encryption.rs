@@ -68,6 +68,7 @@ fn capture_reveals_no_plaintext() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn frequent_rekeying_loses_nothing() {
     for seed in 1..=3 {
         let mut security = security(Encryption::Required);
@@ -105,6 +106,7 @@ fn only_one_end_of_a_link_rekeys() {
 /// Idle traffic stays within the bound for unencrypted clusters in every 10 s window, including
 /// windows with a rekeying.
 #[test]
+#[ignore = "slow"]
 fn idle_cluster_stays_quiet() {
     for seed in 1..=3 {
         let mut simulation = form_cluster(hosts(seed, 0.0), &security(Encryption::Required));

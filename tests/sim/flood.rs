@@ -48,6 +48,7 @@ fn large_network_has_no_startup_traffic() {
 
 /// Timers follow the RTT from the first message on, so a long path causes no probes or repairs.
 #[test]
+#[ignore = "slow"]
 fn long_paths_cost_no_more() {
     let random = |degree| Kind::Random { degree: Some(degree) };
     let others = [(RING, 8), (RING, 16), (RING, 32), (RING, 100), (Kind::Star, 50)];
@@ -125,6 +126,7 @@ fn experiment_counts_copies_after_last_delivery() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn delay_causes_few_repairs() {
     let mut repairs = 0;
     for seed in 1..=5 {
@@ -149,6 +151,7 @@ fn delay_causes_few_repairs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_ring_causes_no_repairs() {
     let mut simulation = started(RING, 1_000, 3);
     let ids = send_paced(&mut simulation, 8, millis(500));
@@ -193,6 +196,7 @@ fn idontwant_saves_payloads_on_narrow_links() {
 
 /// The stop rule must not change how the messages spread.
 #[test]
+#[ignore = "slow"]
 fn until_covered_keeps_the_spread() {
     let graph = graph(Kind::Random { degree: Some(4) }, 200, 1);
     for strategy in ["flood", "mongering", "push-pull", "mesh"] {

@@ -39,6 +39,7 @@ fn peer_state(simulation: &Simulation, node: u32, peer: u32) -> PeerState {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loss_causes_no_false_deaths() {
     let mut simulation = started(RANDOM_3, 32, 4);
     simulation.set_faults(loss(0.2));
@@ -96,6 +97,7 @@ fn count_accepted(simulation: &mut Simulation, nodes: &[u32]) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn broken_link_does_not_stall_senders() {
     for (seed, one_way) in [(1, false), (2, true)] {
         let mut simulation = started(RANDOM_3, 32, seed);
@@ -133,6 +135,7 @@ fn broken_link_does_not_stall_senders() {
 /// Node 1 sends 1,000 messages while one of its links is broken. If its store can retain them all,
 /// it need not wait for that neighbour. If it retains only 400, it must wait.
 #[test]
+#[ignore = "slow"]
 fn broken_link_blocks_sender_only_near_retention_limit() {
     for (one_way, retained) in [(false, 100_000), (true, 100_000), (false, 400), (true, 400)] {
         let mut simulation = started_with(RANDOM_3, 8, 1, |options| {
@@ -164,6 +167,7 @@ fn broken_link_blocks_sender_only_near_retention_limit() {
 /// A neighbour of node 1, or the link to it, fails. That may block node 1 for at most 2 s, because
 /// a suspected neighbour no longer counts against the send window.
 #[test]
+#[ignore = "slow"]
 fn fault_blocks_sender_only_until_suspicion() {
     for seed in 1..=20 {
         let (kind, latency) = ([RING, RANDOM_3][seed % 2], [1, 5, 20][seed % 3]);

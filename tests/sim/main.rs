@@ -68,6 +68,7 @@ fn run(seed: u64, hazards: &[Hazard]) {
 /// Runs the suite's seeds. With `GOSSIP_SEED`, replays only that seed, and writes its trace to the
 /// file that `GOSSIP_TRACE` names, if any.
 #[test]
+#[ignore = "slow"]
 fn random_faults() {
     let Some(seed) = seed_from_env() else {
         SEEDS.for_each(|seed| run(seed, &hazards::in_suite(seed)));
@@ -90,8 +91,15 @@ fn random_faults() {
     }
 }
 
+/// A sample of [`random_faults`] for the quick tier.
+#[test]
+fn a_few_hostile_scenarios() {
+    [0, 1, 3].into_iter().for_each(|seed| run(seed, &hazards::in_suite(seed)));
+}
+
 /// The invariants hold for every broadcast strategy.
 #[test]
+#[ignore = "slow"]
 fn random_faults_with_every_strategy() {
     for strategy in [
         "push:fanout=2",
@@ -114,11 +122,13 @@ fn random_faults_with_every_strategy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_faults_with_tutorial_strategy() {
     gossip::hostile::check(plan::strategy_named("hush"), SEEDS.take(10)).unwrap();
 }
 
 #[test]
+#[ignore = "slow"]
 fn same_seed_gives_same_trace() {
     // Each line includes a hash of its datagram, so equal traces mean equal bytes.
     let trace = |seed| {

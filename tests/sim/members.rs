@@ -120,6 +120,7 @@ fn changes_spread_without_waiting_for_a_timer() {
 /// Nodes 101 to 200 crash or are partitioned. Every running node must report the other half as
 /// failed.
 #[test]
+#[ignore = "slow"]
 fn every_survivor_reports_a_mass_failure() {
     for (rng_seed, is_crash) in [(1, true), (2, false)] {
         let mut simulation = cluster(200, rng_seed);
@@ -151,6 +152,7 @@ fn every_survivor_reports_a_mass_failure() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loss_fails_no_live_member() {
     let mut simulation = cluster(32, 1);
     simulation.set_faults(loss(0.2));
@@ -162,6 +164,7 @@ fn loss_fails_no_live_member() {
 /// and a high latency, the overrides take longer than a grace period to spread. Even so, readers
 /// must see only joins after the healing.
 #[test]
+#[ignore = "slow"]
 fn healing_a_partition_fails_no_further_member() {
     for (nodes, separated) in [(40, 20), (40, 1)] {
         let mut simulation = cluster(nodes, 3);
@@ -237,6 +240,7 @@ fn neighbours_that_resume_without_the_rest_keep_their_dead_peers() {
 /// Nodes 7 to 12 form their cluster 400 s after nodes 1 to 6. Records expire by the age of the
 /// cluster, but merging the two must make no member depart.
 #[test]
+#[ignore = "slow"]
 fn clusters_of_different_ages_merge() {
     let mut simulation = unstarted_cluster(12, 1, |_| ());
     keep_tables(&mut simulation, true);
@@ -304,6 +308,7 @@ fn forgotten_member_does_not_return_through_a_suspended_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forgetting_a_cut_off_member_causes_no_event_on_its_side() {
     for rng_seed in 0..8 {
         let mut simulation = cluster(7, rng_seed);
@@ -406,6 +411,7 @@ fn node_without_a_table_makes_all_tables_incomplete() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tables_add_few_idle_datagrams() {
     // The idle traffic without and with tables, as a fraction of the idle bound.
     let rates = [false, true].map(|is_on| {
@@ -427,6 +433,7 @@ fn tables_add_few_idle_datagrams() {
 
 /// `scripts/bench` runs this scenario with 2,000 nodes.
 #[test]
+#[ignore = "slow"]
 fn joining_costs_less_than_a_kilobyte_per_member_and_node() {
     const NODES: u32 = 300;
     let mut simulation = unstarted_cluster(NODES, 1, |it| it.checks = Checks::Deliveries);

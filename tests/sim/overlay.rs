@@ -49,6 +49,7 @@ fn mass_crash_leaves_survivors_connected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_ring_survives_mass_crash() {
     let mut simulation = started(RING, 1_000, 1);
     // Every second pair: no survivor keeps both its neighbours.
@@ -75,6 +76,7 @@ fn leave_one_by_one(simulation: &mut Simulation, leavers: &[u32]) -> [f64; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn degrees_stay_stable_as_nodes_leave() {
     for seed in 1..=5 {
         for kind in [RANDOM_3, Kind::Random { degree: Some(5) }] {
@@ -108,6 +110,7 @@ fn ring_stays_ring_as_nodes_leave() {
 
 /// A node's *partial view* is the set of other nodes that it knows.
 #[test]
+#[ignore = "slow"]
 fn partial_views_stay_small() {
     let mut simulation = started(RANDOM_3, 1_000, 1);
     simulation.run_for(secs(60)).unwrap();
@@ -119,6 +122,7 @@ fn partial_views_stay_small() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loss_creates_no_links() {
     for (seed, loss_rate) in [(1, 0.2), (2, 0.4)] {
         let mut simulation = started(RING, 32, seed);
@@ -145,6 +149,7 @@ fn splitmix64(number: u64) -> u64 {
 /// After the root crashes, the survivors must agree on a new one. They must end as a ring again,
 /// without extra links.
 #[test]
+#[ignore = "slow"]
 fn ring_survives_crash_of_its_root() {
     // Seed 4 covers a race: a node loses a second root while the first root's last heartbeats are
     // still in flight.
@@ -183,6 +188,7 @@ fn assert_partition_heals(nodes: u32, seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn halves_merge_after_long_partition() {
     (1..=10).for_each(|seed| assert_partition_heals(8, seed));
     assert_partition_heals(128, 1);

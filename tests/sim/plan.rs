@@ -13,7 +13,7 @@ use super::hazards::{self, Hazard};
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "seed {seed}: {violation}\n\
-     replay: GOSSIP_STRATEGY={strategy} GOSSIP_HAZARDS={hazards} GOSSIP_SEED={seed} cargo nextest run --test sim random_faults --no-capture"
+     replay: GOSSIP_STRATEGY={strategy} GOSSIP_HAZARDS={hazards} GOSSIP_SEED={seed} cargo test --test sim -- --ignored --exact random_faults --nocapture"
 )]
 pub(crate) struct Failure {
     /// The seed of the scenario.

@@ -33,6 +33,7 @@ fn assert_delivers_despite_loss(
 }
 
 #[test]
+#[ignore = "slow"]
 fn delivers_despite_heavy_loss() {
     assert_delivers_despite_loss(RANDOM_3, 0.2, secs(5));
     assert_delivers_despite_loss(RANDOM_3, 0.4, secs(5));
@@ -42,6 +43,7 @@ fn delivers_despite_heavy_loss() {
 
 /// Repair starts later for round-based strategies, hence the longer deadline.
 #[test]
+#[ignore = "slow"]
 fn strategies_deliver_despite_loss() {
     for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {
         let mut simulation = started_with(RANDOM_3, 32, 1, |options| {
@@ -74,6 +76,7 @@ fn delivers_soon_after_partition() {
 
 /// Compares five idle seconds with a period in which `rate` messages are sent per second.
 #[test]
+#[ignore = "slow"]
 fn repair_is_idle_without_loss() {
     for rate in [10, 100, 1_000] {
         let mut simulation = started(RANDOM_3, 32, 5);
@@ -117,6 +120,7 @@ fn sent_between(before: &Counters, after: &Counters) -> Datagrams {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_store_adds_no_idle_traffic() {
     let mut simulation = started_with(RANDOM_3, 64, 9, |options| {
         options.checks = Checks::Deliveries;
@@ -139,6 +143,7 @@ fn full_store_adds_no_idle_traffic() {
 /// Node 8 starts after 10,000 messages were sent. It must fetch at most 2 % of them twice, and
 /// relay less than 2 % to neighbours that have them already.
 #[test]
+#[ignore = "slow"]
 fn newcomer_fetches_each_message_once() {
     let messages = 10_000;
     let mut simulation = Simulation::waiting(newcomer_options());
@@ -181,6 +186,7 @@ fn send_many(simulation: &mut Simulation, messages: u64) -> Vec<gossip_protocol:
 }
 
 #[test]
+#[ignore = "slow"]
 fn catch_up_cost_is_independent_of_store_size() {
     // The bytes beyond idle traffic that it takes to deliver 20 messages that node 8 has missed.
     let cost = |store_size: u64| {
@@ -209,6 +215,7 @@ fn catch_up_cost_is_independent_of_store_size() {
 /// Nodes retain only 100 of 500 messages. A restarted node can never get the others, and the
 /// network must still return to its idle rate.
 #[test]
+#[ignore = "slow"]
 fn evicted_messages_cause_no_traffic() {
     let mut simulation = started_with(RANDOM_3, 16, 2, |options| {
         std::sync::Arc::make_mut(&mut options.limits).messages_max = 100;
@@ -245,6 +252,7 @@ fn simulator_checks_nodes_without_subscribers() {
 /// A newcomer does not relay the messages that it fetches to catch up. A node that lacks 64 or more
 /// messages because of loss must still relay them, or full delivery takes 20 s.
 #[test]
+#[ignore = "slow"]
 fn late_messages_are_relayed_immediately() {
     for seed in 1..=2 {
         let mut simulation = started(RING, 40, seed);
@@ -258,6 +266,7 @@ fn late_messages_are_relayed_immediately() {
 /// Jitter reorders datagrams, but loses none. Each copy would be sent three times if nodes took
 /// reordering for loss, and took too short RTT samples from the replies to repeated probes.
 #[test]
+#[ignore = "slow"]
 fn reordering_causes_no_retransmissions() {
     for (kind, delay, strategy) in
         [(RING, 50, "flood"), (RING, 150, "flood"), (RANDOM_3, 150, "tree")]
@@ -277,6 +286,7 @@ fn reordering_causes_no_retransmissions() {
 /// Links suddenly become slow, but lose nothing. A repeated request can then overtake the first
 /// reply, from which the sender would learn the new RTT. That must not cause a retransmission.
 #[test]
+#[ignore = "slow"]
 fn sudden_delay_causes_no_retransmissions() {
     for seed in 1..=40 {
         let mut simulation =
@@ -292,6 +302,7 @@ fn sudden_delay_causes_no_retransmissions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_network_repairs_within_few_rtts() {
     // A hop takes 1 ms. Without loss, a message spreads in 13 ms.
     for (loss, mean_max_ms) in [(0.2, 45), (0.4, 150)] {
@@ -308,6 +319,7 @@ fn large_network_repairs_within_few_rtts() {
 /// Before the first message, a node may have no RTT sample. It must not then wait 100 ms for the
 /// only neighbour that it has asked.
 #[test]
+#[ignore = "slow"]
 fn first_message_is_repaired_quickly() {
     let effect = Effect { loss: 0.4, ..Effect::default() };
     let time_to_all = |seed| {

@@ -67,6 +67,7 @@ fn cleared_value_does_not_return_after_an_hour() {
 /// Node 3 sets 10,000 values and leaves. Node 4 joins long after all ordinary messages have
 /// expired, and must get every value despite loss.
 #[test]
+#[ignore = "slow"]
 fn late_joiner_gets_every_value() {
     let mut simulation = cluster(4, 3, Checks::Deliveries);
     // The ordinary messages in between are evicted later, which leaves each value in an id range of

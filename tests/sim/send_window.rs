@@ -73,23 +73,27 @@ fn assert_burst_arrives(kind: Kind, nodes: u32, seed: u64, retained: usize, loss
 }
 
 #[test]
+#[ignore = "slow"]
 fn burst_from_16_nodes_arrives() {
     assert_burst_arrives(RANDOM_3, 16, 1, 400, 0.2);
     assert_burst_arrives(RANDOM_3, 16, 2, 400, 0.3);
 }
 
 #[test]
+#[ignore = "slow"]
 fn burst_from_32_nodes_arrives() {
     assert_burst_arrives(RANDOM_3, 32, 3, 1_000, 0.0);
     assert_burst_arrives(RANDOM_3, 32, 4, 1_000, 0.2);
 }
 
 #[test]
+#[ignore = "slow"]
 fn burst_from_64_nodes_arrives() {
     assert_burst_arrives(RANDOM_3, 64, 5, 2_000, 0.1);
 }
 
 #[test]
+#[ignore = "slow"]
 fn burst_on_a_ring_arrives() {
     assert_burst_arrives(RING, 16, 6, 400, 0.2);
 }
@@ -103,6 +107,7 @@ fn smallest_valid(nodes: u32, limits: impl Fn(usize) -> Limits) -> Limits {
 }
 
 #[test]
+#[ignore = "slow"]
 fn smallest_valid_limits_lose_nothing() {
     let few_messages = |messages_max| Limits { messages_max, ..Limits::default() };
     let few_bytes = |retained_bytes_max| Limits {
@@ -139,6 +144,7 @@ fn smallest_valid_limits_lose_nothing() {
 /// A crashed and a paused node acknowledge nothing. They may block the senders only until the
 /// failure detector suspects them.
 #[test]
+#[ignore = "slow"]
 fn silent_nodes_block_only_until_suspected() {
     let mut simulation = lossy_network(RANDOM_3, 16, 7, 400, 0.1);
     let mut ids = send_all_at_once(&mut simulation, 50);
@@ -170,6 +176,7 @@ fn window_grows_despite_loss() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn senders_wait_for_distant_neighbours() {
     for (kind, latency) in [(RING, 100), (RING, 400), (RANDOM_3, 400), (RANDOM_3, 600)] {
         let mut simulation = lossy_network(kind, 8, 1, 200, 0.0);
@@ -189,6 +196,7 @@ fn senders_wait_for_distant_neighbours() {
 
 /// One node, or all twelve together, send 1,200 messages: three times as many as a node retains.
 #[test]
+#[ignore = "slow"]
 fn every_strategy_delivers_beyond_retention() {
     for strategy in
         ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh:degree=2,low=2,high=2"]
@@ -218,6 +226,7 @@ fn every_strategy_delivers_beyond_retention() {
 /// Eight messages are still spreading by mongering when a flood of 2,000 begins, which is more than
 /// a node retains. All must still reach every node.
 #[test]
+#[ignore = "slow"]
 fn flood_does_not_evict_messages_of_slower_strategy() {
     let mut simulation = lossy_network(RANDOM_3, 8, 1, 1_280, 0.0);
     simulation.act(&Action::SetStrategy("mongering".parse().unwrap()));

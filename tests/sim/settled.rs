@@ -53,6 +53,7 @@ fn assert_invariant(base: &Experiment, graph: &Graph, shift: Duration) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_studies_ignore_age_warm_up_and_stop_rule() {
     let strategies = ["flood", "push", "mongering", "push-pull", "tree", "mesh"];
     for (seed, strategy) in (0..24).zip(strategies.into_iter().cycle()) {
@@ -80,6 +81,7 @@ fn random_studies_ignore_age_warm_up_and_stop_rule() {
 /// The only size at which the method changes: above 100 nodes, `full` has partners from all nodes
 /// and monitors only a few.
 #[test]
+#[ignore = "slow"]
 fn full_graph_is_invariant_on_both_sides_of_100_nodes() {
     let effect = Effect { loss: 0.2, ..Effect::default() };
     let mut experiment = Experiment { effect, messages: 5, ..Experiment::default() };

@@ -15,6 +15,7 @@ use super::{SEEDS, caught_up, churn};
 /// Runs seeds from `GOSSIP_SOAK_FROM` on all cores, for `GOSSIP_SOAK_SECONDS` or until the first
 /// failure. Each core runs at least one seed.
 #[test]
+#[ignore = "slow"]
 fn new_seeds_pass() {
     let number = |name: &str, default: u64| {
         let text = std::env::var(name).ok();

@@ -39,6 +39,7 @@ fn network(strategy: &str, repair: Repair, nodes: u32, seed: u64) -> Simulation 
 }
 
 #[test]
+#[ignore = "slow"]
 fn repair_completes_every_strategy() {
     let strategies =
         ["push:fanout=1", "mongering", "mongering:mode=pull", "push-pull", "tree", "mesh"];
@@ -119,6 +120,7 @@ fn run_in_rounds(strategy: &str, until: Until, seed: u64) -> Outcome {
 /// n − 1 copies. `mongering:k=20` stands in for plain push, because with so large a `k` its nodes
 /// keep pushing in every round.
 #[test]
+#[ignore = "slow"]
 fn round_counts_match_theory() {
     let runs = 10;
     // Each row: the strategy, the rounds to add to the measured time, the expected rounds, and the
@@ -162,6 +164,7 @@ fn second_sender_costs(strategy: &str, count: usize) -> Vec<(u64, u32)> {
 /// The tree that node 500's message builds is deep when seen from node 1. The tree optimisation of
 /// Leitão et al. 2007 must make it almost as shallow as a flood, at one copy per node.
 #[test]
+#[ignore = "slow"]
 fn optimisation_makes_tree_shallow() {
     // With equal link latencies, a flood is a breadth-first search.
     let (_, flood_depth) = second_sender_costs("flood", 1)[0];
@@ -177,6 +180,7 @@ fn optimisation_makes_tree_shallow() {
 /// With `per-source`, a new sender's tree starts as a copy of the shared one. With `separate`, its
 /// first message is flooded to build a tree.
 #[test]
+#[ignore = "slow"]
 fn only_separate_trees_flood_new_senders() {
     let copies =
         |strategy| second_sender_costs(strategy, 2).iter().map(|it| it.0).collect::<Vec<_>>();
@@ -188,6 +192,7 @@ fn only_separate_trees_flood_new_senders() {
 /// Ten nodes send at the same moment, five times. With one tree per source, each message finally
 /// costs the minimum of 63 copies. A shared tree costs over half as much again.
 #[test]
+#[ignore = "slow"]
 fn concurrent_senders_disturb_only_shared_trees() {
     let copies_in_the_fifth_round = |strategy| {
         let (mut simulation, mut before) = (network(strategy, Repair::On, 64, 1), 0);
@@ -222,6 +227,7 @@ fn copies_on_a_slow_tree(strategy: &str, repair: Repair, slow: Slow) -> u64 {
 /// The default graft timeout follows the RTT, so each message costs the minimum of 99 copies. A
 /// fixed timeout that is too short makes nodes request copies that are still on their way.
 #[test]
+#[ignore = "slow"]
 fn tree_settles_on_slow_links() {
     for repair in [Repair::Off, Repair::On] {
         assert_eq!(
@@ -237,6 +243,7 @@ fn tree_settles_on_slow_links() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tree_adapts_to_slower_links() {
     // The RTT estimates rise gradually, so some needless grafts remain. A fixed timeout of 100 ms
     // gives a redundancy above 1.

@@ -21,6 +21,7 @@ fn in_state(survey: &Survey, state: MemberState) -> Vec<u32> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_answer_over_existing_links() {
     let mut simulation = started(RANDOM_3, 500, 1);
     let began = simulation.elapsed();
@@ -110,6 +111,7 @@ fn dead_peer_keeps_its_neighbour_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_after_earlier_clean_stop_is_reported() {
     for seed in 0..5 {
         let mut simulation = settled_cluster(20, &[1], seed);

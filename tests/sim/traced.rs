@@ -166,6 +166,7 @@ fn count(trace: &Trace, what: What) -> u32 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn signals_of_every_strategy_are_traced() {
     let (nodes, links) = (64, 64 * 4 / 2);
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh:degree=2,high=3"] {

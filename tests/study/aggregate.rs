@@ -17,6 +17,7 @@ fn with_values(lab: &Lab, args: &str, command: &str) -> Run {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_agree_on_aggregates() {
     let lab = Lab::new();
     lab.start("full -n 8");
@@ -54,6 +55,7 @@ fn start_aggregation(lab: &Lab, args: &str) -> Child {
 /// Averaging moves value and weight, together called mass, between nodes. A node that crashes takes
 /// its part with it, and the output must say so.
 #[test]
+#[ignore = "slow"]
 fn crash_reports_lost_mass() {
     let lab = Lab::new();
     lab.start("full -n 8");

@@ -37,6 +37,7 @@ fn assert_close(found: f64, expected: f64, tolerance: f64, what: &str) {
 
 /// Idle traffic grows with the length of a run, so it must not count towards the cost of a message.
 #[test]
+#[ignore = "slow"]
 fn cost_is_independent_of_run_length() {
     let lab = Lab::new();
     let pull_strategies = "mongering:mode=pull,mongering:mode=push-pull,digest=yes";
@@ -67,6 +68,7 @@ fn cost_is_independent_of_run_length() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn costs_are_split_by_purpose() {
     let json = Lab::new().json(COMPARE);
     // The graph has 100 nodes and 300 links. A flood sends a payload in both directions on every
@@ -149,6 +151,7 @@ fn truncated_run_has_unknown_cost() {
 /// Repair delivers what the strategy misses. So the fraction of repaired deliveries must be close
 /// to the fraction of nodes that are missed with repair off (`residue`).
 #[test]
+#[ignore = "slow"]
 fn repaired_fraction_matches_nodes_missed_without_repair() {
     let lab = Lab::new();
     let line = format!("{COMPARE} --strategies flood,push,mongering");
@@ -168,6 +171,7 @@ fn repaired_fraction_matches_nodes_missed_without_repair() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn confidence_intervals_stay_in_range() {
     let lab = Lab::new();
     let line = format!("{COMPARE} --strategies flood,push:fanout=1,mongering --repair off");
@@ -208,6 +212,7 @@ fn confidence_intervals_stay_in_range() {
 
 /// `--world both` runs the same flood in the simulator and on processes, which gives two cases.
 #[test]
+#[ignore = "slow"]
 fn backends_share_delay_and_accounting() {
     let lab = Lab::new();
     let json = lab.json(&format!(
@@ -229,6 +234,7 @@ fn backends_share_delay_and_accounting() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_report_repairs_and_apply_delay() {
     let lab = Lab::new();
     let text = "topology = \"star\"\nnum-nodes = 5\nfrom = 1\nstrategy = \"push:fanout=1\"\n\

@@ -50,6 +50,7 @@ fn warnings(lab: &Lab, line: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_describes_faults() {
     let lab = Lab::new();
     // The text, the JSON and the HTML page must all give the same description.
@@ -71,6 +72,7 @@ fn output_describes_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_describe_events_after_merge() {
     let lab = Lab::new();
     write(&lab, "events.toml", EVENTS);
@@ -91,6 +93,7 @@ fn reports_describe_events_after_merge() {
 
 /// With `hop-times = "measured"`, the simulator uses the latencies that were measured on processes.
 #[test]
+#[ignore = "slow"]
 fn merged_output_describes_hop_times() {
     let lab = Lab::new();
     write(&lab, "a.toml", "num-nodes = 4\nseeds = 1\nworld = \"both\"\nhop-times = \"measured\"\n");
@@ -226,6 +229,7 @@ fn event_time_defaults_to_zero() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn formula_symbols_are_defined() {
     let lab = Lab::new();
     for options in [
@@ -253,6 +257,7 @@ fn formula_symbols_are_defined() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn default_partners_are_named_if_they_matter() {
     let lab = Lab::new();
     let command = "simulate full --strategy push --repair off --seed 1 --time-limit 20ms";

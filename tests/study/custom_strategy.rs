@@ -20,6 +20,7 @@ fn hush_json(lab: &Lab, args: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_on_both_backends() {
     let lab = Lab::new();
     let args = format!(
@@ -71,6 +72,7 @@ fn stock_program_rejects_its_experiments() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stock_program_manages_its_network() {
     let lab = Lab::new();
     let (origin, strategy) = (lab.ports_origin(), "hush:fanout=1,wait=20ms");

@@ -65,6 +65,7 @@ fn results(lab: &Lab, folder: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn strategies_share_conditions_and_table() {
     let lab = Lab::new();
     let line = "compare-strategies random 4 -n 60 --runs 4 --seed 9 --csv all.csv --html all.html";
@@ -94,6 +95,7 @@ fn strategies_share_conditions_and_table() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merged_shards_equal_whole_experiment() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
@@ -148,6 +150,7 @@ const ARRAY_JOB: [&str; 2] =
     [concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/slurm/array.sh"), "links.toml"];
 
 #[test]
+#[ignore = "slow"]
 fn resubmitted_slurm_tasks_keep_their_shards() {
     for first_task in [0, 1] {
         let lab = Lab::new();
@@ -325,6 +328,7 @@ kill = ["5%", "8,14"]
 
 /// A flood on the same graph has the same copies and coverage on both backends.
 #[test]
+#[ignore = "slow"]
 fn flood_matches_on_both_backends() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
@@ -352,6 +356,7 @@ fn flood_matches_on_both_backends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn added_nodes_get_all_messages() {
     let lab = Lab::new();
     let text = "topology = \"circular\"\nnum-nodes = 4\nmessages = 2\ninterval = \"200ms\"\nseeds = 1\n\
@@ -371,7 +376,7 @@ fn added_nodes_get_all_messages() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow, and needs Linux"]
 fn ctrl_c_stops_the_processes() {
     let lab = Lab::new();
     let ports = lab.ports_origin();
@@ -400,6 +405,7 @@ fn ctrl_c_stops_the_processes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bundled_experiments_meet_expectations() {
     let lab = Lab::new();
     let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");

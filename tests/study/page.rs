@@ -118,6 +118,7 @@ fn assert_no_requests_or_errors(browser: &Browser, file: &Path) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_deliveries_at_any_time() {
     let directory = make_directory();
     let (traces, page) = synthetic_page(64);
@@ -149,6 +150,7 @@ fn shows_deliveries_at_any_time() {
 
 /// These checks share a browser, which takes seconds to start.
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_unusual_traces() {
     let browser = Browser::start(&make_directory());
     end_position_survives_rounding(&browser);
@@ -310,6 +312,7 @@ fn shows_node_with_unknown_delivery_time(browser: &Browser) {
 
 /// These checks share a browser, which takes seconds to start.
 #[test]
+#[ignore = "needs Chromium"]
 fn controls_respond() {
     let browser = Browser::start(&make_directory());
     works_by_keyboard(&browser);
@@ -471,6 +474,7 @@ const LARGE_NUMBERS: &str = "
 ";
 
 #[test]
+#[ignore = "needs Chromium"]
 fn fits_every_screen_and_theme() {
     let directory = make_directory();
     let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/page-screenshots");
@@ -517,6 +521,7 @@ fn fits_every_screen_and_theme() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn replays_a_real_message() {
     let lab = Lab::new();
     lab.start("circular -n 16");

@@ -32,6 +32,7 @@ fn causes(json: &Value, message: usize) -> String {
 /// With repair off, nodes 3 and 4 never get the messages that were sent while node 3 was down,
 /// however long the run lasts.
 #[test]
+#[ignore = "slow"]
 fn no_catch_up_without_repair() {
     let lab = Lab::new();
     // Round-based strategies resend a message for some time. These short rounds make them stop
@@ -59,6 +60,7 @@ fn no_catch_up_without_repair() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repair_off_reaches_only_running_nodes_under_churn() {
     let json = Lab::new()
         .json("simulate random 8 -n 200 --churn 5%/s -m 50 --interval 200ms --repair off --seed 1");

@@ -16,6 +16,7 @@ fn run_experiment(lab: &Lab, text: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn push_matches_theory_at_any_age() {
     let text = "topology = 'full'\nnum-nodes = [101, 300]\nstrategy = 'push:fanout=3'\nloss = '20%'\n\
                 repair = 'off'\noverlay = 'fixed'\nmessages = 20\ninterval = ['100ms', '2s']\nseeds = 3";
@@ -27,6 +28,7 @@ fn push_matches_theory_at_any_age() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn overlay_heals_after_a_mass_crash_at_the_start() {
     let command = "simulate random 5 -n 500 --repair off --kill 80% -m 30 --interval 1s --seeds 3";
     for extra in ["", "--warm-up 1", "--settle 5s"] {
@@ -51,12 +53,14 @@ fn slow_links_work_under_either_stop_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_links_work_in_a_large_network() {
     let json = Lab::new().json("simulate random 4 -n 10001 --delay 4s --repair off --seed 1");
     assert_eq!(json["coverage"], 1.0);
 }
 
 #[test]
+#[ignore = "slow"]
 fn leaving_the_topology_is_reported_with_working_advice() {
     let (lab, ring) = (Lab::new(), "ring -n 1000 --from 1 --delay 50ms --seed 1");
     for command in
@@ -84,6 +88,7 @@ fn faults_and_times_count_from_the_end_of_settling() {
 
 /// The output explains a theory outside the interval: by rare die-outs, and by up to 1 % for size.
 #[test]
+#[ignore = "slow"]
 fn push_theory_is_near_the_interval_of_30_seeds() {
     let text = "topology = 'full'\nnum-nodes = 300\nloss = ['0%', '20%']\nrepair = 'off'\nmessages = 5\nseeds = 30\n\
                 strategy = ['push:fanout=2', 'push:fanout=3', 'push:fanout=4', 'push:fanout=5']";
@@ -97,6 +102,7 @@ fn push_theory_is_near_the_interval_of_30_seeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_processes_with_random_partners_are_said_to_need_handshakes() {
     let mentions = |options: &str| {
         let command = "compare-strategies ring -n 4 --strategies push --runs 1 --warm-up 0";
@@ -118,6 +124,7 @@ fn filling_member_tables_is_not_measured() {
 
 /// A mesh of about 7 links has a redundancy of 5. Nodes that graft all at once get 10 links.
 #[test]
+#[ignore = "slow"]
 fn mesh_stays_near_its_degree() {
     for start in [
         "--strategy mesh",
@@ -140,6 +147,7 @@ fn message_does_not_wait_for_the_mesh_to_form() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn first_samples_follow_their_limit() {
     let command = "simulate random 3 -n 300 --kill 95% --repair off -m 10 --interval 30s \
                    --time-limit 400s --seed 1 --seeds 5 --limit sample-max";

@@ -213,6 +213,7 @@ fn unsent_message_fails_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partners_everybody_floods_to_every_node() {
     let lab = Lab::new();
     // A large `full` graph has only some of its links, but every node still reaches every other

@@ -1,6 +1,6 @@
 //! Runs the fuzz targets of `fuzz/` on seeded random bytes, without libFuzzer.
 //!
-//! For a longer run, use `GOSSIP_FUZZ_INPUTS=10000000 cargo test --release --test wire fuzz::`.
+//! For a longer run, use `GOSSIP_FUZZ_INPUTS=10000000 cargo test --release --test wire fuzz:: -- --include-ignored`.
 //! `GOSSIP_FUZZ_SEED` replays a failing input.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -22,7 +22,7 @@ fn fuzz(name: &str, inputs: u64, run: impl Fn(&mut Xoshiro256PlusPlus) -> u64) {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let outcome = catch_unwind(AssertUnwindSafe(|| run(&mut rng)));
         processed += outcome.unwrap_or_else(|panic| {
-            eprintln!("replay: GOSSIP_FUZZ_SEED={seed} cargo test --test wire fuzz::{name}");
+            eprintln!("replay: GOSSIP_FUZZ_SEED={seed} scripts/test fuzz::{name}");
             resume_unwind(panic)
         });
         if processed >= inputs || replay_seed.is_some() {
@@ -51,6 +51,7 @@ fn random_datagrams_never_panic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_control_frames_never_panic() {
     fuzz("random_control_frames_never_panic", 200_000, |rng| {
         let mut data = bytes(rng, 200);
@@ -71,6 +72,7 @@ fn random_control_frames_never_panic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_invariants_hold() {
     fuzz("node_invariants_hold", 200_000, |rng| {
         let mut data = vec![0; rng.random_range(0..20_000)];
@@ -80,6 +82,7 @@ fn node_invariants_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn key_exchange_invariants_hold() {
     fuzz("key_exchange_invariants_hold", 50_000, |rng| {
         let mut data = vec![0; rng.random_range(0..2_000)];

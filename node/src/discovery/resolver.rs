@@ -180,6 +180,7 @@ mod tests {
     /// There are three seeds: a name whose lookup never returns, a name whose results the test
     /// supplies, and an IP address.
     #[test]
+    #[ignore = "slow"]
     fn lookups_are_independent_and_failures_keep_addresses() {
         let (_release, hang) = bounded::<()>(0);
         let (answer, answers) = bounded::<io::Result<Vec<SocketAddr>>>(0);

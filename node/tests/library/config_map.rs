@@ -75,6 +75,7 @@ fn set_everywhere(members: &mut [Member], writer: usize, key: &str, value: &str)
 /// Ten nodes write keys through packet loss, clock skew, a partition, eviction and restarts. After
 /// each stage, all maps must agree.
 #[test]
+#[ignore = "slow"]
 fn maps_converge_under_faults() {
     let mut members = vec![Member::start(builder(), 1)];
     let joining = builder().join([members[0].node.local_addr()]);

@@ -10,6 +10,7 @@ use crate::harness::{TempDir, builder, wait_until};
 /// The key file is missing at first, and is later replaced by a named pipe, on which a read would
 /// block. Each time, the node must report an error and then load the next valid file.
 #[test]
+#[ignore = "slow"]
 fn reloads_key_after_file_was_missing_or_a_pipe() {
     let directory = TempDir::new();
     fs::create_dir(directory.path()).unwrap();

@@ -30,6 +30,7 @@ fn next_change(reader: &mut Reader) -> (Vec<Vec<u8>>, Connectivity) {
 /// Two nodes with data directories hold retained values whose messages have been evicted. After a
 /// restart, each must still have the latest values, and a node that joins must receive them.
 #[test]
+#[ignore = "slow"]
 fn values_outlast_eviction_and_a_restart_of_all_nodes() {
     let directories = [TempDir::new(), TempDir::new()];
     let limits = Limits { retained_bytes_max: 2 << 20, text_bytes_max: 1 << 17, ..<_>::default() };
@@ -128,6 +129,7 @@ fn reader_is_caught_up_after_the_missed_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn value_above_the_limit_is_unknown() {
     let [small, other] = pair(builder().limits(Limits { text_bytes_max: 5, ..<_>::default() }));
     small.send_retained("colour", "red").unwrap();

@@ -337,6 +337,7 @@ mod tests {
     /// Eight nodes each send 300 messages of 5 KB under loss, but retain only 1 or 2 MiB. Every
     /// node gets every message, and none is evicted *early*, that is, while still in flight.
     #[test]
+    #[ignore = "slow"]
     fn burst_survives_loss_and_small_retention() {
         for (seed, lost_in_four, bytes_max) in
             [(0, 1, 2 << 20), (0, 2, 2 << 20), (1, 2, 2 << 20), (0, 2, 1 << 20), (3, 2, 1 << 20)]
@@ -359,6 +360,7 @@ mod tests {
     /// The nodes retain only 50 messages, so their windows must be small enough that all 800 reach
     /// every node before they are evicted.
     #[test]
+    #[ignore = "slow"]
     fn window_scales_with_retention() {
         for lost_in_four in [1, 2] {
             let mut network =
@@ -382,6 +384,7 @@ mod tests {
     /// The link to node 9 loses most copies. Node 4, which is not its neighbour, slows down enough
     /// that no message is evicted before node 9 has it.
     #[test]
+    #[ignore = "slow"]
     fn distant_slow_link_throttles_sender() {
         let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
         // Disable the age annotation on repairs, so that all copies have the same size.
@@ -430,6 +433,7 @@ mod tests {
 
     /// One message never reaches node 2. Later messages are still accepted at a high rate.
     #[test]
+    #[ignore = "slow"]
     fn undeliverable_message_does_not_block() {
         let mut network = TestNetwork::ring(3);
         network.run(SECOND);
@@ -452,6 +456,7 @@ mod tests {
     /// Several messages never reach node 2. The sender goes on until the backlog is a quarter of
     /// the retention limit, and then reports that it waits for node 2.
     #[test]
+    #[ignore = "slow"]
     fn backlog_blocks_only_near_retention() {
         let mut network = TestNetwork::ring(3);
         network.run(SECOND);

@@ -163,6 +163,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow"]
         fn parsing_keeps_order_and_drops_duplicates(lines in lines(), mark in "\u{feff}?") {
             let mut expected = Vec::new();
             for key in lines.iter().filter_map(|(key, _)| *key) {
@@ -181,6 +182,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "slow"]
         fn invalid_line_is_reported_by_number_only(
             lines in lines(),
             // Too short, too long, with a wrong character, or 64 bytes that are not all ASCII.

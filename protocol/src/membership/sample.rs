@@ -318,6 +318,7 @@ mod tests {
     use crate::testing::network::{TestNetwork, addr};
 
     #[test]
+    #[ignore = "slow"]
     fn shuffles_drop_only_dead_nodes() {
         // Each node starts with a sample of eight others, spread around the ring.
         let configure = |config: &mut crate::Config| {

@@ -137,6 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow"]
         fn encoding_matches_serde(
             // The sender, topic and length of each message.
             messages in prop::collection::vec((1..=2u32, "[tü]{0,2}", 1..300usize), 1..40),

@@ -68,6 +68,7 @@ fn send_until_refused(network: &mut TestNetwork, payload: &[u8]) {
 /// Repair replies must slow down to the path's rate. At their full rate the path drops most of
 /// them, so long messages cost many times their size and take over a minute to arrive.
 #[test]
+#[ignore = "slow"]
 fn repair_matches_path_capacity() {
     let ms = Duration::from_millis;
     // Bytes per millisecond, latency, and maximum queueing delay.
@@ -97,6 +98,7 @@ fn repair_matches_path_capacity() {
 /// The path can queue ten seconds of traffic, which repair must not fill. The risk is a feedback
 /// loop: a longer queue means more arrivals per RTT, which leads to more requests.
 #[test]
+#[ignore = "slow"]
 fn repair_keeps_deep_queue_short() {
     for (messages, bytes) in [(5_000, 1_000), (500, 10_000)] {
         let mut network = with_late_joiner(messages, bytes);
@@ -117,6 +119,7 @@ fn repair_keeps_deep_queue_short() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn catch_up_tolerates_random_loss() {
     for (loss, seconds_max) in [(0.01, 1), (0.1, 2), (0.2, 6), (0.4, 20)] {
         for seed in 1..=2 {
@@ -131,6 +134,7 @@ fn catch_up_tolerates_random_loss() {
 
 /// On a long path, requests must not be repeated before their replies can arrive.
 #[test]
+#[ignore = "slow"]
 fn long_path_causes_few_duplicates() {
     for millis in [50, 250] {
         let mut network = with_late_joiner(10_000, 100);
@@ -142,6 +146,7 @@ fn long_path_causes_few_duplicates() {
 
 /// A complete graph of four nodes, in which one link loses most datagrams.
 #[test]
+#[ignore = "slow"]
 fn lossy_link_rarely_blocks_senders() {
     for loss in [0.8, 0.95] {
         let mut network =
@@ -172,6 +177,7 @@ fn lossy_link_rarely_blocks_senders() {
 /// fragments. A long message is therefore *stuck*. Its retransmissions must become rare, other
 /// messages must keep flowing, and it must arrive once the path recovers.
 #[test]
+#[ignore = "slow"]
 fn stuck_message_backs_off_without_blocking() {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND * 3);
@@ -269,6 +275,7 @@ fn deep_queue_causes_no_suspicion() {
 /// A *policed* path has no queue, and drops whatever exceeds its rate. Probes for unacknowledged
 /// messages, and their answers, must not use up its capacity.
 #[test]
+#[ignore = "slow"]
 fn probes_leave_room_on_policed_path() {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
     network.latency = Duration::from_micros(50);

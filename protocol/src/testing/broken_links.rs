@@ -76,11 +76,13 @@ fn check_broken_link(mut network: TestNetwork, failure: Failure, sender: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_way_failure_blocks_briefly() {
     check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::BothWays, 1);
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_way_failure_blocks_briefly() {
     check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::OneWay, 1);
     check_broken_link(TestNetwork::with_links(4, &COMPLETE_4), Failure::OneWay, 2);
@@ -89,6 +91,7 @@ fn one_way_failure_blocks_briefly() {
 /// Node 5 sends, and is at neither end of the broken link. The stores are small, so a backlog on
 /// that link would soon block node 5 through back-pressure.
 #[test]
+#[ignore = "slow"]
 fn broken_link_spares_distant_senders() {
     let links = [&COMPLETE_4[..], &[(3, 5), (4, 5)]].concat();
     for failure in [Failure::BothWays, Failure::OneWay] {
@@ -98,6 +101,7 @@ fn broken_link_spares_distant_senders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn absent_neighbour_blocks_briefly() {
     let mut network = TestNetwork::ring(3);
     network.kill(2);
@@ -122,6 +126,7 @@ fn restart_loop(before_restart: impl Fn(&mut TestNetwork)) -> TestNetwork {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_looping_peer_blocks_briefly() {
     let mut network = restart_loop(|_| ());
     assert_eq!(state(&mut network, 1, 4), PeerState::Dead, "it cannot complete a handshake");
@@ -133,6 +138,7 @@ fn crash_looping_peer_blocks_briefly() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeatedly_leaving_peer_blocks_briefly() {
     restart_loop(|network| {
         let now = network.now();

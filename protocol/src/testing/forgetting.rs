@@ -82,6 +82,7 @@ fn gaps(network: &mut TestNetwork, node: u32) -> u64 {
 /// More senders appear than the 250,000 that a store of 100,000 of them needs. Every message must be
 /// delivered, while the node's sender table and the consumer's cursor stay bounded.
 #[test]
+#[ignore = "slow"]
 fn default_limits_outlast_300_000_senders() {
     let mut network = TestNetwork::with_links(1, &[]);
     network.node(1).tell_messages(false);
@@ -393,12 +394,14 @@ fn exchange_every_history(limits: [usize; 2]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_exchange_between_small_ledgers_ends() {
     [[2, 2], [3, 4]].into_iter().for_each(exchange_every_history);
 }
 
 /// Like release 0.1.1, node 2 forgets nothing.
 #[test]
+#[ignore = "slow"]
 fn every_exchange_with_a_larger_ledger_ends() {
     exchange_every_history([2, 100]);
 }

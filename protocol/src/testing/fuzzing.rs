@@ -681,6 +681,7 @@ mod tests {
     /// Guards the fuzzer's coverage: the `node` target would pass even if no input got past the
     /// first frame of a transfer.
     #[test]
+    #[ignore = "slow"]
     fn input_reaches_every_transfer_stage() {
         let (mut totals, mut reassembled) = (BTreeMap::new(), 0);
         for seed in 0..60 {

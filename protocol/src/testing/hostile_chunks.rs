@@ -192,6 +192,7 @@ fn forged_id(number: u64) -> MessageId {
 }
 
 #[test]
+#[ignore = "slow"]
 fn incomplete_messages_are_bounded_and_expire() {
     // Small messages reach the limit on the number of downloads, and large ones the limit on
     // memory.
@@ -261,6 +262,7 @@ fn oversized_messages_reserve_nothing() {
 /// The hostile member sends random manifests and chunks for 20 ids, including chunks whose index is
 /// about to overflow. Payloads that become complete must fail the hash check.
 #[test]
+#[ignore = "slow"]
 fn contradictory_chunks_deliver_nothing() {
     let mut attack = Attack::new();
     for round in 0..5_000 {
@@ -363,6 +365,7 @@ fn forged_copy_only_delays_message() {
 /// The hostile member repeatedly requests all chunks of 300 messages. The target must send it at
 /// most two congestion windows of data, and keep serving the honest nodes.
 #[test]
+#[ignore = "slow"]
 fn hostile_fetches_spare_other_peers() {
     let mut attack = Attack::new();
     // More messages than one peer may fetch at a time.

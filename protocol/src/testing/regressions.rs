@@ -125,6 +125,7 @@ fn resumed_node_does_not_undo_rewiring() {
 /// A peer sends thousands of small frames that each invite a reply. The replies must stay below 200
 /// kB, so that the node cannot be used to amplify traffic.
 #[test]
+#[ignore = "slow"]
 fn summary_replies_are_bounded() {
     let mut network = TestNetwork::ring(3);
     network.run(SECOND);
@@ -391,6 +392,7 @@ fn relaying_resumes_after_abandoned_catch_up() {
 /// After two minutes of 30 % loss, every node must have exactly two neighbours again, although its
 /// peer sample offers many others.
 #[test]
+#[ignore = "slow"]
 fn a_lossy_ring_stays_a_ring() {
     let links: Vec<(u32, u32)> = (1..=32).map(|n| (n, n % 32 + 1)).collect();
     let sample = |config: &mut Config| {

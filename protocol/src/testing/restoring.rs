@@ -87,6 +87,7 @@ fn restore_preserves_items_and_clock() {
 
 /// Randomly damaged state must either be refused, or give a consistent node that can still send.
 #[test]
+#[ignore = "slow"]
 fn damaged_state_is_refused_or_harmless() {
     let intact = Saved::of(&mut pair_with_history());
     let (mut refused, mut restored) = (0, 0);

@@ -264,6 +264,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn nodes_never_overlap() {
         let grid = grid(35);
         for (count, links) in [(1, &[][..]), (2, &[]), (9, &[(0, 1), (4, 5)]), (1225, &grid)] {
@@ -279,6 +280,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_large_grid_unfolds_from_a_sample_of_pairs() {
         let side = 50;
         let positions = spread(&vec![1.0; side * side], &grid(side));

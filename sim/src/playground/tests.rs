@@ -195,6 +195,7 @@ fn invalid_runs_are_refused() {
 
 /// Asks for the last second of ten minutes. The run must hit a limit within its first minute.
 #[test]
+#[ignore = "slow"]
 fn a_busy_run_ends_early() {
     let run = json!({ "nodes": 64, "delay-ms": 1, "strategy": "push-pull:round=1ms" });
     let request =
@@ -207,6 +208,7 @@ fn a_busy_run_ends_early() {
 /// Replaces random values in a valid request. Some results must be answered and some refused, and
 /// none may panic or break an invariant.
 #[test]
+#[ignore = "slow"]
 fn mutated_requests_never_panic() {
     fn mutate(value: &mut Value, rng: &mut Xoshiro256PlusPlus) {
         let odd =

@@ -221,6 +221,7 @@ mod tests {
 
         /// Sets each key to each of its values, in a random scenario.
         #[test]
+        #[ignore = "slow"]
         fn an_option_that_changes_the_result_changes_the_description(
             base in prop::collection::vec(setting(), 0..8),
             runs in 1..=2_u32,

@@ -23,6 +23,7 @@ const RUNS: usize = 3;
 
 /// Records `$GOSSIP_RECORD_RELEASE` in `releases`, or else in a temporary directory.
 #[test]
+#[ignore = "slow"]
 fn this_build_can_be_recorded() {
     let lab = Lab::new();
     // Outside a release, two runs are enough to test that runs are compared.

@@ -93,6 +93,7 @@ impl Consumer {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_kills_lose_no_message() {
     let (lab, mut rng) = (lab(), Xoshiro256PlusPlus::seed_from_u64(1));
     let seeds: String = HOSTS.map(|host| format!(" --join {}", addr(&lab, host))).concat();

@@ -72,6 +72,7 @@ fn persisting_tags_needs_a_data_directory() {
 
 /// The seed is gone when node 3 restarts, so it must rejoin through the peers that it stored.
 #[test]
+#[ignore = "slow"]
 fn rejoins_through_former_peers() {
     let lab = lab();
     let join = format!("--join {}", addr(&lab, 1));

@@ -95,6 +95,7 @@ fn status_says_whether_the_message_was_sent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn values_and_members_match_the_commands() {
     let lab = lab();
     let (node, _other) =
@@ -159,6 +160,7 @@ fn waiting_write_is_dropped_by_a_hang_up_but_not_by_a_half_close() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_wait_keeps_the_slot_of_a_client_that_has_left() {
     let lab = lab();
     let _node = serve_alone(&lab, "5min");
@@ -178,6 +180,7 @@ fn no_wait_keeps_the_slot_of_a_client_that_has_left() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_from_now_skip_history_and_report_connectivity() {
     let lab = lab();
     let seed = start(&lab, 2, "2 --timing discovery-time=100ms");
@@ -238,6 +241,7 @@ fn stalled_follower_holds_up_nobody_and_gets_a_gap() {
 
 /// Each client stalls within another message, and together they exceed what answers may hold.
 #[test]
+#[ignore = "slow"]
 fn stalled_answer_breaks_off_when_its_memory_is_needed() {
     let lab = lab();
     let _node = serve(

@@ -38,6 +38,7 @@ fn lines_wait_for_a_node_that_restarts() {
 
 /// Its seed never answers, so the node holds a retained line until it is killed.
 #[test]
+#[ignore = "slow"]
 fn line_without_an_answer_is_named_and_not_repeated() {
     let lab = lab();
     let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));
@@ -60,6 +61,7 @@ fn line_without_an_answer_is_named_and_not_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn held_line_is_sent_after_a_clean_restart() {
     let lab = lab();
     let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));

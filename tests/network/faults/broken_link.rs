@@ -18,7 +18,7 @@ enum Break {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn two_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(Break::BothWays);
@@ -26,7 +26,7 @@ fn two_way_break_blocks_no_sender() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn one_way_break_blocks_no_sender() {
     inside(|| {
         break_a_link(Break::OneWay);

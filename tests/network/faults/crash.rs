@@ -9,23 +9,27 @@ use super::lab::Lab;
 use crate::harness::{TEST_TIMEOUT, wait_for, wait_until};
 
 #[test]
+#[ignore = "slow"]
 fn ring_survives_losing_a_quarter() {
     // Includes runs of adjacent nodes.
     kill_and_recover("circular", &[1, 2, 8, 9, 10, 20, 21, 22]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn ring_survives_losing_half() {
     // Includes alternating nodes and runs of up to five.
     kill_and_recover("circular", &[1, 3, 5, 7, 9, 10, 11, 12, 13, 16, 17, 18, 22, 23, 24, 25]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_graph_survives_losing_a_quarter() {
     kill_and_recover("random 3", &[4, 8, 12, 16, 20, 24, 28, 32]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_graph_survives_losing_half() {
     kill_and_recover("random 3", &(17..=32).collect::<Vec<u32>>());
 }
@@ -95,6 +99,7 @@ fn mean_degree(lab: &mut Lab) -> f64 {
 /// Node 5 is paused until it is declared dead. After resuming, it must get every message that
 /// it missed, and its original links.
 #[test]
+#[ignore = "slow"]
 fn paused_node_catches_up() {
     let mut lab = Lab::start("circular", 32);
     lab.until_linked();
@@ -120,6 +125,7 @@ fn paused_node_catches_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_node_gets_history_once() {
     let mut lab = Lab::start("random 3", 32);
     lab.until_linked();

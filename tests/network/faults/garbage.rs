@@ -20,7 +20,7 @@ const NODES: u16 = 16;
 const GROWTH_BYTES_MAX: u64 = 16 << 20;
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "slow, and needs Linux"]
 fn delivers_during_garbage_flood() {
     let seconds = std::env::var("GOSSIP_TEST_GARBAGE_SECONDS");
     let seconds = seconds.map_or(10, |text| text.parse().unwrap());

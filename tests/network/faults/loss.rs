@@ -8,7 +8,7 @@ use crate::harness::namespace::with_loss;
 const MESSAGES: u32 = 50;
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn ring_delivers_at_20_percent_loss() {
     with_loss(20, || {
         assert_delivers("circular");
@@ -16,7 +16,7 @@ fn ring_delivers_at_20_percent_loss() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn ring_delivers_at_40_percent_loss() {
     with_loss(40, || {
         assert_delivers("circular");
@@ -24,7 +24,7 @@ fn ring_delivers_at_40_percent_loss() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn random_graph_delivers_at_20_percent_loss() {
     with_loss(20, || {
         assert_delivers("random 3");
@@ -32,7 +32,7 @@ fn random_graph_delivers_at_20_percent_loss() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn random_graph_delivers_at_40_percent_loss() {
     with_loss(40, || {
         assert_delivers("random 3");
@@ -42,7 +42,7 @@ fn random_graph_delivers_at_40_percent_loss() {
 /// A broadcast strategy alone may miss nodes. Repair, by which nodes fetch the messages that they
 /// lack, must make up for that.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs namespaces"]
 fn all_strategies_deliver_at_20_percent_loss() {
     with_loss(20, || {
         for strategy in ["push", "mongering", "push-pull", "tree", "mesh"] {

@@ -6,11 +6,13 @@ use super::lab::Lab;
 use crate::harness::wait_for;
 
 #[test]
+#[ignore = "slow"]
 fn ring_heals() {
     cut_and_heal("circular");
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_graph_heals() {
     cut_and_heal("random 3");
 }

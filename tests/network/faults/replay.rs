@@ -21,6 +21,7 @@ const LOOPBACK: &str = "127.0.0.1";
 const EAVESDROPPER_ADDR: &str = "127.0.0.66:0";
 
 #[test]
+#[ignore = "needs namespaces"]
 fn replayed_datagrams_have_no_effect() {
     namespace::inside(|| {
         let mut sniffer = Sniffer::listen();

@@ -8,6 +8,7 @@ use crate::harness::wait_for;
 
 /// A node that listens on all addresses must reply from the address at which it was contacted.
 #[test]
+#[ignore = "needs namespaces"]
 fn replies_from_contacted_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -40,6 +41,7 @@ fn replies_from_contacted_address() {
 /// Host 1 loses the address at which node 2 contacted it. Node 1 must carry on from its other
 /// address, without logging an error.
 #[test]
+#[ignore = "needs namespaces"]
 fn survives_losing_an_address() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -53,6 +55,7 @@ fn survives_losing_an_address() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn ipv6_alone_is_enough() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
@@ -67,6 +70,7 @@ fn ipv6_alone_is_enough() {
 
 /// As in a default Docker network: IPv6 sockets exist, but not even `::1`.
 #[test]
+#[ignore = "needs namespaces"]
 fn ipv4_alone_is_enough() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -83,6 +87,7 @@ fn ipv4_alone_is_enough() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn advertised_address_crosses_port_mapping() {
     with_hosts(|net| {
         let hosts = net.add_many(3);

@@ -93,6 +93,7 @@ fn start_with_secret<'a>(host: &'a Host<'_>) -> HostNode<'a> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn key_rotation_loses_nothing() {
     with_hosts(|net| {
         let (hosts, directory) = (net.add_many(HOSTS + 1), net.lab().directory());
@@ -145,6 +146,7 @@ fn key_rotation_loses_nothing() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn enabling_encryption_host_by_host_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_many(HOSTS);
@@ -209,6 +211,7 @@ fn contains(bytes: &[u8], text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn capture_shows_no_plaintext() {
     with_hosts(|net| {
         let hosts = net.add_many(3);

@@ -12,6 +12,7 @@ use crate::harness::hosts::{HostNode, broadcast, with_hosts};
 use crate::harness::{TEST_TIMEOUT, wait_until};
 
 #[test]
+#[ignore = "needs namespaces"]
 fn identical_command_lines_form_cluster() {
     with_hosts(|net| {
         let hosts = net.add_many(4);
@@ -29,6 +30,7 @@ fn identical_command_lines_form_cluster() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn retries_unresolved_seed() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -75,6 +77,7 @@ fn until_well_connected(nodes: &[HostNode<'_>]) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn overlay_outlives_single_seed() {
     with_hosts(|net| {
         let hosts = net.add_many(30);
@@ -90,6 +93,7 @@ fn overlay_outlives_single_seed() {
 /// Two nodes draw the same number. When they meet, the younger must draw a new one, and deliver its
 /// earlier message under the new number.
 #[test]
+#[ignore = "needs namespaces"]
 fn redraws_duplicate_node_number() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -117,6 +121,7 @@ fn redraws_duplicate_node_number() {
 /// A second node on the host crashes three times, and draws a new number at each start. In the end,
 /// the state directory must list only the two running nodes.
 #[test]
+#[ignore = "needs namespaces"]
 fn crashed_nodes_leave_no_records() {
     with_hosts(|net| {
         let host = net.add(1);

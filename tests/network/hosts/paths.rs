@@ -49,6 +49,7 @@ fn shrink_send_buffer(pid: u32) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn retransmits_only_lost_chunks() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -67,6 +68,7 @@ fn retransmits_only_lost_chunks() {
 
 /// The kernel refuses a burst whose datagrams exceed the MTU.
 #[test]
+#[ignore = "needs namespaces"]
 fn offload_sends_bursts_unless_it_is_off_or_refused() {
     with_hosts(|net| {
         let hosts = net.add_many(2);
@@ -85,6 +87,7 @@ fn offload_sends_bursts_unless_it_is_off_or_refused() {
 
 /// The router sees a burst as one long packet, and drops it.
 #[test]
+#[ignore = "needs namespaces"]
 fn lost_bursts_suspend_offload() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -98,6 +101,7 @@ fn lost_bursts_suspend_offload() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn warns_if_path_drops_long_datagrams() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -109,6 +113,7 @@ fn warns_if_path_drops_long_datagrams() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn message_larger_than_queue_arrives() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -126,6 +131,7 @@ fn message_larger_than_queue_arrives() {
 /// The message takes over 7 s to cross the link, and heartbeats may queue behind it. Neither node
 /// may declare the other dead.
 #[test]
+#[ignore = "needs namespaces"]
 fn deep_queue_causes_no_false_death() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -143,6 +149,7 @@ fn deep_queue_causes_no_false_death() {
 /// When its socket's send buffer is full, a node must keep running instead of blocking in the
 /// kernel.
 #[test]
+#[ignore = "needs namespaces"]
 fn narrow_interface_never_blocks_node() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -168,6 +175,7 @@ fn narrow_interface_never_blocks_node() {
 /// The sender keeps only 100 of its 130 messages, and the RTT exceeds 2 s. It must not evict a
 /// message that it still has to retransmit.
 #[test]
+#[ignore = "needs namespaces"]
 fn long_lossy_path_loses_nothing() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -186,6 +194,7 @@ fn long_lossy_path_loses_nothing() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn slow_host_delays_no_other() {
     with_hosts(|net| {
         let hosts = net.add_routed(5, MTU);
@@ -209,6 +218,7 @@ fn slow_host_delays_no_other() {
 /// Node 1 sends three times as many messages as it retains. It must wait for node 3, which is
 /// behind a narrow link, and `status` must say so.
 #[test]
+#[ignore = "needs namespaces"]
 fn status_reports_slow_peer() {
     with_hosts(|net| {
         let hosts = net.add_routed(3, MTU);
@@ -226,6 +236,7 @@ fn status_reports_slow_peer() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn short_message_overtakes_large() {
     with_hosts(|net| {
         let hosts = net.add_routed(2, MTU);
@@ -243,6 +254,7 @@ fn short_message_overtakes_large() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn large_file_survives_dropped_fragments() {
     with_hosts(|net| {
         let hosts = net.add_routed(4, 1280);

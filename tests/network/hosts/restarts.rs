@@ -53,26 +53,31 @@ fn restart_seeds(Cluster { node_count, seed_count, arguments }: Cluster) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn sole_seed_rejoins_cluster() {
     restart_seeds(Cluster { node_count: 5, seed_count: 1, arguments: by_join });
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn sole_fixed_peer_rejoins_cluster() {
     restart_seeds(Cluster { node_count: 5, seed_count: 1, arguments: by_peer });
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn three_seeds_rejoin_cluster() {
     restart_seeds(Cluster { node_count: 8, seed_count: 3, arguments: by_join });
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn three_fixed_peers_rejoin_cluster() {
     restart_seeds(Cluster { node_count: 8, seed_count: 3, arguments: by_peer });
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn rolling_restart_on_new_addresses() {
     with_hosts(|net| {
         let hosts = net.add_many(6);

@@ -6,6 +6,7 @@ use crate::harness::hosts::{broadcast, with_hosts};
 /// Each node is unable to send to its only peer, 192.0.2.9. Even after three failed sends, its log
 /// must have just one line about that.
 #[test]
+#[ignore = "needs namespaces"]
 fn logs_send_errors_once() {
     with_hosts(|net| {
         let hosts = net.add_many(6);
@@ -43,6 +44,7 @@ fn logs_send_errors_once() {
 /// Every option can come from the environment. A flag overrides its variable, and an empty variable
 /// is ignored.
 #[test]
+#[ignore = "needs namespaces"]
 fn runs_from_environment_without_home() {
     with_hosts(|net| {
         let hosts = net.add_many(2);

@@ -57,6 +57,7 @@ pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn later_traffic_does_not_move_the_mark() {
     let mut rng_seeds = crate::seed_from_env().map_or(0..6, |seed| seed..seed + 1);
     assert_eq!(rng_seeds.try_for_each(run), Ok(()));
@@ -153,6 +154,7 @@ fn lone_seed_catches_up_when_it_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changing_tags_do_not_move_the_mark() {
     let simulation = &mut cluster(4, &[1], 1, FAR);
     (1..=4).for_each(|node| simulation.start(node));

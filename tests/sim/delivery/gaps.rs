@@ -40,6 +40,7 @@ fn gap_ranges(gaps: &[Gap]) -> Vec<(MessageId, MessageId)> {
 /// Node 4 is down or partitioned while 3,000 messages are sent, of which the others retain the last
 /// 1,000. Its gaps must be exactly the first 2,000.
 #[test]
+#[ignore = "slow"]
 fn gaps_match_evicted_messages() {
     let partition = (Action::Partition(vec![(4, 4)]), Action::Heal);
     for (disconnect, reconnect) in [(Action::Crash(4), Action::Start(4)), partition] {
@@ -109,6 +110,7 @@ fn stalled_subscriber_gets_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lossy_burst_arrives_in_order() {
     let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
     for strategy in strategies {

@@ -91,6 +91,7 @@ fn apply(map: &mut Map, messages: Vec<Message>) {
 /// Ten nodes with skewed clocks write to 40 keys during loss, partitions and crashes. Afterwards,
 /// all must agree on the winning write to each key.
 #[test]
+#[ignore = "slow"]
 fn last_writer_wins_map_converges() {
     for seed in 1..=8 {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);

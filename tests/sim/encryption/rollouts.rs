@@ -31,6 +31,7 @@ fn stream(
 }
 
 #[test]
+#[ignore = "slow"]
 fn rotation_loses_no_message_and_excludes_old_key() {
     // Each case is a packet loss rate and the pause between one host's key change and the next
     // host's. With a pause of 0, all hosts change at the same moment.
@@ -75,6 +76,7 @@ fn rotation_loses_no_message_and_excludes_old_key() {
 /// nodes, and then in `Required`. After each pass, no node may have a neighbour to which it sends
 /// unencrypted data (`clear_neighbours`).
 #[test]
+#[ignore = "slow"]
 fn rolling_restarts_enable_encryption() {
     for (seed, loss) in [(1, 0.0), (2, 0.05)] {
         let mut simulation = form_cluster(hosts(seed, loss), &security(Encryption::Off));

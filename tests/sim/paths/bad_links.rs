@@ -73,6 +73,7 @@ fn shaped_interface_never_fills_send_buffer() {
 /// Node 1 sends five times as many messages as a node retains. None may be *evicted in flight*,
 /// that is, leave a node's store before a neighbour has acknowledged it.
 #[test]
+#[ignore = "slow"]
 fn long_lossy_path_evicts_nothing_in_flight() {
     for (kind, nodes) in [(Kind::Line, 2), (Kind::Line, 3), (Kind::Circular, 4)] {
         let mut setup = Setup::new(kind, nodes, millis(2_200)).loss(0.05);
@@ -94,6 +95,7 @@ fn long_lossy_path_evicts_nothing_in_flight() {
 
 /// Eight nodes start without neighbours, and find each other through the seed node 1.
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_at_long_rtt() {
     for seed in 1..=12 {
         let loss_rate = [0.0, 0.05][seed as usize % 2];

@@ -27,6 +27,7 @@ fn assert_all_delivered(simulation: &mut Simulation, messages: u64) {
 
 /// Each burst outlasts the gap timeout, and has more messages than a node can download at once.
 #[test]
+#[ignore = "slow"]
 fn bursts_on_narrow_uplinks_cause_no_gaps() {
     for (senders, each, rtt) in [(1, 4_000, LAN), (6, 1_000, millis(80))] {
         let mut setup = Setup::new(Kind::Circular, 6, rtt).uplinks(UPLINK);
@@ -39,6 +40,7 @@ fn bursts_on_narrow_uplinks_cause_no_gaps() {
 
 /// Node 2 falls behind, and node 3 is slower still. The sender has to wait for both.
 #[test]
+#[ignore = "slow"]
 fn burst_beyond_the_retention_waits_for_a_chain_of_slow_hosts() {
     let mut setup = Setup::line(3, LAN).uplinks(FAST).behind(2, UPLINK);
     setup = setup.behind(3, Shaper::new(1_000_000, 30_000));
@@ -87,6 +89,7 @@ fn distant_backlog_causes_no_gap_behind_a_relay() {
 /// Node 2 holds a value of each of more senders than a search covers, and has evicted their later
 /// messages. Node 4 gets the values only as node 3 fetches them.
 #[test]
+#[ignore = "slow"]
 fn values_of_many_senders_cause_no_gaps_behind_a_relay() {
     const SENDERS: usize = 600;
     let mut setup = Setup::line(4, LAN);

@@ -15,6 +15,7 @@ fn link(queue: Duration) -> Shaper {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfer_fills_the_link() {
     // TCP carries 1,448 bytes in a packet of 1,500.
     const TCP_BITS_PER_SECOND: f64 = BITS_PER_SECOND as f64 * 1_448.0 / 1_500.0;
@@ -75,6 +76,7 @@ fn window_grows_on_long_narrow_path() {
 /// Nodes forward chunks before they have the whole message, so eight links take at most 1.5 times
 /// as long as one.
 #[test]
+#[ignore = "slow"]
 fn transfer_is_pipelined_across_links() {
     let ratio = |rtt| {
         let [one, eight] = [2, 9].map(|nodes| {
@@ -92,6 +94,7 @@ fn transfer_is_pipelined_across_links() {
 /// While five large messages arrive at node 2, there must be a time when it accepts messages of up
 /// to 60,000 bytes, but no large one.
 #[test]
+#[ignore = "slow"]
 fn send_window_reopens_for_small_messages() {
     let mut simulation = Setup::line(2, millis(20)).uplinks(link(millis(50))).start();
     for _ in 0..5 {
@@ -110,6 +113,7 @@ fn send_window_reopens_for_small_messages() {
 /// A short message is sent every 50 ms during a transfer. None may take more than 100 ms longer
 /// than the path's latency, however deep the queues are.
 #[test]
+#[ignore = "slow"]
 fn short_messages_overtake_a_transfer() {
     // Each row: the hosts in the line, and each link's RTT and queue in milliseconds.
     for (nodes, rtt, queue) in [(2, 1, 1_000), (2, 20, 50), (2, 100, 1_000), (9, 10, 1_000)] {

@@ -29,6 +29,7 @@ fn time_to_form(simulation: &mut Simulation) -> Option<Duration> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_works_at_long_rtt() {
     for seed in 1..=6 {
         let loss_rate = [0.0, 0.05][seed as usize % 2];

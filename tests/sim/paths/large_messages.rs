@@ -36,16 +36,19 @@ fn spread_4_mib(loss_rate: f64, within_secs: u64) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_receive_payload_about_once() {
     assert!(spread_4_mib(0.0, 5) <= 1.3);
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfer_survives_5_percent_loss() {
     spread_4_mib(0.05, 30);
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfer_survives_20_percent_loss() {
     spread_4_mib(0.2, 120);
 }
@@ -64,6 +67,7 @@ fn payloads_near_datagram_size_arrive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_strategy_delivers_large_messages() {
     let strategies = ["flood", "push:fanout=2", "mongering", "push-pull", "tree", "mesh"];
     let with_repair = strategies.map(|strategy| (strategy, true));
@@ -169,6 +173,7 @@ fn slow_origin_uploads_only_to_neighbours() {
 /// 24 nodes send 48 large messages at once, and each node retains only 16. Flow control must slow
 /// the senders enough that every node gets all 48.
 #[test]
+#[ignore = "slow"]
 fn concurrent_senders_respect_retention() {
     let (nodes, bytes) = (24, 128 << 10);
     let mut setup = Setup::line(nodes, millis(1)).uplinks(Shaper::new(20_000_000, 250_000));

@@ -35,6 +35,7 @@ fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_host_delays_no_others() {
     let healthy = Setup::new(Kind::Full, 5, LAN).uplinks(FAST);
     // The time until the healthy hosts have all messages, without and with a slow fifth host.
@@ -57,6 +58,7 @@ fn slow_host_delays_no_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_policy_blocks_senders_near_retention_limit() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     // A small backlog blocks nobody.
@@ -90,6 +92,7 @@ fn wait_policy_blocks_senders_near_retention_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_policy_releases_senders_when_slow_peer_dies() {
     let mut simulation = retaining_2000(SlowPeers::Wait);
     simulation.feed_bytes(1, 3_000, 200);
@@ -102,6 +105,7 @@ fn wait_policy_releases_senders_when_slow_peer_dies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn skip_policy_never_blocks_senders() {
     let mut simulation = retaining_2000(SlowPeers::Skip);
     simulation.feed_bytes(1, 5_000, 200);

@@ -29,6 +29,7 @@ fn finish(simulation: &mut Simulation, messages: u64, bytes: usize) -> (Duration
 }
 
 #[test]
+#[ignore = "slow"]
 fn congested_parents_are_kept() {
     let costs =
         [(1, 2_000, LAN), (8, 1_000, LAN), (8, 16_000, millis(80))].map(|(senders, bytes, rtt)| {
@@ -42,6 +43,7 @@ fn congested_parents_are_kept() {
 
 /// Without repair, only grafts can reconnect the children of the crashed nodes.
 #[test]
+#[ignore = "slow"]
 fn grafts_replace_crashed_parents() {
     let mut setup = trees(20, millis(40));
     setup.options.spreading.repair = false;
@@ -60,6 +62,7 @@ fn grafts_replace_crashed_parents() {
 
 /// Node 2 gets the first message to node 3 sooner, but cannot carry the stream.
 #[test]
+#[ignore = "slow"]
 fn lagging_parent_is_replaced() {
     let mut setup = Setup::new(Kind::Circular, 5, millis(80));
     setup.options.spreading.strategy = TREE.parse().unwrap();
@@ -86,6 +89,7 @@ fn medium_message_takes_no_round_trip() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_moves_to_it_and_back_node_by_node() {
     let mut simulation =
         Setup::new(Kind::Random { degree: Some(4) }, 8, millis(30)).loss(0.01).start();

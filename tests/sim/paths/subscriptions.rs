@@ -39,6 +39,7 @@ fn bursts_cause_no_gaps() {
 /// A short message overtakes the large one that was sent before it. Subscriptions must wait for the
 /// large message instead of reporting it as lost.
 #[test]
+#[ignore = "slow"]
 fn overtaken_large_message_causes_no_gap() {
     let mut gaps = Vec::new();
     for strategy in STRATEGIES {

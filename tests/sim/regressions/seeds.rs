@@ -21,102 +21,119 @@ fn run_on_trees(seed: u64) {
 
 /// The dead neighbours of a dead node were asked for links in turn, for ever.
 #[test]
+#[ignore = "slow"]
 fn unanswered_stand_ins_are_not_asked_in_a_cycle() {
     run(2_556, &[]);
 }
 
 /// An indirect probe failed five times in a row.
 #[test]
+#[ignore = "slow"]
 fn repeatedly_lost_indirect_probes_are_survived() {
     run(1_350, &on_loopback());
 }
 
 /// A neighbour answered, but never joined.
 #[test]
+#[ignore = "slow"]
 fn neighbour_that_answers_also_joins() {
     run(11_114, &on_loopback());
 }
 
 /// After a mass crash, four nodes closed a ring of their own and stayed apart for 35 s.
 #[test]
+#[ignore = "slow"]
 fn small_ring_finds_the_other_survivors() {
     run(106_340, &on_loopback());
 }
 
 /// They went only to a peer's last address, which another node with its number had used.
 #[test]
+#[ignore = "slow"]
 fn indirect_probes_try_every_address() {
     run(202_931, &on_loopback());
 }
 
 /// Probes from a neighbour that receives nothing kept senders waiting for its link.
 #[test]
+#[ignore = "slow"]
 fn probe_is_no_proof_of_a_working_link() {
     run(1_100_051, &on_loopback());
 }
 
 /// An old copy restarted the silence timeout of a broken link.
 #[test]
+#[ignore = "slow"]
 fn old_copy_is_no_proof_of_a_working_link() {
     run(84, &ALL[..10]);
 }
 
 /// A download changed its source before the rate had levelled off.
 #[test]
+#[ignore = "slow"]
 fn download_keeps_its_source_during_slow_start() {
     run(2_996, &ALL[..10]);
 }
 
 /// On a long path, each heartbeat repeated the RTT and capability probes.
 #[test]
+#[ignore = "slow"]
 fn measurements_wait_for_their_replies() {
     run(22_010, &ALL[..10]);
 }
 
 /// Congestion control probed such neighbours, which cost a handshake attempt every second.
 #[test]
+#[ignore = "slow"]
 fn peer_without_session_is_not_probed() {
     run(60_402, &ALL[..13]);
 }
 
 /// Its copies were replayed, and restarted the silence timeout of links that had broken since.
 #[test]
+#[ignore = "slow"]
 fn completed_download_is_no_proof_of_a_working_link() {
     run(81, &ALL[..19]);
 }
 
 /// A sender was forgotten while its dates waited for a capability reply.
 #[test]
+#[ignore = "slow"]
 fn dates_outlast_their_forgotten_senders() {
     run(10_168, &ALL[..19]);
 }
 
 /// A peer whose new link was not confirmed yet counted neither as dead nor as a neighbour.
 #[test]
+#[ignore = "slow"]
 fn handover_under_faults_overlooks_no_returning_peer() {
     run(20_039, &ALL[..19]);
 }
 
 /// On a long path, senders were held for 16 RTTs for a neighbour that had every message.
 #[test]
+#[ignore = "slow"]
 fn held_senders_shorten_the_first_probe_timeout() {
     run(9_016_239, &ALL[..19]);
 }
 
 /// A stopping node ignored a live neighbour behind a one-way link once others vouched for it.
 #[test]
+#[ignore = "slow"]
 fn handover_includes_a_neighbour_that_does_not_hear() {
     run(10_018_083, &ALL[..19]);
 }
 
 /// With encryption a new link takes three round trips, but the timeout allowed two.
 #[test]
+#[ignore = "slow"]
 fn link_request_outlasts_the_key_exchange() {
     run(1_798_400_041, &ALL[..19]);
 }
 
 /// In transitional mode, an indirect probe was lost if its target required encryption.
 #[test]
+#[ignore = "slow"]
 fn probe_refused_in_clear_text_is_sent_again() {
     run(1_798_500_302, &ALL[..19]);
     run(1_798_500_586, &ALL[..19]);
@@ -124,30 +141,35 @@ fn probe_refused_in_clear_text_is_sent_again() {
 
 /// Messages that only a shuffle partner lacked kept the heartbeats fast.
 #[test]
+#[ignore = "slow"]
 fn shuffle_partners_do_not_speed_up_heartbeats() {
     run(1_798_500_527, &ALL[..19]);
 }
 
 /// A stopping node ignored a dead peer whose new link had never come up.
 #[test]
+#[ignore = "slow"]
 fn handover_includes_a_dead_peer_that_never_rejoined() {
     run(1_798_600_326, &ALL[..19]);
 }
 
 /// Fetching them again counted as a repair by a node that is no neighbour.
 #[test]
+#[ignore = "slow"]
 fn forgotten_messages_do_not_speed_up_shuffles() {
     run(1_798_700_954, &ALL[..19]);
 }
 
 /// A node with few id ranges missed a message without reporting a gap.
 #[test]
+#[ignore = "slow"]
 fn message_at_the_limit_on_id_ranges_is_delivered_or_a_gap() {
     run(1_798_803_747, &ALL[..19]);
 }
 
 /// Requests that no source had room for were put back among the offers without a limit.
 #[test]
+#[ignore = "slow"]
 fn returned_requests_respect_the_limit_on_offers() {
     run(1_798_352_377_084, &ALL[..19]);
 }
@@ -155,24 +177,28 @@ fn returned_requests_respect_the_limit_on_offers() {
 /// With one frame per datagram, table fingerprints, rekeying and repeated listings exceeded the bound
 /// on idle traffic.
 #[test]
+#[ignore = "slow"]
 fn unpacked_frames_on_long_paths_stay_quiet() {
     run(1_798_564_198_627, &ALL[..21]);
 }
 
 /// A copy that left the congestion window's queue restarted the silence timeout of a broken link.
 #[test]
+#[ignore = "slow"]
 fn dequeued_copy_is_no_proof_of_a_working_link() {
     run(1_798_586_565_208, &ALL[..21]);
 }
 
 /// Back-pressure took a third of the 128 kbit/s uplink over which a large message had to leave.
 #[test]
+#[ignore = "slow"]
 fn back_pressure_leaves_room_on_a_narrow_uplink() {
     run(1_798_582_698_826, &ALL[..21]);
 }
 
 /// The announcement took longer to circle a ring than a node takes to abandon the message.
 #[test]
+#[ignore = "slow"]
 fn announcement_of_a_lost_message_dies_out() {
     run(1_798_618_313_681, &ALL[..21]);
 }
@@ -180,108 +206,126 @@ fn announcement_of_a_lost_message_dies_out() {
 /// A request outlived its holder while the download waited for a silent source. It still counted as
 /// an offer, which delayed the gap on every node that searched.
 #[test]
+#[ignore = "slow"]
 fn request_of_a_stalled_download_is_no_offer() {
     run(2_245, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A part of a lost message kept spreading, and each node that fetched it delayed the gap everywhere.
 #[test]
+#[ignore = "slow"]
 fn chunks_without_a_holder_delay_no_gap() {
     run(1_798_682_501_174, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A node that had forgotten senders took messages that it was still fetching for forgotten ones.
 #[test]
+#[ignore = "slow"]
 fn full_ledger_does_not_shorten_a_mark() {
     run(1_798_689_591_024, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Followers waited for the history when the node reached its minimum of members, long after its start.
 #[test]
+#[ignore = "slow"]
 fn wait_for_the_history_counts_from_the_first_link() {
     run(1_798_692_782_045, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// One replayed datagram arrived early, and its RTT kept a window at the minimum for 12 s.
 #[test]
+#[ignore = "slow"]
 fn one_short_rtt_does_not_shrink_the_window() {
     run(1_798_692_782_224, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// With an RTT above 300 ms, each round polled further seeds before the first could answer.
 #[test]
+#[ignore = "slow"]
 fn distant_seeds_are_polled_one_at_a_time() {
     run(1_798_692_782_291, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Neighbours said that messages were coming, and then refused them as forgotten, again and again.
 #[test]
+#[ignore = "slow"]
 fn forgotten_messages_are_not_promised() {
     run(1_798_693_884_058, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// The tree's first RTT sample shortened the gap timeout, which ended before the search had begun.
 #[test]
+#[ignore = "slow"]
 fn falling_strategy_delay_leaves_time_to_search() {
     run_on_trees(1_798_695_005_652);
 }
 
 /// A node caught up with a neighbour that had the number of a node in another partition.
 #[test]
+#[ignore = "slow"]
 fn neighbour_under_a_taken_number_vouches() {
     run(1_798_695_005_510, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Two neighbours got the same late message, and never compared its sender's evicted ids.
 #[test]
+#[ignore = "slow"]
 fn sender_that_is_listed_again_is_compared_again() {
     run_on_trees(1_798_697_473_119);
 }
 
 /// The holder had evicted a message, and its refusals were lost while the requests backed off.
 #[test]
+#[ignore = "slow"]
 fn unanswered_offer_lapses() {
     run(1_798_698_575_476, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A slow node answered requests for 90 s after the peers had got those messages elsewhere.
 #[test]
+#[ignore = "slow"]
 fn distant_cluster_becomes_idle() {
     run(1_798_698_575_699, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A node without message events stored, evicted and forgot messages within one step.
 #[test]
+#[ignore = "slow"]
 fn messages_forgotten_within_a_step_are_observed() {
     run(1_798_702_837_127, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// With an RTT of 2 s, each roll call repeated its handshake and its probe several times.
 #[test]
+#[ignore = "slow"]
 fn distant_roll_call_waits_for_its_handshake() {
     run(1_798_704_388_295, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// At each hop, an old message waited for a parent that had long passed it.
 #[test]
+#[ignore = "slow"]
 fn hole_behind_the_parent_is_fetched_elsewhere() {
     run_on_trees(1_798_705_085_106);
 }
 
 /// The only neighbour restarted every 240 ms, and its handshakes kept restarting the gap timer.
 #[test]
+#[ignore = "slow"]
 fn crash_loop_of_the_only_neighbour_delays_no_gap() {
     run(1_798_707_334_264, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Each of 50 nodes learned of a lost message from its sender alone, and searched all the others.
 #[test]
+#[ignore = "slow"]
 fn cluster_searches_for_a_lost_message_once() {
     run(1_798_715_649_239, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Rekeying, shuffles and the measurement of unchanged RTTs added up.
 #[test]
+#[ignore = "slow"]
 fn encrypted_cluster_with_a_distant_node_becomes_idle() {
     run(1_798_706_131_309, &[&ALL, &BUSY[..7]].concat());
 }
@@ -289,60 +333,70 @@ fn encrypted_cluster_with_a_distant_node_becomes_idle() {
 /// An offer waited its turn behind dozens of others, which the neighbour had evicted too. Later,
 /// a probe for each message of the backlog filled the node's link.
 #[test]
+#[ignore = "slow"]
 fn queued_offer_lapses() {
     run_on_trees(1_798_716_769_665);
 }
 
 /// A congested parent pushed messages for 20 s after its child had fetched them elsewhere.
 #[test]
+#[ignore = "slow"]
 fn parent_drops_queued_copies_that_the_child_has() {
     run_on_trees(1_798_716_770_169);
 }
 
 /// With a gap timeout of 12 ms, a node woke up 1,300 times a second during a backlog.
 #[test]
+#[ignore = "slow"]
 fn short_gap_timeout_causes_no_busy_loop() {
     run(1_798_720_361_155, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// Relays that had just begun a download passed the question on, and the answer came too late.
 #[test]
+#[ignore = "slow"]
 fn new_download_answers_a_search() {
     run(1_798_723_154_744, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// All nodes fetch a backlog of medium messages from one holder, with an RTT of 2.2 s.
 #[test]
+#[ignore = "slow"]
 fn distant_backlog_is_fetched_at_the_least_request_limit() {
     run(1_798_723_154_635, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A node stores and evicts messages within one step, which the checker took for restored ones.
 #[test]
+#[ignore = "slow"]
 fn refetched_messages_are_told_from_restored_ones() {
     run(1_798_735_950_113, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A follower waited for history, and one reply evicted the new messages that were held back.
 #[test]
+#[ignore = "slow"]
 fn history_in_one_reply_evicts_no_unread_new_message() {
     run(1_798_742_831_051, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A follower waited for the predecessor of a message that was refused behind the horizon.
 #[test]
+#[ignore = "slow"]
 fn nothing_behind_the_horizon_is_awaited() {
     run(1_798_744_324_277, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// A request went from one non-neighbour to the next, long after all had evicted the message.
 #[test]
+#[ignore = "slow"]
 fn stale_offers_of_non_neighbours_delay_no_gap() {
     run(1_798_744_324_349, &[&ALL, &BUSY[..7]].concat());
 }
 
 /// With an RTT of 2.2 s, a stream got one probe per message, 18 s later.
 #[test]
+#[ignore = "slow"]
 fn late_probes_are_batched() {
     run(1_798_749_561_073, &[&ALL, &BUSY[..7]].concat());
 }

@@ -153,6 +153,7 @@ fn huge_region_name_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pairs_of_200_cities_are_read() {
     let lab = Lab::new();
     let row = |it: u32| format!("city-number-{},city-number-{},70\n", it / 200, it % 200);

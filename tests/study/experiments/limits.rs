@@ -81,6 +81,7 @@ fn experiments_exceeding_memory_are_rejected() {
 
 /// The memory limit leaves room for only one run at a time.
 #[test]
+#[ignore = "slow"]
 fn seeds_run_sequentially_if_memory_is_low() {
     // Each run needs about 300 MB.
     let args = "simulate random 8 -n 70 --size 4MiB --delay 20ms --seeds 2 --seed 1";

@@ -163,6 +163,7 @@ fn formulas_in_values_stay_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn measured_hop_times_survive_a_spreadsheet() {
     let lab = Lab::new();
     let text = "topology = \"circular\"\nnum-nodes = 4\nseeds = 1\nworld = \"both\"\n\

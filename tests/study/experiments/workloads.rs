@@ -272,6 +272,7 @@ fn on_both_backends(lab: &Lab, options: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_apply_size_regions_and_relaying() {
     let lab = Lab::new();
     write(&lab, "r.csv", ",near,far\nnear,1ms,100ms\nfar,1ms,1ms\n");
@@ -288,6 +289,7 @@ fn processes_apply_size_regions_and_relaying() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_apply_protocol_options() {
     let lab = Lab::new();
     let args = "line -n 2 --from 1 -m 10 --interval 1ms --size 500 --batch 300ms";
@@ -316,6 +318,7 @@ fn processes_apply_protocol_options() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processes_apply_churn() {
     let lab = Lab::new();
     let json = on_both_backends(

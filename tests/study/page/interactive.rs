@@ -7,6 +7,7 @@ use super::steps::{Page, plays_everything, sends_crashes_partitions_and_heals};
 use crate::harness::Lab;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn served_playground_works() {
     let lab = Lab::new();
     let served = Served::start(&lab, "open-playground");
@@ -27,6 +28,7 @@ fn served_playground_works() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn live_network_works() {
     let lab = Lab::new();
     lab.start("circular -n 6");

@@ -42,6 +42,7 @@ fn in_chart(browser: &Browser, title: &str, body: &str) -> Value {
 
 /// These checks share a browser, which takes seconds to start.
 #[test]
+#[ignore = "needs Chromium"]
 fn reports_render_correctly() {
     let browser = Browser::start(&make_directory());
     comparison_fits_and_plots_cost(&browser);

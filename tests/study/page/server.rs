@@ -40,6 +40,7 @@ fn follow(served: &Served) -> impl Iterator<Item = Value> + use<> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn foreign_and_oversized_requests_disturb_no_node() {
     let lab = Lab::new();
     lab.start("circular -n 3");
@@ -158,6 +159,7 @@ fn released_link_has_the_same_deliveries() {
 
 /// The message must pass the healed faults, keep its delay, and stop at the crashed node.
 #[test]
+#[ignore = "slow"]
 fn shell_script_repeats_a_run_with_processes() {
     let (lab, text) = (Lab::new(), "-'\n) $(touch injected)");
     let served = Served::start(&lab, "open-playground line -n 5 --overlay fixed");
@@ -197,6 +199,7 @@ fn shell_script_repeats_a_run_with_processes() {
 /// Healing from the page removes every fault except slow motion. Ending the command removes only
 /// slow motion.
 #[test]
+#[ignore = "slow"]
 fn slow_motion_outlasts_healing_and_ends_with_the_command() {
     let lab = Lab::new();
     let served = Served::start(
@@ -341,6 +344,7 @@ fn saved_experiment_has_the_coverage_of_the_run() {
 /// An experiment with `[[actions]]` is rejected if its other keys conflict with them. The error
 /// must name both sides of the conflict.
 #[test]
+#[ignore = "slow"]
 fn actions_exclude_other_messages_and_events() {
     let lab = Lab::new();
     let send = "[[actions]]\nat-ms = 5\ndo = 'send'\nnode = 9\ntext = 'fig'\n";
@@ -364,6 +368,7 @@ fn actions_exclude_other_messages_and_events() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raises_or_reports_descriptor_limit() {
     let lab = Lab::new();
     lab.start("circular -n 16");

@@ -99,6 +99,7 @@ fn random_scenario(seed: u64) -> (Graph, Experiment, Workload) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn metrics_are_consistent() {
     let mut quiet_runs = 0;
     for seed in 0..SCENARIOS {

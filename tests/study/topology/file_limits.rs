@@ -24,6 +24,7 @@ fn subgraph_product_is_rejected_before_allocation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn excess_links_are_rejected_before_parsing() {
     let links = LINKS_MAX as usize + 100;
     for file in ["1 2\n".repeat(links), format!("graph {{ a{} }}", "--b".repeat(links))] {
@@ -45,6 +46,7 @@ fn nesting_is_limited_in_every_format() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn gzip_bomb_is_rejected() {
     // Each repetition expands to 1 MiB, so the file expands to four times the limit.
     let file = gzip(&[b' '; 1 << 20]).repeat(4 * (STREAM_BYTES_MAX >> 20));
@@ -62,6 +64,7 @@ fn row_limit_spans_lines() {
 /// Each file repeats a character that opens an entity, a bracket or a quote. Parsing would take
 /// minutes if the reader searched for the closing character again at every repetition.
 #[test]
+#[ignore = "slow"]
 fn special_characters_parse_in_linear_time() {
     let ampersands = "&".repeat(2_000_000);
     for file in [

@@ -247,6 +247,7 @@ mod reading {
 
     /// The readers must terminate without a panic on any input.
     #[test]
+    #[ignore = "slow"]
     fn damaged_files_never_panic() {
         for name in ["zoo.gml", "zoo.graphml", "snap.txt", "shadow.gml"] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/topologies").join(name);

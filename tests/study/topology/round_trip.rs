@@ -21,6 +21,7 @@ const SEEDS: u64 = 1_500;
 type Links = BTreeMap<[String; 2], Option<u32>>;
 
 #[test]
+#[ignore = "slow"]
 fn random_graphs_survive_random_dialects() {
     let mut ambiguous_count = 0;
     for seed in 0..SEEDS {

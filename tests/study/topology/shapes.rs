@@ -75,6 +75,7 @@ mod structure {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn random_graphs_are_regular_and_connected() {
         // Every possible degree with up to 14 nodes, and a selection of larger graphs.
         let small = (2..=14).flat_map(|nodes| (1..nodes).map(move |degree| (nodes, degree)));
@@ -96,6 +97,7 @@ mod structure {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn builds_large_random_graphs() {
         for (nodes, degree) in [(10_000, 4), (100_000, 4), (100_000, 2), (1000, 499), (400, 399)] {
             let graph = built(random(degree), nodes, 1);
@@ -172,6 +174,7 @@ mod structure {
     /// For each size, a topology must either give a valid graph, which `built` checks, or be
     /// refused because of that size. Each topology must support at least five of the sizes.
     #[test]
+    #[ignore = "slow"]
     fn every_kind_and_size_is_valid() {
         for entry in &ALL {
             let kind: Kind = entry.name.parse().unwrap();

@@ -24,6 +24,7 @@ fn copy(annotation: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn info_shows_topic_and_lead() {
     let lab = Lab::new();
     // Valid annotations, each with the text that it adds to the Info column.
@@ -67,6 +68,7 @@ fn info_shows_topic_and_lead() {
 /// Four packets carry message 8.1: a plain rumor, an annotated one, and two copy frames. The field
 /// `copy` numbers a message's copies, and `first_seen_in` is the packet with the first.
 #[test]
+#[ignore = "needs tshark"]
 fn fields_are_filterable_and_copies_linked() {
     let lab = Lab::new();
     let frames = [format!("00 {RUMOR}"), annotated(LEAD_AND_TOPIC), copy(LEAD_AND_TOPIC), copy("")];

@@ -6,6 +6,7 @@ use super::tshark::{Pcap, udp};
 use crate::harness::Lab;
 
 #[test]
+#[ignore = "needs tshark"]
 fn burst_is_split_into_its_datagrams() {
     let (lab, mut pcap) = (Lab::new(), Pcap::new());
     let padded = datagram(&format!("00 {RUMOR} 17 1e 02 0000"));
@@ -20,6 +21,7 @@ fn burst_is_split_into_its_datagrams() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn copy_in_a_run_is_linked_to_its_other_copies() {
     let third = RUMOR.replace("08 01 01 fd15", "08 01 03 fd1b");
     let frames = [format!("00 {third}"), format!("00 {RUMOR} 17 1f fb0700 02 01 01 61 05 01 62")];

@@ -62,7 +62,7 @@ impl BinDir {
 
 /// Two networks run, and the script must capture only the ports of the one that it is asked for.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and tshark"]
 fn captures_network_ports() {
     namespace::inside(|| {
         let lab = Lab::new();
@@ -103,6 +103,7 @@ fn captures_network_ports() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn dissects_simulated_capture() {
     let lab = Lab::new();
     lab.ok("simulate circular -n 3 --seed 1 --loss 20% --capture all.pcapng");

@@ -26,6 +26,7 @@ fn copy(rumor: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn info_describes_each_frame() {
     let lab = Lab::new();
     // Each case is a frame from node 9, and the text that follows "node 9" in the Info column.
@@ -85,6 +86,7 @@ fn info_describes_each_frame() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn every_field_is_filterable() {
     let lab = Lab::new();
     // Each case is a frame, its name in filters, and conditions on its fields, separated by `; `.

@@ -16,6 +16,7 @@ fn encrypted(length: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn fields_are_shown_and_filterable() {
     let lab = Lab::new();
     // A Noise handshake message: an ephemeral key of 32 bytes and a tag of 16.
@@ -43,6 +44,7 @@ fn fields_are_shown_and_filterable() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn encrypted_traffic_dissects_cleanly() {
     let lab = Lab::new();
     let graph = topology::build(Kind::Circular, 4, 1).unwrap().0;

@@ -179,6 +179,7 @@ fn assert_flags(flags: &[Vec<String>], corpus: &[Vec<u8>]) {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn flags_exactly_the_malformed_datagrams() {
     let lab = Lab::new();
     let corpus = corpus();
@@ -199,6 +200,7 @@ fn flags_exactly_the_malformed_datagrams() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn skips_same_extensions_as_node() {
     let lab = Lab::new();
     let has_extensions = |bytes: &Vec<u8>| !fuzzing::extensions_decoded(bytes).is_empty();

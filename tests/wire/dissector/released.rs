@@ -40,6 +40,7 @@ fn matching(tshark: &Tshark, filter: &str) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn released_fields_compile_in_filters() {
     let lab = Lab::new();
     let tshark = Pcap::of(&[wire1("09"), datagram("09")]).into_tshark(lab.directory());
@@ -48,6 +49,7 @@ fn released_fields_compile_in_filters() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn wire_1_fields_match_recording() {
     let lab = Lab::new();
     let (datagrams, filters) = golden();
@@ -67,6 +69,7 @@ fn wire_1_fields_match_recording() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn dissects_wire_1_capture() {
     let lab = Lab::new();
     let capture =
@@ -82,6 +85,7 @@ fn dissects_wire_1_capture() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn renamed_fields_match_both_names() {
     let lab = Lab::new();
     // Two component frames and a back-pressure frame. They are packets 1 to 3 in wire version 1,
@@ -111,6 +115,7 @@ fn renamed_fields_match_both_names() {
 
 /// The same five frames are malformed in version 1 (packets 1 to 5), and valid in version 2.
 #[test]
+#[ignore = "needs tshark"]
 fn wire_1_rejects_newer_frames() {
     let lab = Lab::new();
     let frames = [
@@ -126,6 +131,7 @@ fn wire_1_rejects_newer_frames() {
 }
 
 #[test]
+#[ignore = "needs tshark"]
 fn handles_mutated_wire_1_datagrams() {
     let lab = Lab::new();
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);

@@ -42,7 +42,7 @@ mod kind {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and tshark"]
 fn captured_fields_match_node_reports() {
     namespace::inside(|| {
         let lab = Lab::new();
@@ -68,7 +68,7 @@ fn captured_fields_match_node_reports() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+#[ignore = "needs Linux and tshark"]
 fn captured_chunks_match_manifest() {
     namespace::inside(|| {
         let lab = Lab::new();

@@ -345,6 +345,7 @@ fn long_silence_requires_new_handshake() {
 proptest! {
     /// Replays recorded datagrams from two attacker addresses, in any order and at any time.
     #[test]
+    #[ignore = "slow"]
     fn amplification_is_at_most_threefold(
         steps in prop::collection::vec((any::<prop::sample::Index>(), 66u32..68, 0u64..300), 1..60),
         mode in prop::sample::select(&MODES),

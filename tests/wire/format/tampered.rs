@@ -70,6 +70,7 @@ fn resealed(fixture: &Fixture, header: &[u8], bytes: Vec<u8>) -> Vec<u8> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn rejects_mutation_without_new_tag(
         frames in frames(), mutations in mutations(), mode in prop::sample::select(&MODES),
     ) {
@@ -85,6 +86,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn authenticated_mutations_respect_limits(
         datagrams in prop::collection::vec((frames(), mutations(), any::<bool>()), 1..12),
         mode in prop::sample::select(&MODES),
@@ -107,6 +109,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn authenticated_garbage_is_harmless(
         body in prop::collection::vec(any::<u8>(), 0..400), mode in prop::sample::select(&MODES),
     ) {
@@ -122,6 +125,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_truncation_is_refused_or_harmless() {
     for mode in MODES {
         for frame in ALL {

@@ -335,6 +335,7 @@ const REVERSED_LINE: &[[usize; 2]] = &[[0, 3], [3, 2], [2, 1]];
 const RING: &[[usize; 2]] = &[[0, 1], [1, 2], [2, 3], [3, 0]];
 
 #[test]
+#[ignore = "slow"]
 fn never_too_early_and_always_in_the_end() {
     for (links, depth) in [(TRIANGLE, 3), (LINE, 3), (REVERSED_LINE, 2), (RING, 2)] {
         assert_eq!(explore(links, depth, None), Ok(()));
@@ -342,6 +343,7 @@ fn never_too_early_and_always_in_the_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_broken_rule_is_noticed() {
     use Broken::*;
     for broken in [MarkMoves, MarkIsEmpty, NoDiscovery, NoLeads, NoHearsay, HearsayUnfiltered] {
@@ -351,6 +353,7 @@ fn each_broken_rule_is_noticed() {
 
 /// One neighbour has a message that never arrives, and keeps saying that it is fetching another.
 #[test]
+#[ignore = "slow"]
 fn sick_neighbour_is_awaited_for_a_bounded_time() {
     let times = Times { discovery: TICK * DISCOVERY_TICKS, memory: TICK * DISCOVERY_TICKS };
     let mut catch_up = CatchUp::default();

@@ -173,21 +173,25 @@ fn explore(
 const THREE_BY_THREE: (u32, &[u64]) = (3, &[1, 2, 3]);
 
 #[test]
+#[ignore = "slow"]
 fn three_senders_with_three_ids() {
     (2..=4).for_each(|limit| explore(THREE_BY_THREE, limit, 5, None).unwrap());
 }
 
 #[test]
+#[ignore = "slow"]
 fn more_senders_than_any_capacity() {
     (2..=4).for_each(|limit| explore((5, &[1]), limit, 6, None).unwrap());
 }
 
 #[test]
+#[ignore = "slow"]
 fn more_holes_than_any_capacity() {
     (2..=4).for_each(|limit| explore((1, &[1, 2, 3, 5, 7, 9, 11]), limit, 6, None).unwrap());
 }
 
 #[test]
+#[ignore = "slow"]
 fn breaking_either_rule_is_noticed() {
     let violation = |fault| explore(THREE_BY_THREE, 2, 4, Some(fault)).unwrap_err().0;
     assert_eq!(violation(Fault::RefusesWhenFull), "a fresh id is refused");

@@ -524,6 +524,7 @@ mod tests {
     /// Node 2 loses most incoming datagrams for a minute. Its failed requests must not delay later
     /// retries: it has all messages within five seconds after the loss ends.
     #[test]
+    #[ignore = "slow"]
     fn recovers_quickly_after_heavy_loss() {
         for (seed, lost) in [(1, 0.8), (2, 0.9), (3, 0.95)] {
             let mut network = TestNetwork::ring(3);

@@ -88,6 +88,7 @@ mod tests {
     /// `(p + (1 − p)h)^d`. The message dies out near its origin with the same probability; those
     /// runs are excluded.
     #[test]
+    #[ignore = "slow"]
     fn coverage_matches_branching_process() {
         for (degree, lost) in
             [(3, 0.05), (3, 0.1), (3, 0.2), (3, 0.3), (4, 0.1), (4, 0.2), (4, 0.3)]

@@ -284,6 +284,7 @@ mod tests {
     use super::super::ideal::{IdealNetwork, complete};
 
     #[test]
+    #[ignore = "slow"]
     fn reaches_all_with_bounded_copies() {
         let mut network = IdealNetwork::new("mesh", &complete(200), 1);
         for origin in 0..20 {

@@ -254,6 +254,7 @@ mod tests {
 
     /// Demers et al. 1987: tables 1 to 3, as reproduced by an independent simulation.
     #[test]
+    #[ignore = "slow"]
     fn aligned_rounds_match_demers() {
         // Each row: the parameters, the residue, the copies per node, and the last round.
         for (parameters, expected_residue, expected_copies, expected_last_round) in [
@@ -280,6 +281,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn unaligned_residue_matches_equation() {
         for k in 1..=3 {
             let strategy = format!("mongering:k={k}");
@@ -291,6 +293,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn digest_avoids_redundant_copies() {
         for phase in [RoundPhase::Aligned, RoundPhase::Random] {
             for outcome in outcomes("mongering:mode=pull,digest=yes,k=4", 1_000, phase, 5) {

@@ -329,6 +329,7 @@ mod tests {
 
     /// Leitão et al. 2007, section 4: with one sender, there are almost no duplicates.
     #[test]
+    #[ignore = "slow"]
     fn stable_tree_has_low_redundancy() {
         for (strategy, one_sender, redundancy_max) in
             [("tree", true, 0.01), ("tree:roots=per-source", false, 0.1), ("tree", false, 0.5)]

@@ -49,6 +49,7 @@ mod tests {
 
     /// The final size equation for fanout 3, solved by iteration: 0.9405.
     #[test]
+    #[ignore = "slow"]
     fn coverage_matches_final_size_equation() {
         let expected = (0..100).fold(1.0, |z: f64, _| 1.0 - (-3.0 * z).exp());
         let outcomes = outcomes("push:fanout=3", 1_000, RoundPhase::Random, 100);

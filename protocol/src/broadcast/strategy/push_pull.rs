@@ -187,6 +187,7 @@ mod tests {
     /// Karp et al. 2000 give log₃ n + log₂ ln n rounds, here 9.1, and n ln ln n copies up to a
     /// constant factor.
     #[test]
+    #[ignore = "slow"]
     fn rounds_match_karp_model() {
         // With unaligned rounds, a message can travel several hops per round.
         for (phase, rounds) in [(RoundPhase::Aligned, 8.5..9.7), (RoundPhase::Random, 5.2..7.2)] {

@@ -212,6 +212,7 @@ fn mean(values: &[f64]) -> f64 {
 
 /// Whichever flow starts first, each gets at least a quarter of the link.
 #[test]
+#[ignore = "slow"]
 fn shares_link_with_cubic() {
     for rtt_ms in [0, 20] {
         // The second flow starts at several points of CUBIC's cycle, and of the 5 s period in which

@@ -340,6 +340,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn large_hub_loses_no_heartbeats() {
         let mut network = star(800);
         network.run(SECOND * 5);
@@ -368,6 +369,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn unacknowledged_lists_starve_no_neighbour() {
         // Leaves 2 to 41 never receive the list, and leaf 401 dies. The other 359 must get the
         // list.

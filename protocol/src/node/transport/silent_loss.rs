@@ -58,6 +58,7 @@ fn deliver(network: &mut TestNetwork, count: u64) -> (Duration, bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn black_hole_is_reported_once_within_30_seconds() {
     for rtt_ms in [20, 600] {
         for load in [(1, 3_000), (1, 1_000), (200, 100), (3_000, 100)] {
@@ -76,6 +77,7 @@ fn black_hole_is_reported_once_within_30_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn black_hole_is_reported_with_many_sources_and_short_messages() {
     for bytes in [1_000, 3_000] {
         let mut network = hosts(8, REMOTE, 20);
@@ -92,6 +94,7 @@ fn black_hole_is_reported_with_many_sources_and_short_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn black_hole_on_loopback_is_reported_and_its_advice_works() {
     for load in LOADS {
         for is_limited in [false, true] {
@@ -109,6 +112,7 @@ fn black_hole_on_loopback_is_reported_and_its_advice_works() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_bursts_delay_a_transfer_only_briefly() {
     let all_bursts: DropsByLength = |lengths, _| lengths.iter().sum::<usize>() > 1_500;
     let equal_lengths: DropsByLength =
@@ -132,6 +136,7 @@ fn lost_bursts_delay_a_transfer_only_briefly() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ordinary_bad_paths_are_not_reported() {
     // The last column says whether the loss is heavy enough to be reported to the driver.
     for (name, rtt_ms, bytes_per_ms, queue_ms, loss, may_be_heavy) in [

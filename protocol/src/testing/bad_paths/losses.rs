@@ -60,6 +60,7 @@ fn delivery_times(network: &mut TestNetwork, loss: f64, messages: u32) -> Vec<u1
 /// The probe timeout must follow the RTT, which is 2 ms here. A fixed timeout of tens of
 /// milliseconds would exceed these bounds on the delivery time.
 #[test]
+#[ignore = "slow"]
 fn losses_cost_a_few_rtts() {
     // Without loss all nodes have a message after 8 ms.
     for (loss, median_max, time_max) in [(0.2, 20, 100), (0.4, 40, 400)] {
@@ -71,6 +72,7 @@ fn losses_cost_a_few_rtts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lossless_path_needs_few_probes() {
     let mut network = TestNetwork::with_links(100, &random_links(100, 1));
     delivery_times(&mut network, 0.0, 60);

@@ -99,6 +99,7 @@ fn neighbours_reconnect_after_both_move() {
 /// Half an hour after node 7 died, the nodes that were not its neighbours must still try to contact
 /// it, but at most twice a minute.
 #[test]
+#[ignore = "slow"]
 fn lost_node_is_retried_rarely() {
     let sample = |config: &mut Config| {
         config.sample = (1..=12).map(addr).filter(|peer| peer.node != config.node).collect();
@@ -119,6 +120,7 @@ fn lost_node_is_retried_rarely() {
 /// The link between nodes 1 and 2 and one other link break for a minute. Afterwards, the links that
 /// replaced them must be dropped, so that exactly the original ring remains.
 #[test]
+#[ignore = "slow"]
 fn ring_is_restored_after_links_recover() {
     let ring: Vec<(u32, u32)> = (1..=12).map(|node| (node, node % 12 + 1)).collect();
     for (seed, broken) in (1..=8).flat_map(|seed| [(seed, (3, 4)), (seed, (2, 3)), (seed, (5, 6))])

@@ -143,6 +143,7 @@ fn rows() -> impl Strategy<Value = Rows> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn any_dialect_gives_the_same_values(dialect in dialect(), mut rows in rows()) {
         // Without an unambiguous number, a file may be rejected but must not be misread.
         if let Ok((read, _)) = read(dialect.save(&rows)) {

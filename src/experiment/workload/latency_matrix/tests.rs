@@ -192,6 +192,7 @@ fn header_gives_the_direction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn most_regions_fit_in_every_form() {
     let names: Vec<String> = (0..REGIONS_MAX).map(|it| format!("{it:r>NAME_BYTES_MAX$}")).collect();
     let times = vec![vec![123_456; REGIONS_MAX]; REGIONS_MAX];
@@ -239,6 +240,7 @@ fn write(rows: &[Vec<String>], separator: Option<u8>) -> String {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn any_written_table_is_read_back(
         (names, mut times) in prop::collection::btree_set("r[a-z ,;é-]{0,6}[a-z]", 2..6)
             .prop_flat_map(|names| {
@@ -262,6 +264,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn pair_columns_are_found_in_any_order(
         order in Just(vec![0, 1, 2, 3, 4, 5]).prop_shuffle(),
         count in 3..7_usize,

@@ -80,6 +80,7 @@ fn assert_drawn_without_overlap(kind: Kind, nodes: u32) {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn small_graphs_have_no_overlap() {
     for (kind, nodes) in [(DEFAULT, 1), (DEFAULT, 2), (DEFAULT, 5), (Kind::POWERLAW, 4)] {
         assert_drawn_without_overlap(kind, nodes);
@@ -90,11 +91,13 @@ fn small_graphs_have_no_overlap() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn medium_graphs_have_no_overlap() {
     assert_drawn_without_overlap(random(3), 64);
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn large_graphs_have_no_overlap() {
     // Links are routed around nodes only up to a certain size of graph. Test one size below that
     // limit and one above it.
@@ -103,6 +106,7 @@ fn large_graphs_have_no_overlap() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn ring_is_drawn_as_a_circle() {
     for nodes in [3u32, 8, 32, 64, 256, 1000] {
         let ring = built(Kind::Circular, nodes, 0);
@@ -131,6 +135,7 @@ fn ring_is_drawn_as_a_circle() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn tiny_rings_are_drawn() {
     for nodes in [1, 2] {
         let ring = built(Kind::Circular, nodes, 0);
@@ -140,6 +145,7 @@ fn tiny_rings_are_drawn() {
 }
 
 #[test]
+#[ignore = "needs Graphviz"]
 fn title_is_escaped() {
     let ring = built(Kind::Circular, 3, 0);
     let title = "a\"; \\N \\\" <b> &lt; 🍌\n}";

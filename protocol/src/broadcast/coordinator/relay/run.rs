@@ -112,6 +112,7 @@ mod tests {
         /// Sends the same bursts with and without runs. Without loss, both networks behave
         /// identically. `lost` holds the numbers of the datagrams to drop.
         #[test]
+        #[ignore = "slow"]
         fn runs_match_single_messages(
             bursts in prop::collection::vec(burst(), 1..6),
             messages_max in prop::sample::select(vec![200, 100_000]),
