@@ -17,6 +17,7 @@ mod busy;
 mod congestion;
 mod encrypted;
 mod large_messages;
+mod retention;
 mod slow_peers;
 mod streams;
 mod subscriptions;

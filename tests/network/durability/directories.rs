@@ -8,7 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use gossip_node::control::payloads::SendError;
-use gossip_protocol::{Item, StartAt};
+use gossip_node::control::{Request, Response};
+use gossip_protocol::{Item, NodeId, StartAt};
 
 use super::{addr, command_line, connector, lab, start, texts};
 use crate::harness::wait_for;
@@ -260,4 +261,34 @@ fn rejects_unusable_directory() {
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("notes.txt"), "mine").unwrap();
     assert_refused(1, EXIT_USAGE);
+}
+
+/// Node 3 gets a new message first, and then a whole retention of older ones.
+#[test]
+fn newest_message_and_its_read_mark_survive_history_and_a_restart() {
+    let lab = lab();
+    let options = "3 --data-dir data --limit messages-max=32 --handover-timeout 1ms";
+    let peer = format!("--peer 3@{}", addr(&lab, 3));
+    let old = start(&lab, 1, &format!("1 {peer}"));
+    lab.send_many(1, 60);
+    lab.ok("pause-node 1");
+    let node = start(&lab, 3, options);
+    let quiet = start(&lab, 2, &format!("2 {peer}"));
+    lab.ok("send-message 2 newest --replicas 1 --timeout 60s");
+    drop(quiet);
+    lab.ok("resume-node 1");
+    let mut client = lab.record().connect(NodeId(3)).unwrap();
+    wait_for(
+        "the history",
+        || matches!(client.ask(&Request::Status), Ok(Response::Status(status)) if status.known_messages == 61),
+    );
+    drop(old);
+    node.stop();
+
+    let node = start(&lab, 3, options);
+    let held = texts(&lab, "3 unread");
+    assert_eq!((held.len(), held[0].as_str()), (32, "newest"));
+    node.stop();
+    let _node = start(&lab, 3, options);
+    assert_eq!(texts(&lab, "3 read"), held);
 }
