@@ -129,10 +129,10 @@ def show_logs(containers: Iterable[str]) -> None:
 
 
 def build() -> list[Any]:
-    """Builds the program as `cargo test --workspace` does, and returns Cargo's messages."""
+    """Builds the program as `cargo test` does, and returns Cargo's messages."""
     # A test target selects the same features as the tests. `cargo rustc` accepts only one target,
     # so it would rebuild the dependencies, and it would replace target/debug/gossip.
-    command = "cargo build --locked --workspace --bin gossip --test compat --message-format json"
+    command = "cargo build --locked --bin gossip --test compat --message-format json"
     output = run(*command.split(), timeout_s=BUILD_PATIENCE_S)
     return [json.loads(line) for line in output.splitlines()]
 
@@ -144,7 +144,7 @@ def copy_dynamic(program: Path) -> None:
 
 
 def link_static(program: Path) -> None:
-    """Links src/main.rs statically against the libraries that `cargo test --workspace` built."""
+    """Links src/main.rs statically against the libraries that `cargo test` built."""
     options = ["--edition=2024", "--crate-name=gossip", "-Ctarget-feature=+crt-static"]
     for message in build():
         for file in map(Path, message.get("filenames", [])):

@@ -52,7 +52,7 @@ pub(crate) fn example(name: &str) -> PathBuf {
     let (built_at, edited_at) = (modified(&path), sources.filter_map(modified).max());
     if built_at.is_none() || edited_at > built_at {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--frozen", "--workspace", "--example", name]);
+        cargo.args(["build", "--frozen", "--example", name]);
         let profile = program.parent().unwrap().file_name().unwrap();
         if profile != "debug" {
             cargo.arg("--profile").arg(profile);

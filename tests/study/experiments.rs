@@ -407,11 +407,15 @@ fn ctrl_c_stops_the_processes() {
 #[test]
 #[ignore = "slow"]
 fn the_bundled_experiments_meet_expectations() {
+    const BUNDLED: &str = "demers-1 demers-2 demers-3 flood-under-loss gossip-glomers \
+        gossip-glomers-partition massive-failure path-length plumtree push-to-all rounds-to-all \
+        strategies-under-loss vac-gossipsub";
     let lab = Lab::new();
     let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");
-    let files: Vec<_> =
-        fs::read_dir(&experiments).unwrap().map(|file| file.unwrap().path()).collect();
-    assert!(files.len() > 5);
+    let files: Vec<_> = BUNDLED
+        .split_whitespace()
+        .map(|name| experiments.join(name).with_extension("toml"))
+        .collect();
     for file in files {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let text = fs::read_to_string(&file).unwrap();
