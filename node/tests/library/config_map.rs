@@ -130,8 +130,9 @@ fn maps_converge_under_faults() {
     let keys = [&keys[..], &["while 2 is down", "while 3 is down", "while 7 is down"]].concat();
     // The last writer of "causal" was the member at index 9.
     assert_eq!(converge(&mut members, &keys)["causal"], "9");
+    let noise = members[1].node.subscribe("noise").unwrap();
     wait_until("node 2 finds other messages evicted", || {
-        members[1].node.delivery_status().unwrap().gaps > 0
+        noise.try_iter().any(|item| matches!(item, Item::Gap(_)))
     });
     // Node 2 has restarted without a disk, and its clock is behind. Its new write must still win.
     set_everywhere(&mut members, 1, "contested", "last");

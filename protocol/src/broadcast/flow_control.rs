@@ -76,7 +76,9 @@ impl FlowControl {
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
     fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
-        self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, LAG_DIVISOR)
+        // The backlog lies in the log, which may be down to a quarter beside passed-over messages.
+        let divisor = if store.is_mostly_passed_over() { 2 * LAG_DIVISOR } else { LAG_DIVISOR };
+        self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, divisor)
     }
 
     /// Returns whether all senders have to wait, and not only those of large messages. They do if

@@ -183,7 +183,7 @@ with_statistics! {
     #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
     #[non_exhaustive]
     pub struct DeliveryStatus {
-        /// Runs of one sender's messages that this node gave up waiting for.
+        /// Runs of one sender's messages that this node missed, apart from history before its time.
         pub gaps: u64 as Counter,
         /// Messages in those gaps.
         pub gap_messages: u64 as Counter,

@@ -76,7 +76,7 @@ fn drain(
 
 /// The number of gaps that `node` has reported.
 fn gaps(network: &mut TestNetwork, node: u32) -> u64 {
-    network.node(node).delivery_status().gaps
+    network.node(node).broadcast.store.ledger.gap_count()
 }
 
 /// More senders appear than the 250,000 that a store of 100,000 of them needs. Every message must be

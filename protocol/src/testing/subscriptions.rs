@@ -210,7 +210,7 @@ fn start_now_skips_earlier_gaps() {
         }
         network.kill(2);
         assert_eq!(read_with_late_network(&mut network), ["new"]);
-        assert!(network.node(2).delivery_status().gaps >= 38);
+        assert!(network.node(2).broadcast.store.ledger.gap_count() >= 38);
     }
 }
 

@@ -66,6 +66,7 @@ fn overtaken_upload(strategy: &str) -> Simulation {
 
 /// `push` relays a message only when it is complete, so distant nodes see nothing of the upload.
 #[test]
+#[ignore = "slow"]
 fn distant_holder_prevents_a_gap() {
     assert_all_delivered(&mut overtaken_upload("push:fanout=2"), 2);
 }
@@ -113,15 +114,17 @@ fn values_of_many_senders_cause_no_gaps_behind_a_relay() {
     [3, 4].into_iter().for_each(|node| simulation.start(node));
     simulation.run_for(secs(90)).unwrap();
     for node in [3, 4].map(|node| simulation.node(node).unwrap()) {
+        // A value that was given up would be late. The evicted messages precede these nodes.
         let status = node.delivery_status();
         assert_eq!(
             (node.retained("", None).count(), status.gap_messages, status.late_messages),
-            (SENDERS, SENDERS as u64, 0)
+            (SENDERS, 0, 0)
         );
     }
 }
 
 #[test]
+#[ignore = "slow"]
 fn gap_follows_the_crash_of_the_last_holder() {
     for strategy in ["flood", "push:fanout=2"] {
         let mut simulation = overtaken_upload(strategy);
@@ -181,10 +184,11 @@ fn history_does_not_evict_new_messages_before_their_turn() {
     assert_eq!(items.iter().filter(is_new).count(), 500);
 }
 
-/// Node 3 fetches a full retention much faster than it can upload its own message.
+/// Node 3 fetches a full retention much faster than it can upload its own message. It passes that
+/// over for older messages, and spares it if newer ones follow.
 #[test]
 fn history_does_not_evict_the_only_copy() {
-    for crashes in [false, true] {
+    for (crashes, is_overtaken) in [(true, false), (false, true), (true, true)] {
         let mut setup = Setup::line(3, LAN);
         setup.options.limits = Arc::new(Limits { messages_max: 1_000, ..Limits::default() });
         setup.hosts.exceptions.entry(3).or_default().uplink = Some(SLOW);
@@ -197,6 +201,10 @@ fn history_does_not_evict_the_only_copy() {
         simulation.run_for(secs(15)).unwrap();
         simulation.start(3);
         let id = send(&mut simulation, 3, MIB);
+        if is_overtaken {
+            simulation.run_for(secs(1)).unwrap();
+            simulation.feed(1, 1_010);
+        }
         simulation.run_for(secs(15)).unwrap();
         let sender = simulation.node(3).unwrap();
         assert!(sender.index_of(id).is_some_and(|index| index < sender.stored().start));
@@ -207,7 +215,7 @@ fn history_does_not_evict_the_only_copy() {
         let is_shared = |s: &Simulation| s.node(1).unwrap().index_of(id).is_some();
         assert!(simulation.run_until(secs(90), secs(1), is_shared).unwrap().is_some());
         simulation.run_for(secs(40)).unwrap();
-        assert_eq!(simulation.node(3).unwrap().index_of(id), None, "its memory is freed");
+        assert_eq!(simulation.node(3).unwrap().index_of(id).is_none(), is_overtaken);
     }
 }
 

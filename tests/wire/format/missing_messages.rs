@@ -44,6 +44,6 @@ fn subscription_from_now_skips_gap_dated_before_it() {
     }
     let batch = fixture.node.read(at(fixture.now_ms), &mut subscription);
     assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
-    // The node itself still counts the gap.
-    assert_eq!(fixture.node.delivery_status().gaps, 1);
+    // The node itself still reports the gap.
+    assert_eq!(fixture.node.next_gap().map(|gap| gap.count()), Some(1));
 }

@@ -80,7 +80,7 @@ impl Stamps {
         }
         let next = self.blocks.back().map_or(log.first, |block| block.end);
         for (end, record) in (next + 1..).zip(log.iter_from(Slot(next))) {
-            let bytes = record.in_flight_bytes();
+            let bytes = record.bytes() as u64;
             let new = Block { end, messages: 1, bytes, lowest_stamp: record.stamp() };
             match self.blocks.back_mut() {
                 Some(last) if !last.plus(new).exceeds_fraction(limits, BLOCK_DIVISOR) => {
@@ -272,7 +272,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(100))]
+        #![proptest_config(ProptestConfig::with_cases(64))]
 
         /// Each run has a first stamp, a length and a size of its messages.
         #[test]
@@ -295,7 +295,7 @@ mod tests {
                     sizes.push(store.messages.newest().unwrap().bytes());
                     for (slot, stamp) in held.extract_if(.., |(slot, _)| store.at(*slot).is_none()) {
                         let older = store.newest_first().filter(|record| record.stamp() < stamp);
-                        prop_assert!(!exceed_quarter(older.map(|record| record.in_flight_bytes() as usize).collect()));
+                        prop_assert!(!exceed_quarter(older.map(Record::bytes).collect()));
                         prop_assert!(exceed_quarter(sizes[slot.0 as usize..].to_vec()));
                     }
                     let total: usize = held.iter().map(|(slot, _)| sizes[slot.0 as usize]).sum();

@@ -64,6 +64,13 @@ impl Store {
         kept.records.insert(slot.0, record);
     }
 
+    /// Whether more of the retention has been passed over than is in the log.
+    pub(crate) fn is_mostly_passed_over(&self) -> bool {
+        self.kept.as_ref().is_some_and(|kept| {
+            kept.passed_over.len() > self.messages.len() || kept.passed_over_bytes > self.log_bytes
+        })
+    }
+
     /// Returns the stamp and index of the oldest message that was passed over.
     pub(super) fn oldest_passed_over(&self) -> Option<(u64, u64)> {
         self.kept.as_ref()?.passed_over.first().copied()

@@ -2,8 +2,9 @@
 //!
 //! Every start finds the ids that the cluster evicted long ago, and followers get them as gaps. The
 //! node has missed only what was sent in its own time: since its start or, with a disk, since the
-//! oldest arrival on that. A miss is counted once, because the disk remembers it.
+//! oldest arrival on that. A gap is judged once, because the disk remembers it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Store;
@@ -11,7 +12,7 @@ use crate::broadcast::ledger::Moment;
 use crate::ids::set::{IdRange, IdSet};
 use crate::time::Now;
 
-/// The most ranges of missed ids that are remembered. Others may count again after a restart.
+/// The most gaps that are saved as judged.
 const REMEMBERED_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
@@ -21,7 +22,10 @@ pub(crate) struct Misses {
     pub(crate) messages: u64,
     /// How far the disk reaches back before the start.
     pub(crate) disk_age: Duration,
-    pub(super) counted: IdSet,
+    /// The latest gaps, of this start and earlier ones.
+    pub(super) judged: VecDeque<IdRange>,
+    /// The ids that earlier starts have dealt with: their gaps, and all up to an evicted message.
+    pub(super) settled: IdSet,
 }
 
 impl Store {
@@ -30,24 +34,20 @@ impl Store {
         while let Some(ids) = self.ledger.gaps.as_mut().and_then(|gaps| gaps.unjudged.pop()) {
             let disk_age = self.misses.as_ref().map_or(Duration::ZERO, |misses| misses.disk_age);
             let began = Moment::before(now.monotonic, running_time + disk_age);
-            if ids.last_id().and_then(|id| self.last_sent_before(began, now, id)).is_none() {
-                self.count_miss(ids);
-            }
-        }
-    }
-
-    fn count_miss(&mut self, ids: IdRange) {
-        let misses = self.misses.get_or_insert_default();
-        for new in Vec::from_iter(misses.counted.ids().missing_in(ids)) {
-            misses.gaps += 1;
-            misses.messages = misses.messages.saturating_add(new.more).saturating_add(1);
-            // A refused message is not saved early: a restart with higher limits should fetch it.
-            if !self.ledger.known().contains(new.first_id()) {
-                if misses.counted.ranges() >= REMEMBERED_MAX {
-                    misses.counted = IdSet::default();
+            let is_miss =
+                ids.last_id().and_then(|id| self.last_sent_before(began, now, id)).is_none();
+            let misses = self.misses.get_or_insert_default();
+            for new in misses.settled.ids().missing_in(ids) {
+                if is_miss {
+                    misses.gaps += 1;
+                    misses.messages = misses.messages.saturating_add(new.more).saturating_add(1);
                 }
-                misses.counted.extend([new]);
-                self.revision += 1;
+                // A refused message is not saved early: a restart with higher limits should fetch it.
+                if !self.ledger.known().contains(new.first_id()) {
+                    misses.judged.push_front(new);
+                    misses.judged.truncate(REMEMBERED_MAX);
+                    self.revision += 1;
+                }
             }
         }
     }
