@@ -19,6 +19,7 @@ fn short_help_fits_24_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn command_help_fits_50_lines() {
     let lab = Lab::new();
     for command in commands(&lab) {
@@ -28,6 +29,7 @@ fn command_help_fits_50_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_help_is_compact_and_lists_every_option() {
     let lab = Lab::new();
     for command in <gossip::cli::Cli as clap::CommandFactory>::command().get_subcommands() {

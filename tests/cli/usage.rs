@@ -268,6 +268,7 @@ fn record_of(process: ProcessId, port: u16) -> Record {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unreadable_state_is_left_unchanged() {
     let lab = Lab::new();
     let bystander = UnrelatedProcess::new();

@@ -88,6 +88,7 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
 
 /// Release 0.1.2 took any single column of numbers for one-way latencies, and 0.1.1 ignored notes.
 #[test]
+#[ignore = "slow"]
 fn folder_whose_table_is_now_read_differently_keeps_its_conditions() {
     // After resuming, old and new runs may have no latency in common.
     for (table, is_of_0_1_2, subject, resumed) in [

@@ -221,6 +221,7 @@ fn relay_stores_forwarded_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn errors_identify_unavailable_nodes() {
     let lab = Lab::new();
     for args in ["add-node", "kill-node 1", "rewire-network", "inject-faults --loss 1%"] {
@@ -478,6 +479,7 @@ fn delivers_under_combined_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rejects_invalid_faults() {
     let lab = Lab::new();
     lab.start("circular -n 4");

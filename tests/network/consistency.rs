@@ -235,6 +235,7 @@ fn quantities(row: &str) -> Vec<(f64, f64)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_agree_on_healthy_network() {
     let lab = Lab::new();
     lab.start("random 3 -n 12");

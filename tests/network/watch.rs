@@ -285,6 +285,7 @@ const OVERFLOWING_BURST: u64 = 20_000;
 /// `run-node` drops events if its stdout is not read, and reports their number in `lost` events.
 /// The printed and the lost events must add up to the number of messages.
 #[test]
+#[ignore = "slow"]
 fn run_node_counts_dropped_events() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

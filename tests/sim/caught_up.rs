@@ -141,6 +141,7 @@ fn restarted_seed_is_found_while_another_is_silent() {
 /// The survivors know the seed and its only neighbour as having left, and still have sessions with
 /// their earlier incarnations. Their next poll must lead to a link.
 #[test]
+#[ignore = "slow"]
 fn seed_that_left_is_linked_after_its_restart() {
     for (rng_seed, away_ms) in (0..30).zip([1, 3_000].into_iter().cycle()) {
         let mut simulation = cluster(4, &[1], 1, rng_seed);

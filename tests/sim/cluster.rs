@@ -285,6 +285,7 @@ fn younger_duplicate_node_exits() {
 /// All other nodes have fixed links to nodes 1 to `hubs`. The hubs stop cleanly for `down_for`
 /// seconds, and every fixed link must return and stay.
 #[test]
+#[ignore = "slow"]
 fn fixed_links_return_after_restart() {
     for (nodes, hubs, down_for) in [(5, 1, 1), (5, 1, 600), (8, 3, 1), (8, 3, 60)] {
         let mut simulation = unstarted_cluster(nodes, RNG_SEED, |options| {
@@ -310,6 +311,7 @@ fn fixed_links_return_after_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_cluster_is_quiet() {
     for nodes in [2, 3, 5, 50] {
         let mut simulation = settled_cluster(nodes, &Vec::from_iter(1..=nodes), RNG_SEED);

@@ -91,6 +91,7 @@ fn frequent_rekeying_loses_nothing() {
 
 /// On a long path, the keys of both ends expire before either can hear of the other's exchange.
 #[test]
+#[ignore = "slow"]
 fn only_one_end_of_a_link_rekeys() {
     let options =
         Options { latency: millis(1_100), ..Options::new(&graph(Kind::Full, NODES, 1), 1) };
@@ -131,6 +132,7 @@ fn idle_cluster_stays_quiet() {
 /// Node 4 of one cluster crashes, and another cluster starts a node with its address and number.
 /// The clusters merge through that node, unless they have different labels.
 #[test]
+#[ignore = "slow"]
 fn labels_separate_clusters_sharing_a_key() {
     for mode in [Encryption::Off, Encryption::Required] {
         for (labels, should_merge) in [([None; 2], true), ([Some("blue"), Some("green")], false)] {

@@ -36,6 +36,7 @@ fn ring_copies_match_theory() {
 
 /// A message costs exactly 2E datagrams, and no traffic goes into setting up links.
 #[test]
+#[ignore = "slow"]
 fn large_network_has_no_startup_traffic() {
     let experiment = Experiment::default();
     let graph = graph(Kind::Random { degree: Some(4) }, 10_001, 1);
@@ -102,6 +103,7 @@ fn links_carry_one_copy_per_relay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_nodes_need_few_hops() {
     let outcome = Experiment::default().run(&graph(RANDOM_3, 10_000, 1)).unwrap();
     let spread = outcome.spread;

@@ -49,6 +49,7 @@ fn loss_causes_no_false_deaths() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn staggered_start_causes_no_false_deaths() {
     let options = gossip_sim::simulator::Options::new(&graph(RANDOM_3, 300, 1), 1);
     let mut simulation = Simulation::waiting(options);

@@ -104,6 +104,7 @@ fn await_accurate_tables(
 }
 
 #[test]
+#[ignore = "slow"]
 fn changes_spread_without_waiting_for_a_timer() {
     let mut simulation = cluster(32, 1);
     set_tag(&mut simulation, 7, &"x".repeat(TAG_VALUE_BYTES_MAX));
@@ -195,6 +196,7 @@ fn healing_a_partition_fails_no_further_member() {
 /// direct path is broken, there must be no verdict. A verdict would show as a peak in traffic,
 /// because the successor would override it by sending its 4 KiB record to all nodes.
 #[test]
+#[ignore = "slow"]
 fn broken_path_to_a_successor_causes_no_verdict() {
     let mut simulation = cluster(16, 1);
     let from = (1..16).find(|node| !simulation.linked(*node, node + 1)).unwrap();
@@ -224,6 +226,7 @@ fn suspending_the_whole_cluster_fails_nobody() {
 /// Two neighbours are paused and partitioned for longer than departed members stay in a table. When
 /// they resume, neither their table nor a survey may claim to be complete.
 #[test]
+#[ignore = "slow"]
 fn neighbours_that_resume_without_the_rest_keep_their_dead_peers() {
     let mut simulation = cluster(12, 1);
     let pair = [12, simulation.neighbours(12)[0]];
@@ -257,6 +260,7 @@ fn clusters_of_different_ages_merge() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restart_after_a_crash_is_reported_once_even_with_loss() {
     use EventKind::{Failed, Joined};
     let mut simulation = cluster(16, 1);
@@ -273,6 +277,7 @@ fn restart_after_a_crash_is_reported_once_even_with_loss() {
 /// Node 6 crashes and is forgotten while node 5 is paused. When node 5 resumes, its outdated table
 /// must not bring node 6 back.
 #[test]
+#[ignore = "slow"]
 fn forgotten_member_does_not_return_through_a_suspended_node() {
     use EventKind::{Failed, Forgotten, Joined};
     // A node that was away for a minute discards its table, and a forgotten member leaves

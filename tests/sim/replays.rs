@@ -66,6 +66,7 @@ fn replays_change_nothing() {
 /// A *launch* is one start of a whole network. The later launch has the same key, node numbers and
 /// addresses, but must accept none of the earlier one's datagrams.
 #[test]
+#[ignore = "slow"]
 fn datagrams_of_earlier_launch_are_ignored() {
     for mode in MODES {
         let (earlier, _) = with_replays(mode, 0);

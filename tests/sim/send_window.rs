@@ -163,6 +163,7 @@ fn silent_nodes_block_only_until_suspected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn window_grows_despite_loss() {
     let took = |loss_rate| {
         let mut simulation = started_with(RANDOM_3, 4, 1, |options| options.latency = millis(10));

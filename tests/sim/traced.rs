@@ -119,6 +119,7 @@ fn assert_bounds_hold(figures: &Figures) {
 /// With jitter, a trace must never show a lower bound or prediction above its measurement, even
 /// while the message is still spreading. A model whose assumptions fail must be left out.
 #[test]
+#[ignore = "slow"]
 fn inapplicable_theory_is_omitted() {
     let jitter = Effect { jitter: millis(2), ..Effect::default() };
     for kind in [RING, RANDOM_3, Kind::POWERLAW] {

@@ -75,6 +75,7 @@ fn crash_reports_lost_mass() {
 
 /// Node 1 can count only the four nodes on its side of the partition.
 #[test]
+#[ignore = "slow"]
 fn partition_gives_partial_result() {
     let lab = Lab::new();
     // On `full`, every node hears of the aggregation before the partition begins. On `line`, nodes

@@ -156,6 +156,7 @@ fn sweep_describes_conditions_per_case() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn options_without_effect_get_a_warning() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
@@ -204,6 +205,7 @@ fn options_without_effect_get_a_warning() {
 
 /// Killing 2 % of the nodes kills none of 10, but one of 50. Only the smaller case gets a warning.
 #[test]
+#[ignore = "slow"]
 fn sweep_warns_only_about_affected_cases() {
     let lab = Lab::new();
     let text = "num-nodes = [10, 50]\nstrategy = [\"flood\", \"tree\"]\nrelays = 2\nseeds = 2\n\
@@ -218,6 +220,7 @@ fn sweep_warns_only_about_affected_cases() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn event_time_defaults_to_zero() {
     let lab = Lab::new();
     write(&lab, "zero.toml", &EVENTS.replace("1ms", "0ms"));

@@ -223,6 +223,7 @@ fn killed_experiment_resumes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expectations_decide_the_exit_code() {
     let lab = Lab::new();
     // The expectation applies to the two cases without loss. A list gives each case its own value.

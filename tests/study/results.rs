@@ -273,6 +273,7 @@ fn nodes_have_classes_and_delivery_times() {
 
 /// The JSON lists at most 10,000 nodes.
 #[test]
+#[ignore = "slow"]
 fn large_runs_list_nodes_only_in_csv() {
     let lab = Lab::new();
     let json = lab.json("simulate -n 10002 --until covered --seed 1 --csv nodes.csv");

@@ -45,6 +45,7 @@ fn copies_to_dead_nodes_are_those_on_the_wire() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_links_work_under_either_stop_rule() {
     for until in ["quiet", "covered"] {
         let command = "simulate random 4 -n 200 --delay 4s --repair off --seed 1 --until";

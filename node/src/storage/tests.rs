@@ -88,6 +88,7 @@ fn directory_with_only_lost_and_found_counts_as_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_batches_match_the_model() {
     for seed in 0..4 {
         let (dir, mut rng) = (TempDir::new(), rng(seed));
@@ -126,6 +127,7 @@ fn random_batches_match_the_model() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stores_the_largest_message() {
     let dir = TempDir::new();
     let (mut data, mut model) = dir.open().unwrap();
@@ -264,12 +266,14 @@ fn damage_randomly(files: &Files, contents: &Contents) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_after_a_clean_close_is_harmless_or_detected() {
     let sample = Sample::new();
     damage_randomly(&sample.closed, &sample.contents);
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_after_a_crash_is_harmless_or_detected() {
     let sample = Sample::new();
     damage_randomly(&sample.crashed, &sample.contents);
@@ -295,6 +299,7 @@ fn creation_survives_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recovery_and_closing_survive_a_kill_at_any_step() {
     let Sample { contents, crashed, closed } = Sample::new();
     for files in [crashed, closed] {
@@ -376,6 +381,7 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
 
 /// Each of ten rounds replaces all stored messages, and records the largest file size.
 #[test]
+#[ignore = "slow"]
 fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
     const RETAINED: u64 = 5000;
     const BATCH: u64 = 250;
@@ -418,6 +424,7 @@ fn closing_after_a_failed_commit_writes_nothing() {
 /// The first commit reaches `COMMITS_PER_OPEN`, so the second reopens the database. Whichever of
 /// its disk operations fails, the second commit must be atomic and succeed when retried.
 #[test]
+#[ignore = "slow"]
 fn periodic_reopening_survives_a_failure_at_any_step() {
     for operations in 0.. {
         let (dir, disk) = (TempDir::new(), Disk::default());

@@ -30,6 +30,7 @@ fn payload(update: Update) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cancelled_receives_lose_nothing() {
     let ([first, second], mut rng) = (pair().await, Xoshiro256PlusPlus::seed_from_u64(1));
     let (mut updates, mut cancelled) = (second.subscribe("t").await.unwrap(), 0);

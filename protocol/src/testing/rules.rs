@@ -1,7 +1,7 @@
 //! Tests of individual protocol rules, on one node whose peers are played by the test.
 //!
 //! In a network, repair and heartbeats mask a broken rule, which then shows only as extra delay or
-//! traffic. cargo-mutants finds the rules that need a test here.
+//! traffic.
 //!
 //! The node under test is node 1, and messages originate at node 9 unless the node sends them
 //! itself. Times are in milliseconds. The expected values follow from the default `Timing` and

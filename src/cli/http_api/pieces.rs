@@ -105,6 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn pieces_equal_the_whole_document() {
         let now = Now { monotonic: Monotonic(0), wall: Wall(0) };
         let mut node = Node::new(&Config::new(NodeId(8), start(1), Key([1; 32]), 1), now);

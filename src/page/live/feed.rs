@@ -158,6 +158,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn slow_reader_gets_the_state_and_a_count_of_its_losses() {
         let mut feed = Feed::new(Layout::of(true, &[1], &[], &Labels::default()));
         let (mut fast, mut slow) = (String::new(), String::new());

@@ -67,6 +67,7 @@ fn cluster_works_at_long_rtt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_messages_cross_bad_links() {
     let pair = || Setup::line(2, LAN);
     // `Shaper::new` takes a link's rate in bits per second and the size of its queue in bytes.

@@ -35,7 +35,6 @@ fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
 }
 
 #[test]
-#[ignore = "slow"]
 fn slow_host_delays_no_others() {
     let healthy = Setup::new(Kind::Full, 5, LAN).uplinks(FAST);
     // The time until the healthy hosts have all messages, without and with a slow fifth host.

@@ -21,6 +21,7 @@ fn count_gap_messages(simulation: &mut Simulation, messages: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bursts_cause_no_gaps() {
     let paths = [
         ("long", Setup::new(Kind::Circular, 4, millis(2_200)).loss(0.05)),

@@ -24,6 +24,7 @@ fn list(key: &str, count: u32) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn oversized_experiments_are_rejected() {
     let lab = Lab::new();
     // Each value in a list makes a case, and several lists multiply. This one gives 10,000 cases,

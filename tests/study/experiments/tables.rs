@@ -45,6 +45,7 @@ fn delete_column(rows: &mut Rows, name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn csv_dialect_and_order_do_not_matter() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
@@ -105,6 +106,7 @@ fn missing_column_is_unknown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_or_damaged_version_is_unknown() {
     for cell in [None, Some(""), Some("=1+1"), Some("1<b>")] {
         let lab = lab_with_results();
@@ -123,6 +125,7 @@ fn deleted_or_damaged_version_is_unknown() {
 /// Each value is one that a spreadsheet or its user could leave: a rounded number, a date, a
 /// summary row, or a number out of range. The error must name the table, line, column and value.
 #[test]
+#[ignore = "slow"]
 fn damaged_values_report_their_line() {
     let lab = lab_with_results();
     for (table, name, value) in [

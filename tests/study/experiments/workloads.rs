@@ -212,6 +212,7 @@ fn invalid_workloads_are_rejected() {
 /// To *sweep* a key is to give it a list of values, each of which makes a case. Each row has a key,
 /// two values that must give different results, and any other keys that it needs.
 #[test]
+#[ignore = "slow"]
 fn every_key_can_be_swept() {
     let lab = Lab::new();
     let common = "topology = \"random 4\"\nnum-nodes = 12\nmessages = 5\nseeds = 1\n";

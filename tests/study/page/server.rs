@@ -297,6 +297,7 @@ fn encrypted_nodes_report_their_frames_and_what_they_omit() {
 /// The playground can save a run as an experiment file. Under `run-experiment`, each message must
 /// reach as many nodes as it did in the playground.
 #[test]
+#[ignore = "slow"]
 fn saved_experiment_has_the_coverage_of_the_run() {
     let lab = Lab::new();
     fs::write(

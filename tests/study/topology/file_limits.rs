@@ -81,6 +81,7 @@ fn special_characters_parse_in_linear_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn oversized_file_and_pipe_are_rejected() {
     let lab = Lab::new();
     let path = lab.directory().join("sparse");

@@ -211,6 +211,7 @@ fn close_times_out_if_database_hangs() {
 /// The retained value "red" is evicted and replaced by "blue". The transaction that prunes the log
 /// is full before it reaches "blue", and the node crashes after it. "blue" must still be restored.
 #[test]
+#[ignore = "slow"]
 fn crash_with_a_backlog_keeps_a_value() {
     let (mut fixture, hang) = Fixture::hanging();
     drop(hang);

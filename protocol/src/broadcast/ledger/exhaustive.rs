@@ -173,6 +173,11 @@ fn explore(
 const THREE_BY_THREE: (u32, &[u64]) = (3, &[1, 2, 3]);
 
 #[test]
+fn short_histories() {
+    explore(THREE_BY_THREE, 2, 3, None).unwrap();
+}
+
+#[test]
 #[ignore = "slow"]
 fn three_senders_with_three_ids() {
     (2..=4).for_each(|limit| explore(THREE_BY_THREE, limit, 5, None).unwrap());

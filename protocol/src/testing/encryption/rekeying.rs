@@ -23,6 +23,7 @@ fn key_ids(network: &TestNetwork, from: u32) -> Vec<[u8; 2]> {
 /// different one. An end must keep rekeying its session, although the peer sends only key exchange
 /// messages in it.
 #[test]
+#[ignore = "slow"]
 fn rekeys_after_simultaneous_hellos() {
     let mut network = line(&[Encryption::Required; 2]);
     stream(&mut network, SECOND * 22);

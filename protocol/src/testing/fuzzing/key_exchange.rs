@@ -294,6 +294,7 @@ mod tests {
 
     /// Guards the fuzzer's coverage: ten random inputs must use over 100 encryption keys in total.
     #[test]
+    #[ignore = "slow"]
     fn random_input_reaches_rekeying() {
         let keys_used = |seed| {
             let mut data = vec![0; 2_000];

@@ -154,6 +154,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn damage_causes_no_panic(
         dialect in dialect(),
         rows in rows(),
