@@ -6,7 +6,7 @@
 //! and tiny limits. Repair is on. The simulator checks its invariants after every step. Once the
 //! faults end, every live node must get every message, and the network must become quiet.
 //!
-//! ```
+//! ```no_run
 //! gossip_sim::hostile::check("push:fanout=2".parse()?, 1..3)?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

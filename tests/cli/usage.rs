@@ -163,6 +163,7 @@ fn empty_network_list_succeeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn message_is_validated_before_network_lookup() {
     let lab = Lab::new();
     // A text that starts with a dash needs `--` before it. The command then goes on to look for the

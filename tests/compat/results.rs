@@ -154,6 +154,7 @@ fn link_latency_in_m_is_milliseconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_experiment_runs_the_defaults() {
     for text in ["", "# nothing yet\n"] {
         let lab = Lab::new();

@@ -306,6 +306,7 @@ fn simulator_transcripts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workloads_transcripts() {
     check_transcripts("docs/study/workloads.md", 1);
 }

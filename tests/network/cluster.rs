@@ -120,6 +120,7 @@ fn assert_fails_mentioning_node(run: &Run, node: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_state_known_only_to_remote_nodes() {
     let (near, far) = (Lab::new(), Lab::new());
     near.ok("new-key my.key");

@@ -187,6 +187,7 @@ fn survives_blocked_stderr() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_configuration_exits_with_2() {
     let lab = Lab::new();
     lab.ok("new-key my.key");

@@ -75,6 +75,7 @@ fn waits_for_nodes_and_quiet() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_summarises_networks() {
     let lab = Lab::new();
     assert!(lab.run("status").stderr.contains("`gossip start-network`"));

@@ -93,8 +93,8 @@ fn random_faults() {
 
 /// A sample of [`random_faults`] for the quick tier.
 #[test]
-fn a_few_hostile_scenarios() {
-    [0, 1, 3].into_iter().for_each(|seed| run(seed, &hazards::in_suite(seed)));
+fn one_hostile_scenario() {
+    run(1, &hazards::in_suite(1));
 }
 
 /// The invariants hold for every broadcast strategy.

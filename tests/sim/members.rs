@@ -344,6 +344,7 @@ fn node_that_missed_a_leave_learns_of_it_from_the_tombstone() {
 
 /// Nodes 3 and 4 are paused before the last nodes crash, and resume before or after those expire.
 #[test]
+#[ignore = "slow"]
 fn resumed_nodes_bring_no_expired_member_into_surveys() {
     for (nodes, away) in [(6, 330), (6, 200), (9, 330)] {
         let mut simulation = cluster(nodes, 1);

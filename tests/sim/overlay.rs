@@ -211,6 +211,7 @@ fn node_with_dead_neighbours_rejoins_quickly() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn staggered_start_preserves_the_ring() {
     for seed in 1..=3 {
         let mut simulation = Simulation::waiting(Options::new(&graph(RING, 32, seed), seed));

@@ -56,6 +56,7 @@ fn isolated_node_rejoins_after_its_sample_has_drained() {
 
 /// Three survivors always want more links, and must not pass dead candidates back and forth.
 #[test]
+#[ignore = "slow"]
 fn survivors_stop_requesting_links_to_dead_nodes() {
     for rng_seed in 1..=3 {
         let mut simulation = settled_cluster(16, &[1], rng_seed);

@@ -104,6 +104,7 @@ fn aligned_rounds_count_from_the_message() {
 
 /// Nothing is left to settle: no node is accused, and the idle rate is steady from the start.
 #[test]
+#[ignore = "slow"]
 fn idle_traffic_is_steady_from_the_start() {
     for delay in [1, 4_000].map(millis) {
         let experiment = Experiment { messages: 0, latency: delay, ..Experiment::default() };

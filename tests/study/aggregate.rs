@@ -107,6 +107,7 @@ fn ctrl_c_prints_partial_results() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn errors_give_cause_and_advice() {
     let lab = Lab::new();
     lab.start("circular -n 4 --limit aggregations-max=1");

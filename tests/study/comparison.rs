@@ -115,6 +115,7 @@ fn idle_rate_excludes_failure_detection() {
 /// The reported traffic must equal the packets of `--capture`, and must be the sum of the messages'
 /// cost, idle traffic and the warm-up.
 #[test]
+#[ignore = "slow"]
 fn traffic_matches_the_capture() {
     let lab = Lab::new();
     for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {

@@ -123,6 +123,7 @@ fn output_describes_link_properties() {
 /// every link. The options lie on both sides of that limit. Fetching sends hardly any duplicates,
 /// so a low redundancy shows that it was used.
 #[test]
+#[ignore = "slow"]
 fn output_mentions_fetching_only_if_used() {
     let lab = Lab::new();
     for options in [

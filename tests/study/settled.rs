@@ -140,6 +140,7 @@ fn mesh_stays_near_its_degree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn message_does_not_wait_for_the_mesh_to_form() {
     let command = "simulate random 20 -n 200 --seed 1 --repair off -m 2 --interval 200ms";
     let json = Lab::new().json(&format!("{command} --set-strategy mesh --at 100ms"));

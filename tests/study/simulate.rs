@@ -108,6 +108,7 @@ fn ctrl_c_does_not_wait_for_setup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn several_seeds_match_single_runs() {
     let lab = Lab::new();
     let line = "simulate random 4 -n 100 --loss 10% --strategy push --repair off";

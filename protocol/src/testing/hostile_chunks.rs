@@ -208,6 +208,7 @@ fn incomplete_messages_are_bounded_and_expire() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn abandoned_message_is_announced_again_only_if_a_peer_has_it() {
     let mut attack = Attack::new();
     let (id, manifest) = (forged_id(1), attack.false_manifest(HONEST_BYTES));

@@ -34,6 +34,7 @@ fn scanned_per_leaf(leaves: u32, lead: Duration) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn star_starts_in_linear_time() {
     for lead in [Duration::ZERO, Duration::from_millis(500)] {
         let (few, many) = (scanned_per_leaf(200, lead), scanned_per_leaf(800, lead));

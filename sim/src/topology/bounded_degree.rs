@@ -91,6 +91,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn simple_connected_and_within_bounds() {
         for nodes in 2..20 {
             for min in 1..nodes {

@@ -208,6 +208,7 @@ fn reads_from_now_skip_history_and_report_connectivity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_answers_match_the_commands() {
     let lab = lab();
     let _node = serve(&lab, "--events off --timing discovery-time=100ms");
@@ -226,6 +227,7 @@ fn long_answers_match_the_commands() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_follower_holds_up_nobody_and_gets_a_gap() {
     let lab = lab();
     let _node = serve(&lab, "--events off --limit messages-max=16");

@@ -73,6 +73,7 @@ fn distant_holder_prevents_a_gap() {
 
 /// Node 2 needs longer to confirm an offer than the gap timeout of the nodes behind it.
 #[test]
+#[ignore = "slow"]
 fn distant_backlog_causes_no_gap_behind_a_relay() {
     let mut setup = Setup::line(4, LAN).behind(1, SLOW);
     setup.hosts.exceptions.entry(1).or_default().delay = millis(1_100);

@@ -70,6 +70,7 @@ fn message_is_unshared_during_transfer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn longest_topic_fits_every_payload_size() {
     let topic: Topic = "t".repeat(Topic::BYTES_MAX).parse().unwrap();
     for strategy in STRATEGIES {

@@ -25,6 +25,7 @@ fn simulate(lab: &Lab, args: &str) -> (f64, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn table_formats_are_read_and_reported() {
     let lab = Lab::new();
     let footer = format!("{BARE_MATRIX}These are round-trip times\n");

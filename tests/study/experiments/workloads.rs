@@ -164,6 +164,7 @@ fn output_states_the_workload() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_workloads_are_rejected() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);

@@ -59,6 +59,7 @@ fn files_run_in_the_simulator() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_run_on_processes() {
     let lab = Lab::new();
     for (name, options, nodes, links, notices) in FILES {

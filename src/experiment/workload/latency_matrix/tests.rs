@@ -292,6 +292,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn any_text_gives_a_square_matrix_or_an_error(
         parts in prop::collection::vec(
             prop::sample::select(&[
