@@ -31,6 +31,12 @@ const D697A66_DIFFERENCES: [&str; 5] = [
     "simulate: $.topology is object, was string",
 ];
 
+/// Limits whose defaults have risen. Every document and setting that was valid still is.
+const RAISED_LIMITS: [&str; 2] = [
+    "json.schema.json/$defs/Limits/properties/repair_replies_max/default is 16384, was 4096",
+    "json.schema.json/$defs/Limits/properties/wanted_per_peer_max/default is 4096, was 256",
+];
+
 /// The files stored with a release's record, and the command that opens them.
 const STORED: [(&[&str], &str); 3] = [
     (&["trace.json"], "simulate --replay trace.json"),
@@ -83,7 +89,9 @@ fn output_is_compatible() {
     let lab = Lab::new();
     assert_breaks_eq(surface.output.breaking_changes(&script::run(&lab, &surface.script)), &[]);
     for commit in RELEASES {
-        assert_breaks_eq(schema::breaking_changes(&lab, &releases().join(commit)), &[]);
+        let mut changes = schema::breaking_changes(&lab, &releases().join(commit));
+        changes.retain(|change| !RAISED_LIMITS.contains(&change.as_str()));
+        assert_breaks_eq(changes, &[]);
     }
 }
 
