@@ -909,6 +909,7 @@ fn gossip_node_Builder() {
     let _: fn(Builder, usize) -> Builder = Builder::min_members;
     let _: fn(Builder, bool) -> Builder = Builder::offload;
     let _: fn(Builder) -> Result<AsyncHandle, SpawnError> = Builder::spawn_async;
+    let _: fn(Builder, Duration) -> Builder = Builder::discovery_time;
 }
 fn gossip_node_Connectivity() {
     let (Connectivity::CutOff | Connectivity::CaughtUp | _) = any();
@@ -1699,6 +1700,8 @@ fn gossip_protocol_NodeOptions() {
     implements!(NodeOptions: DeserializeOwned + Serialize + Clone + Eq + PartialEq + Default + Debug + Send + Sync + Unpin + RefUnwindSafe + UnwindSafe);
     fields!(NodeOptions { slow_peers: SlowPeers, batch: Duration, gap_timeout: Duration, retention_age: Option<Duration>, relaying: bool, member_table:
         Option<bool>, min_members: usize } ..);
+    fields!(NodeOptions { slow_peers: SlowPeers, batch: Duration, gap_timeout: Duration, retention_age: Option<Duration>, relaying: bool, member_table:
+        Option<bool>, min_members: usize, discovery_time: Duration } ..);
 }
 fn gossip_protocol_Notice() {
     fields!(Notice::OtherWireVersion { addr: SocketAddr, version: u8 } ..);
@@ -1722,6 +1725,11 @@ fn gossip_protocol_Notice() {
     let (Notice::OtherWireVersion { .. } | Notice::SilentSeed { .. } | Notice::QueriesUnsupported { .. } | Notice::LargeMessagesUnsupported { .. } |
         Notice::TopicsUnsupported { .. } | Notice::PeerSendsClearText { .. } | Notice::PeerRequiresEncryption { .. } | Notice::SignalsUnsupported { .. } |
         Notice::UnknownStrategy { .. } | _) = any();
+    fields!(Notice::LongDatagramsLost { addr: SocketAddr } ..);
+    let (Notice::OtherWireVersion { .. } | Notice::SilentSeed { .. } | Notice::QueriesUnsupported { .. } | Notice::LargeMessagesUnsupported { .. } |
+        Notice::TopicsUnsupported { .. } | Notice::PeerSendsClearText { .. } | Notice::PeerRequiresEncryption { .. } | Notice::SignalsUnsupported { .. } |
+        Notice::UnknownStrategy { .. } | Notice::ClockOffset { .. } | Notice::StampsAhead { .. } | Notice::ClocksUnsupported { .. } | Notice::NoMemberTable { ..
+        } | Notice::LongDatagramsLost { .. } | _) = any();
 }
 fn gossip_protocol_Now() {
     fields!(Now { monotonic: Monotonic, wall: Wall });
@@ -1802,6 +1810,8 @@ fn gossip_protocol_Query() {
     implements!(Query: DeserializeOwned + Serialize + Clone + Eq + PartialEq + Debug + Copy + Send + Sync + Unpin + RefUnwindSafe + UnwindSafe);
     let (Query::Members | Query::Status | Query::Message { .. } | Query::Numbered { .. } | Query::Transport | Query::PayloadBytes { .. } | Query::Delivery |
         Query::Security | _) = any();
+    let (Query::Members | Query::Status | Query::Message { .. } | Query::Numbered { .. } | Query::Transport | Query::PayloadBytes { .. } | Query::Delivery |
+        Query::Security | Query::Statistics | Query::PeerNames | Query::CatchUp | _) = any();
 }
 fn gossip_protocol_QueryResult() {
     let _: fn(Box<Status>) -> _ = QueryResult::Status;
@@ -1819,6 +1829,10 @@ fn gossip_protocol_QueryResult() {
     implements!(QueryResult: DeserializeOwned + Serialize + Clone + PartialEq + Debug + Send + Sync + Unpin + RefUnwindSafe + UnwindSafe);
     let (QueryResult::Members | QueryResult::Status { .. } | QueryResult::Message { .. } | QueryResult::Numbered { .. } | QueryResult::Transport { .. } |
         QueryResult::PayloadBytes { .. } | QueryResult::Delivery { .. } | QueryResult::Security { .. } | _) = any();
+    let _: fn(Option<String>) -> _ = QueryResult::CatchUp;
+    let (QueryResult::Members | QueryResult::Status { .. } | QueryResult::Message { .. } | QueryResult::Numbered { .. } | QueryResult::Transport { .. } |
+        QueryResult::PayloadBytes { .. } | QueryResult::Delivery { .. } | QueryResult::Security { .. } | QueryResult::Statistics { .. } | QueryResult::PeerNames
+        { .. } | QueryResult::CatchUp { .. } | _) = any();
 }
 fn gossip_protocol_Refused() {
     fields!(gossip_protocol::Refused::TooLong { bytes: usize, bytes_max: usize });
