@@ -400,3 +400,12 @@ fn stale_offers_of_non_neighbours_delay_no_gap() {
 fn late_probes_are_batched() {
     run(1_798_749_561_073, &[&ALL, &BUSY[..7]].concat());
 }
+
+/// One reply overran a retention of 22, while subscriptions still waited for the history.
+#[test]
+#[ignore = "slow"]
+fn wait_for_history_leaves_room_for_a_datagram() {
+    let mut plan = plan::random(1_798_772_644_020, &[&ALL, &BUSY[..10]].concat());
+    plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
+    plan::run(&plan).unwrap();
+}

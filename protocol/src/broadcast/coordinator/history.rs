@@ -10,6 +10,8 @@ use crate::time::Monotonic;
 
 /// Subscriptions wait for the history at most this long, to yield it in stamp order.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// About as many messages as one datagram can bring.
+const BURST_MESSAGES: u64 = 512;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -37,10 +39,15 @@ impl Broadcast {
     pub(super) fn update_history(&mut self, fx: &Effects) {
         if let Some((_, start)) = self.history.began {
             // A store that was empty has a whole retention of room. Any other is only sure to keep
-            // its recent arrivals. Half of either remains as a margin.
+            // its recent arrivals. Half of either remains as a margin, and at least room for the
+            // next datagram, which may also complete a large message.
             let room_divisor = if start.first == 0 { 1 } else { RECENT_DIVISOR };
-            self.history.is_crowded =
-                self.store.exceeds_fraction(&fx.config.limits, start, room_divisor * 2);
+            let (limits, (messages, bytes)) = (&fx.config.limits, self.store.since(start));
+            let fills = |used: u64, burst: u64, limit: usize| {
+                used.saturating_add(used.max(burst)) > limit as u64 / room_divisor
+            };
+            self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
+                || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
         } else if self.links.alive().next().is_some() {
             self.history.began = Some((fx.now, self.store.next()));
         }
