@@ -216,6 +216,7 @@ impl Downloads {
         let origin = id.origin.node;
         if copy.is_some()
             && from.node != origin
+            && download.has_source(from.node)
             && download.missing() == manifest.chunks()
             && download.request.as_ref().is_some_and(|request| request.node == origin)
             && fx.now.since(download.progress_at)
