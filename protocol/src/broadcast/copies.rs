@@ -144,6 +144,11 @@ impl Copies {
         self.links.iter_mut().filter(|it| it.is_in_flight()).for_each(|it| it.ack = Ack::Dropped);
     }
 
+    /// Forgets on which links the message is settled, so that their peers are asked again.
+    pub(crate) fn unsettle(&mut self) {
+        self.links.iter_mut().for_each(|it| it.ack = Ack::Dropped);
+    }
+
     /// Reserves memory for this many links, in one allocation.
     pub(crate) fn reserve(&mut self, links: usize) {
         self.links.reserve_exact(links.saturating_sub(self.links.len()));

@@ -5,7 +5,7 @@ use handover::{Evidence, Handover};
 use receipts::Receipts;
 
 use super::links::Links;
-use super::store::{AckLevel, Record, Slot, Store};
+use super::store::{AckLevel, Record, Store};
 use super::transport::Transport;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
@@ -212,8 +212,8 @@ impl Holders {
     }
 }
 
-/// Releases the oldest spared messages that all live neighbours have stored or refused, and probes
-/// for the next ones. One that all have refused is still the only copy, and waits for a new neighbour.
+/// Releases a batch of spared messages that no live neighbour still needs, and probes for the next.
+/// One that none could take is still the only copy, and waits for a new neighbour.
 pub(super) fn pass_on_spared(
     fx: &mut Effects,
     store: &mut Store,
@@ -224,20 +224,23 @@ pub(super) fn pass_on_spared(
         return;
     }
     let is_settled = |record: &Record| links.alive().all(|link| record.is_settled_on(link.id));
-    let can_pass_on = |(_, record): &(Slot, &Record)| {
-        !(record.ack_level == AckLevel::Refused && record.is_unshared() && is_settled(record))
-    };
-    let oldest = store.spared().filter(can_pass_on).take(receipts::IDS_MAX);
-    let settled = oldest.filter(|(_, record)| {
-        is_settled(record) && !transport.is_uploading_to_others(record.id, fx.config.node)
+    let settled = store.spared().take(receipts::IDS_MAX).filter(|(_, record)| {
+        is_settled(record)
+            && !record.is_unshared()
+            && !transport.is_uploading_to_others(record.id, fx.config.node)
     });
     for slot in Vec::from_iter(settled.map(|(slot, _)| slot)) {
         store.release(slot);
     }
-    let oldest = Vec::from_iter(store.spared().filter(can_pass_on).take(receipts::IDS_MAX));
+    let waiting = store.spared().take(receipts::IDS_MAX);
+    let waiting = waiting.take_while(|(_, record)| is_settled(record) && record.is_unshared());
+    if let Some((slot, _)) = waiting.last() {
+        store.rotate_spared(slot);
+    }
+    let next = Vec::from_iter(store.spared().take(receipts::IDS_MAX));
     for link in links.alive() {
         let unsettled =
-            oldest.iter().map(|(_, record)| record).filter(|record| !record.is_settled_on(link.id));
+            next.iter().map(|(_, record)| record).filter(|record| !record.is_settled_on(link.id));
         let ids: Vec<MessageId> = unsettled.map(|record| record.id).collect();
         if !ids.is_empty() {
             fx.counters.haves_sent += 1;

@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::broadcast::stamp_clock::advance_in;
@@ -162,4 +163,21 @@ fn old_peer_cannot_replicate_topics() {
     let now = network.now();
     assert_eq!((network.node(1).replicas(now, id, 1), counts.get().requests), (0, requests));
     assert_eq!(network.node(1).unshared().collect::<Vec<_>>(), [id]);
+}
+
+#[test]
+fn only_copy_outlasts_a_neighbour_that_cannot_take_it() {
+    let small = |config: &mut crate::Config| Arc::make_mut(&mut config.limits).messages_max = 8;
+    let (mut network, _) = with_node_2_old(TestNetwork::with(3, &[(1, 2), (2, 3), (3, 1)], small));
+    network.kill(3);
+    network.run(SECOND * 10);
+    let id = network.send_on(1, "cache", "banana");
+    for _ in 0..20 {
+        network.run(SECOND);
+        network.send(2, "apple");
+    }
+    assert!(network.node(1).holds(id));
+    network.start(3, 2, &[1, 2]);
+    network.run(SECOND * 20);
+    assert!(network.node(3).knows(id) && !network.node(1).holds(id));
 }

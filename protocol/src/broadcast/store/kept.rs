@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Lookup, Record, Slot, Store};
+use super::{AckLevel, Lookup, Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::MessageId;
 use crate::ids::set::{Checksum, IdRange};
@@ -29,6 +29,8 @@ pub(super) struct Kept {
     slots: BTreeMap<MessageId, Slot>,
     /// The slots of the spared records.
     spared: BTreeSet<u64>,
+    /// The slot at which [`Store::spared`] begins.
+    spared_from: u64,
 }
 
 /// The number of a node's own messages that are spared or not yet evicted, and their in-flight bytes.
@@ -108,6 +110,10 @@ impl Store {
     /// Lets a message outlast its eviction.
     pub(super) fn keep(&mut self, slot: Slot, mut record: Record, is_spared: bool) {
         record.copies.stop_awaiting();
+        // A link may have been settled without an answer, as by a summary.
+        if is_spared && record.ack_level == AckLevel::None {
+            record.copies.unsettle();
+        }
         self.ledger.keep(record.id);
         let kept = self.kept.get_or_insert_default();
         kept.slots.insert(record.id, slot);
@@ -129,10 +135,18 @@ impl Store {
         self.kept.as_mut()?.records.get_mut(&slot.0)
     }
 
-    /// Iterates over the spared messages, oldest first.
+    /// Iterates over the spared messages in arrival order, as a ring.
     pub(crate) fn spared(&self) -> impl Iterator<Item = (Slot, &Record)> {
-        let kept = self.kept.iter();
-        kept.flat_map(|kept| kept.spared.iter().map(|slot| (Slot(*slot), &kept.records[slot])))
+        self.kept.iter().flat_map(|kept| {
+            let (spared, from) = (&kept.spared, kept.spared_from);
+            let slots = spared.range(from..).chain(spared.range(..from));
+            slots.map(|slot| (Slot(*slot), &kept.records[slot]))
+        })
+    }
+
+    /// Makes [`Store::spared`] begin after `slot`.
+    pub(crate) fn rotate_spared(&mut self, slot: Slot) {
+        self.kept.get_or_insert_default().spared_from = slot.0 + 1;
     }
 
     pub(crate) fn is_spared(&self, id: MessageId) -> bool {
