@@ -19,7 +19,8 @@ const TABLES: &[Table] = &[
         ("sites/lan/bbr", "4 hosts on a LAN, 200 messages of 200 B a second (TCP: BBR)"),
         ("sites/loss-short/bbr", "The same between two sites, with 80 ms of RTT and 2 % loss (BBR)"),
         ("sites/steady/bbr", "Those sites without loss, 100 messages of 2 kB a second (BBR)"),
-        ("sites/wander/cubic", "The same while the delay drifts by up to 20 ms (CUBIC)"),
+        ("sites/twelve/bbr", "The same on 12 hosts (BBR)"),
+        ("sites/wander/cubic", "The same on 4 hosts, while the delay drifts by up to 20 ms (CUBIC)"),
         ("sites/jitter/bbr", "Those sites with 20 ms of jitter, 50 messages of 8 kB a second (BBR)"),
     ] },
     Table { title: "One publisher to a subscriber on every host", reference: "NATS", rows: &[
@@ -37,11 +38,14 @@ const TABLES: &[Table] = &[
     Table { title: "Median time to all subscribers", reference: "Serf", rows: &[
         ("serf/0/all-subscribers", "One short message among 32 nodes on loopback"),
         ("serf/20/all-subscribers", "The same with 20 % loss"),
+        ("members/serf/join", "News of a join, without loss"),
+        ("members/serf/crash", "News of a crash"),
     ] },
     Table { title: "Cost of an option", reference: "Without it", rows: &[
         ("encryption/latency/random/32", "`--encrypt`: one message reaches 32 nodes on loopback"),
         ("durable/stream", "Data directory: 100 B messages stream through 3 embedded nodes"),
         ("durable/one-by-one", "The same, but each send waits for its own commit"),
+        ("api/memory/post", "Peak memory of a full node while 256 HTTP clients post 4 MiB each"),
     ] },
     Table { title: "HTTP API", reference: "Command on a pipe", rows: &[
         ("api/send", "Send 100 B and wait for the id"),
@@ -59,7 +63,11 @@ const TABLES: &[Table] = &[
 /// The values of `--only` that measure all rows.
 pub(crate) fn benchmarks() -> Vec<String> {
     let rows = TABLES.iter().flat_map(|table| table.rows);
-    rows.map(|(name, _)| name.trim_end_matches("/all-subscribers").to_owned()).collect()
+    let benchmark = |name: &'static str| {
+        let mut with_several = ["serf/0", "serf/20", "members/serf", "api/memory"].into_iter();
+        with_several.find(|it| name.starts_with(it)).unwrap_or(name)
+    };
+    rows.map(|(name, _)| benchmark(name).to_owned()).collect()
 }
 
 pub(crate) fn markdown(report: &Report) -> String {
