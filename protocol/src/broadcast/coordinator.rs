@@ -334,6 +334,9 @@ impl Broadcast {
     /// Handles the echo of a timestamp that this node sent.
     pub(crate) fn on_echo(&mut self, fx: &Effects, from: Sender, stamp: u32) {
         self.transport.on_echo(fx, from.node, stamp);
+        if let Some(search) = &mut self.search {
+            search.unechoed.remove(&from.node);
+        }
         if fx.sessions.rtt(from.node).has_jumped() {
             self.recovery.probes.on_rtt_sample(fx, &self.links, from.link);
         }

@@ -429,3 +429,10 @@ fn refused_message_waits_for_a_new_neighbour() {
     plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
     plan::run(&plan).unwrap();
 }
+
+/// A holder's answer waited behind its member table, for ten times the last measured RTT.
+#[test]
+#[ignore = "slow"]
+fn queued_answer_prevents_a_gap() {
+    plan::run(&plan::random(1_798_786_443_293, &[&ALL, &BUSY[..11]].concat())).unwrap();
+}

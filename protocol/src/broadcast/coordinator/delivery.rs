@@ -13,7 +13,7 @@ const GAP_TIMEOUT_MIN: Duration = Duration::from_millis(10);
 /// Finding and fetching a message takes four round trips. Four more allow for retries.
 const GAP_ROUND_TRIPS: u32 = 8;
 /// The most neighbours whose RTT the gap timeout considers, which keeps it cheap at a hub.
-const GAP_NEIGHBOURS_MAX: usize = 32;
+pub(super) const GAP_NEIGHBOURS_MAX: usize = 32;
 /// How often messages are checked for their age.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -7,19 +7,25 @@
 //! Each frame has a *token*, and is forwarded once. No node answers from hearsay, so the answers end
 //! with the last holder, and the ledger's gap timers then run out.
 //!
+//! Silence proves nothing while an answer may be in a queue, so a node's own questions carry a
+//! timestamp. Its echo refreshes the RTT, and shows that the answer would have arrived.
+//!
 //! The news that a retained value is *overdue* spreads and lapses in the same way.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::Broadcast;
+use super::delivery::GAP_NEIGHBOURS_MAX;
 use crate::broadcast::transport::form::withheld_from;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
+use crate::datagram::frame::Frame;
+use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::set::{self, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
-use crate::time::Monotonic;
+use crate::time::{Monotonic, round_trip};
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
 const ROUNDS: u32 = 16;
@@ -53,6 +59,8 @@ pub(super) struct Search {
     strategy_until: Monotonic,
     /// The first round since the node last had a live neighbour.
     pub(super) isolated_since: Option<Monotonic>,
+    /// When each neighbour was first asked since its latest echo.
+    pub(super) unechoed: BTreeMap<NodeId, Monotonic>,
     questions: Flooded,
     answers: Flooded,
     /// Each peer's latest *held* answer, and when it came.
@@ -145,10 +153,22 @@ impl Broadcast {
             (handshake.min(timeout / 4)..wait_max - timeout).contains(&fx.now.since(*since))
         };
         self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
-        let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
-        self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
+        if !self.may_answer_be_queued(fx) {
+            let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
+            self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
+        }
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.tick(&mut cx);
+    }
+
+    /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
+    /// holds up a gap timer for a bounded time, because the questions may be getting lost.
+    fn may_answer_be_queued(&self, fx: &Effects) -> bool {
+        let wait_max = self.gap_timeout(fx).max(fx.config.timing.suspect_after);
+        let echo_time = self.search_time(fx) / 4;
+        let mut unechoed = self.search.iter().flat_map(|search| &search.unechoed);
+        self.store.ledger.waiting_since().is_some_and(|since| fx.now < since + wait_max)
+            && unechoed.any(|(node, asked)| fx.sessions.heard_at(*node) > Some(*asked + echo_time))
     }
 
     /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
@@ -171,7 +191,20 @@ impl Broadcast {
         let first = token.checked_rem(timed.len() as u64).unwrap_or(0);
         timed.rotate_left(first as usize);
         let ids = one_packet(timed.iter().map(|range| self.store.ledger.unsupplied(*range)));
+        let is_asking = !ids.is_empty() && fx.config.spreading.repair;
         self.flood(fx, None, token, SearchStep::Sought(ids));
+        let unechoed = &mut self.search.get_or_insert_default().unechoed;
+        let before = std::mem::take(unechoed);
+        for node in self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|link| link.node) {
+            if is_asking && fx.sessions.supports(node, SEARCHES) == Some(true) {
+                unechoed.insert(node, before.get(&node).copied().unwrap_or(fx.now));
+                fx.send_for(
+                    Purpose::Repair,
+                    node,
+                    &Frame::Timestamp(round_trip::timestamp(fx.now)),
+                );
+            }
+        }
     }
 
     /// Returns the first ids in `range` that a live peer has offered or is sending.
@@ -402,5 +435,41 @@ impl Broadcast {
         let last = &mut self.search.get_or_insert_default().last_token;
         *last = set::mix(*last ^ fx.now.0 ^ set::mix(fx.config.node.0.into()));
         *last
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeOptions;
+    use crate::testing::network::TestNetwork;
+
+    /// Returns the milliseconds until node 1, with a timeout of 100 ms, gives up a message. Every
+    /// 10 ms it gets `frame` from its neighbour, and nothing else.
+    fn wait_for_gap(frame: fn(u32) -> Option<Frame<'static>>) -> u32 {
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        network.run(Duration::from_secs(3));
+        network.filter = Box::new(|_, _, _| false);
+        let (now, node) = (network.now(), network.node(1));
+        let gap_timeout = Duration::from_millis(100);
+        node.set_options(NodeOptions { gap_timeout, ..NodeOptions::default() });
+        node.fx.sessions.set_features(NodeId(2), SEARCHES.into());
+        node.broadcast.store.ledger.expect(now.monotonic, &[IdRange::one(MessageId::new(3, 1, 1))]);
+        let has_gap = |_: &u32| {
+            if let Some(frame) = frame(round_trip::timestamp(network.now().monotonic)) {
+                network.feed(1, 2, &[frame]);
+            }
+            network.run(Duration::from_millis(10));
+            network.node(1).broadcast.store.ledger.gap_count() > 0
+        };
+        (10..5_000).step_by(10).find(has_gap).unwrap()
+    }
+
+    #[test]
+    fn gap_waits_only_for_an_answer_behind_other_datagrams() {
+        let silent = wait_for_gap(|_| None);
+        let answering = wait_for_gap(|now| Some(Frame::Echo(now)));
+        let queued = wait_for_gap(|now| Some(Frame::Timestamp(now)));
+        assert_eq!([silent, answering, queued].map(|millis| millis / 100), [1, 1, 20]);
     }
 }
