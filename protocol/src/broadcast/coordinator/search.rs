@@ -164,7 +164,8 @@ impl Broadcast {
     /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
     /// holds up a gap timer for a bounded time, because the questions may be getting lost.
     fn may_answer_be_queued(&self, fx: &Effects) -> bool {
-        let wait_max = self.gap_timeout(fx).max(fx.config.timing.suspect_after);
+        let timeout = self.gap_timeout(fx);
+        let wait_max = timeout.saturating_add(timeout.max(fx.config.timing.suspect_after));
         let echo_time = self.search_time(fx) / 4;
         let mut unechoed = self.search.iter().flat_map(|search| &search.unechoed);
         self.store.ledger.waiting_since().is_some_and(|since| fx.now < since + wait_max)
@@ -470,6 +471,6 @@ mod tests {
         let silent = wait_for_gap(|_| None);
         let answering = wait_for_gap(|now| Some(Frame::Echo(now)));
         let queued = wait_for_gap(|now| Some(Frame::Timestamp(now)));
-        assert_eq!([silent, answering, queued].map(|millis| millis / 100), [1, 1, 20]);
+        assert_eq!([silent, answering, queued].map(|millis| millis / 100), [1, 1, 21]);
     }
 }
