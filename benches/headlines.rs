@@ -45,7 +45,7 @@ const TABLES: &[Table] = &[
         ("encryption/latency/random/32", "`--encrypt`: one message reaches 32 nodes on loopback"),
         ("durable/stream", "Data directory: 100 B messages stream through 3 embedded nodes"),
         ("durable/one-by-one", "The same, but each send waits for its own commit"),
-        ("api/memory/post", "Peak memory of a full node while 256 HTTP clients post 4 MiB each"),
+        ("api/memory/post", "Peak memory with a full store, under a burst of 256 HTTP posts of 4 MiB"),
     ] },
     Table { title: "HTTP API", reference: "Command on a pipe", rows: &[
         ("api/send", "Send 100 B and wait for the id"),
@@ -53,7 +53,7 @@ const TABLES: &[Table] = &[
         ("api/follow", "Read 90,000 stored messages"),
     ] },
     Table { title: "On one machine", reference: "Bare forwarder", rows: &[
-        ("memory/64", "Memory of 64 idle nodes"),
+        ("memory/64", "Memory per idle node, among 64"),
         ("start-up/64", "Start 64 nodes and wait until all answer"),
         ("simulate/100000", "Simulate one message among 100,000 nodes with 4 links each"),
         ("simulate memory/100000", "Peak memory of that simulation"),
