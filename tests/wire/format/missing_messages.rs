@@ -37,10 +37,16 @@ fn subscription_from_now_skips_gap_dated_before_it() {
     let mut subscription = fixture.node.subscribe(None, StartAt::Now);
     // The node lacks the message, so it passes the date on.
     assert_eq!(fixture.feed(8, DATES), [(addr(10), hex(DATES))]);
-    // Keep both neighbours alive until the gap timeout has passed.
-    for _ in 0..7 {
+    // Both neighbours stay alive and echo timestamps until the gap timeout has passed.
+    for _ in 0..70 {
         fixture = fixture.joined();
-        fixture.advance(1_000);
+        for (to, frame) in fixture.advance(100) {
+            if let Some(stamp) = frame.strip_prefix(&hex(TIMESTAMP)[..1]) {
+                let stamp: Vec<_> = stamp.iter().map(|byte| format!("{byte:02x}")).collect();
+                let echo = format!("{} {}", &ECHO[..2], stamp.concat());
+                fixture.feed(u32::from(to.port()) - 7000, &echo);
+            }
+        }
     }
     let batch = fixture.node.read(at(fixture.now_ms), &mut subscription);
     assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
