@@ -16,6 +16,7 @@ mod misses;
 mod record;
 mod saved;
 mod values;
+mod waits;
 
 use std::ops::Range;
 
@@ -28,6 +29,7 @@ use misses::Misses;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 use values::Values;
+use waits::Waits;
 
 use super::ledger::{Date, Entry, Ledger};
 pub(crate) use super::ledger::{Lookup, Slot};
@@ -61,6 +63,7 @@ pub(crate) struct Store {
     pub(crate) misses: Option<Box<Misses>>,
     /// Allocated when the store is first full.
     stamps: Option<Box<Stamps>>,
+    waits: Option<Box<Waits>>,
     /// Whether the only copy of an own message is spared. With repair off, nobody would fetch it.
     pub(crate) spares: bool,
     /// Counts the changes that a disk needs beside those of the log.
@@ -72,6 +75,8 @@ pub(crate) struct Store {
     /// The index after the last message that was restored from disk, and the time of the restore.
     pub(crate) restored: (u64, Wall),
     log_bytes: usize,
+    /// The bytes of all messages that have left the log.
+    left_log_bytes: u64,
     /// The number of stored messages that are unread.
     pub(crate) unread: u64,
     /// The capacity to reserve in the next record, so that duplicates do not allocate: the most
@@ -141,7 +146,7 @@ impl Store {
 
     /// Returns the number of messages that count against the limits.
     pub(crate) fn len(&self) -> usize {
-        self.messages.len() + self.kept.as_ref().map_or(0, |kept| kept.passed_over.len())
+        self.messages.len() + self.kept.as_ref().map_or(0, |kept| kept.passed_over_count())
     }
 
     /// Returns their bytes.

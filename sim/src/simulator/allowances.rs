@@ -39,9 +39,12 @@ allowances! {
     /// delivery.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// delivery.md: "A message can also be evicted before its turn: as it arrives, or while an
-    /// earlier one of its sender is missing."
-    EvictedBeforeTurn,
+    /// delivery.md, of a follower that keeps up: "it can lose messages to one burst that is larger
+    /// than a sixteenth of the retention".
+    EvictedOnArrival,
+    /// delivery.md: "or if more than that waits behind missing messages while the retention turns
+    /// over."
+    HeldBackFull,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// retained.md: "A node that cannot have the current value of a topic marks the topic as
@@ -260,14 +263,34 @@ impl Simulation {
         };
         let first = MessageId { sequence: 0, ..id };
         let allowance = match () {
-            () if !observed.has_ever_stored(member, id) => return false,
-            () if observed.stored_at(member, id) <= reading_since => Allowance::EvictedUnread,
+            () if !observed.has_ever_stored(member, id) => None,
+            () if observed.stored_at(member, id) <= reading_since => Some(Allowance::EvictedUnread),
             () if sent.range(first..=id).rev().any(|(id, _)| has_just_ended_wait(id)) => {
-                Allowance::EvictedBeforeTurn
+                self.overflow(member, id)
             }
-            () => return false,
+            () => None,
         };
-        self.allowances.grant(allowance, true)
+        allowance.is_some_and(|allowance| self.allowances.grant(allowance, true))
+    }
+
+    /// The allowance, if any, under which a member had no room to keep a message until its turn.
+    fn overflow(&self, member: &Member, id: MessageId) -> Option<Allowance> {
+        let (observed, sent) = (&self.checker.observed, &self.checker.sent);
+        let evicted_at = observed.evicted_at(member, id).unwrap_or(self.at);
+        let stay = observed.stored_at(member, id)?..=evicted_at;
+        let held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
+        if self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16) {
+            return Some(Allowance::HeldBackFull);
+        }
+        // Before the wait ends, only a message that fills most of the store can displace it.
+        let is_burst = |(id, other): &(&MessageId, &Sent)| {
+            let stored_at = observed.stored_at(member, **id).filter(|at| stay.contains(at));
+            stored_at.is_some_and(|at| {
+                at == self.at || self.exceed_retention([*other].into_iter(), member, 2)
+            })
+        };
+        let burst = sent.iter().filter(is_burst).map(|(_, sent)| sent);
+        self.exceed_retention(burst, member, 16).then_some(Allowance::EvictedOnArrival)
     }
 
     /// Whether a member may evict its own message although no other has stored it.

@@ -2,7 +2,7 @@
 //! which links work, and how long datagrams took. Unlike a node, this record forgets no message.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -36,6 +36,8 @@ struct Storage {
     since_start: BTreeMap<MessageId, u64>,
     /// Those that it has stored or restored since then, and that no audit has found evicted.
     held: Vec<(MessageId, u64)>,
+    /// When an audit found each of the others evicted.
+    evicted: BTreeMap<MessageId, u64>,
     /// The time of the last audit, and the indexes of the node's store then.
     audited_at: u64,
     audited: Range<u64>,
@@ -83,8 +85,9 @@ impl Observed {
             return None;
         }
         let since = std::mem::replace(&mut storage.audited_at, at);
-        let evicted =
+        let evicted: Vec<_> =
             storage.held.extract_if(.., |(id, _)| !member.holds(*id)).map(|(id, _)| id).collect();
+        storage.evicted.extend(evicted.iter().map(|id| (*id, at)));
         let stayed = storage.held.iter().filter(|(_, stored_at)| *stored_at < since);
         Some(Evictions {
             evicted,
@@ -124,6 +127,7 @@ impl Observed {
         storage.links.clear();
         storage.restored.clear();
         storage.held.clear();
+        storage.evicted.clear();
         storage.limits = limits.clone();
     }
 
@@ -177,6 +181,9 @@ impl Observed {
             storage.ever.iter().map(|(id, _)| *id).filter(|id| node.knows(*id)).collect();
         let held = storage.restored.iter().filter(|id| node.holds(**id));
         storage.held = held.map(|id| (*id, at)).collect();
+        let gone = storage.restored.iter().chain(storage.given_up.keys());
+        let gone = gone.filter(|id| node.knows(**id) && !node.holds(**id));
+        storage.evicted = gone.map(|id| (*id, at)).collect();
     }
 
     /// Records the messages that a member has stored in a step. Fails if one came twice.
@@ -229,6 +236,7 @@ impl Observed {
             storage.holes = holes.saturating_sub(adjacent.iter().sum());
             storage.holes_max = storage.holes_max.max(storage.holes);
             storage.held.push((id, at));
+            storage.evicted.remove(&id);
             storage.ever.insert((id, member.number));
             if storage.since_start.insert(id, at).is_some() {
                 return Err(format!("stored {id} twice"));
@@ -240,6 +248,36 @@ impl Observed {
     /// Returns when a member stored a message, if it has since its latest start.
     pub(super) fn stored_at(&self, member: &Member, id: MessageId) -> Option<u64> {
         self.members.get(&member.id)?.since_start.get(&id).copied()
+    }
+
+    /// Returns the time of the audit that found a message evicted.
+    pub(super) fn evicted_at(&self, member: &Member, id: MessageId) -> Option<u64> {
+        self.members.get(&member.id)?.evicted.get(&id).copied()
+    }
+
+    /// Returns the messages that a member held at the end of `period`, and that waited in it for an
+    /// earlier one of their sender. `sent` has all ids in ascending order.
+    pub(super) fn held_back(
+        &self,
+        member: &Member,
+        period: RangeInclusive<u64>,
+        sent: impl Iterator<Item = MessageId>,
+    ) -> Vec<MessageId> {
+        let storage = &self.members[&member.id];
+        // When the last of each sender's messages so far was stored or given up.
+        let mut turns = BTreeMap::<Origin, u64>::new();
+        sent.filter(|id| {
+            let restored_at = storage.restored.contains(id).then_some(storage.started_at);
+            let stored_at = self.stored_at(member, *id).or(restored_at);
+            let given_up_at = self.given_up_at(member, *id).filter(|at| *at >= storage.started_at);
+            let turn = turns.entry(id.origin).or_default();
+            let evicted_at = self.evicted_at(member, *id);
+            let has_waited = *turn >= *period.start()
+                && stored_at.is_some_and(|at| at < *turn && at <= *period.end());
+            *turn = given_up_at.or(stored_at).or(evicted_at).unwrap_or(u64::MAX).max(*turn);
+            has_waited && evicted_at.is_none_or(|at| at >= *period.end())
+        })
+        .collect()
     }
 
     /// Like [`Observed::stored_at`], for the start before.

@@ -153,6 +153,29 @@ fn lost_message_blocks_until_gap_timeout() {
 }
 
 #[test]
+fn message_behind_a_lost_one_survives_other_traffic() {
+    let mut simulation = started_with(Kind::Full, 3, 1, |options| {
+        Arc::make_mut(&mut options.limits).messages_max = 100;
+    });
+    let mut options = DeliveryOptions::default();
+    options.gap_timeout = secs(20);
+    simulation.set_delivery(options);
+    set_application(&mut simulation, 2, |_| ());
+    simulation.set_faults(loss(1.0));
+    let lost = simulation.send(1, "lost", RELAYS).unwrap();
+    simulation.set_faults(vec![]);
+    simulation.send(1, "later", RELAYS).unwrap();
+    simulation.crash(1);
+    // The retention turns over three times during the wait.
+    simulation.feed(3, 300);
+    simulation.run_for(secs(15)).unwrap();
+    assert_eq!(simulation.take_items(2).len(), 300);
+    simulation.run_for(secs(30)).unwrap();
+    let (messages, gaps) = take_delivered(&mut simulation, 2);
+    assert_eq!((gap_ranges(&gaps), texts(&messages)), (vec![(lost, lost)], vec!["later"]));
+}
+
+#[test]
 fn expired_messages_become_gaps() {
     let mut simulation = started(Kind::Full, 3, 1);
     let mut options = DeliveryOptions::default();

@@ -79,6 +79,13 @@ impl Ledger {
             .collect()
     }
 
+    /// Iterates over the senders with awaited messages, each with the first such sequence number.
+    pub(crate) fn first_awaited(&self) -> impl Iterator<Item = (Origin, u64)> {
+        let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
+        let ranges = timers.filter_map(|timer| self.awaited(timer.origin, 1, u64::MAX).next());
+        ranges.map(|range| (range.origin, range.first))
+    }
+
     /// Returns whether this message or an earlier one of its sender is awaited.
     pub(crate) fn awaits_up_to(&self, id: MessageId) -> bool {
         self.awaited(id.origin, 1, id.sequence).next().is_some()

@@ -2,17 +2,21 @@
 //!
 //! **Messages leave the log in arrival order, but none is evicted while more than a quarter of the
 //! retention is older.** Such a message is *passed over*: it is [kept](super::kept), still counts
-//! against the limits, and goes once its stamp is the lowest in line. The log always retains the
+//! against the limits, and goes once its stamp is the lowest in line. The log retains the
 //! latest quarter of arrivals, so a late message has time to be relayed and read.
 //!
 //! For example, with room for 8, stamps arrive as 20, 1, 2, ..., 8. Then 20 is passed over and 1 is
 //! evicted. With 2, 1, 3, ..., 9, it is 2 that goes. Because of this tolerance, the ordinary
 //! reordering between senders never moves a message, in memory or on disk.
+//!
+//! A message that is [held back](super::waits) when its turn comes is *protected*: others go first,
+//! while such messages fit a sixteenth of the retention. That share comes out of both quarters.
 
 use std::collections::VecDeque;
 
 use super::log::Log;
-use super::{Date, Mark, Record, Slot, Store};
+use super::waits::{HELD_BACK_DIVISOR, exceed_share};
+use super::{Date, Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::set::{Checksum, IdRange};
 use crate::report::statistics::Recorded;
@@ -57,13 +61,16 @@ impl Block {
 }
 
 impl Stamps {
-    /// Returns a stamp below which the log has at most a quarter of the retention.
+    /// Returns a stamp below which the log has at most a quarter of the retention, less the share
+    /// for protected messages.
     fn quartile(&mut self, log: &Log, limits: &Limits) -> u64 {
         self.follow(log, limits);
         *self.quartile.get_or_insert_with(|| {
             let mut blocks = Vec::from(self.blocks.clone());
             blocks.sort_unstable_by_key(|block| block.lowest_stamp);
-            let mut sum = Block { end: 0, messages: 0, bytes: 0, lowest_stamp: 0 };
+            let [messages, bytes] = [limits.messages_max, limits.retained_bytes_max]
+                .map(|limit| limit as u64 / HELD_BACK_DIVISOR);
+            let mut sum = Block { end: 0, messages, bytes, lowest_stamp: 0 };
             let beyond = blocks.into_iter().find(|block| {
                 sum = sum.plus(*block);
                 sum.exceeds_fraction(limits, RECENT_DIVISOR)
@@ -97,6 +104,7 @@ impl Stamps {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
     PassOver,
+    Protect,
     Evict,
     Expire,
 }
@@ -113,13 +121,18 @@ impl Store {
     ) {
         self.limit_values(limits, counters);
         self.limit_spared(limits);
+        self.sample_waits(limits);
         // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
         while let Some((slot, step)) = self.next_step(limits, counters) {
+            if step == Step::Protect {
+                self.protect_oldest();
+                continue;
+            }
             let is_in_log = slot.0 == self.messages.first;
             let date = self.date_at(slot);
-            let record = if is_in_log { self.pop_log() } else { self.pop_passed_over() };
+            let record = if is_in_log { self.pop_log() } else { self.remove_passed_over(slot) };
             let (Some(date), Some(record)) = (date, record) else { break };
             let is_spared =
                 step == Step::Evict && record.is_own() && self.should_spare(&record, limits);
@@ -164,7 +177,7 @@ impl Store {
         }
     }
 
-    /// Applies the rule. The slot is the first in the log, or the oldest that was passed over.
+    /// Applies the rule. The slot is the first in the log, the oldest in line or the oldest protected.
     fn next_step(&mut self, limits: &Limits, counters: &mut Recorded) -> Option<(Slot, Step)> {
         let first = Slot(self.messages.first);
         if let Some(slot) =
@@ -180,12 +193,13 @@ impl Store {
         } else {
             return None;
         };
-        let passed_over = self.oldest_passed_over();
-        let is_log_short = || {
-            !self.exceeds_fraction(limits, self.extend_to_newest(Mark::default()), RECENT_DIVISOR)
-        };
-        let slot = match passed_over {
-            Some((_, slot)) if is_log_short() => slot,
+        let (protected, (messages, bytes)) = (self.oldest_protected(), self.protected());
+        // Beyond their share, the protected messages are in line like any others.
+        let surplus = protected.filter(|_| exceed_share(limits, messages, bytes));
+        let (messages, bytes) = if surplus.is_some() { (0, 0) } else { (messages, bytes) };
+        let passed_over = self.oldest_passed_over().into_iter().chain(surplus).min();
+        let slot = match passed_over.or(protected) {
+            Some((_, slot)) if self.is_log_short(limits, messages, bytes) => slot,
             _ => {
                 let front = (self.messages.get(first)?.stamp(), first.0);
                 let (stamp, slot) = passed_over.map_or(front, |oldest| oldest.min(front));
@@ -195,13 +209,28 @@ impl Store {
                 slot
             }
         };
+        if protected.is_none_or(|(_, it)| it != slot) && self.should_protect(limits, Slot(slot)) {
+            return Some((
+                Slot(slot),
+                if slot == first.0 { Step::PassOver } else { Step::Protect },
+            ));
+        }
         *counter += 1;
         Some((Slot(slot), Step::Evict))
+    }
+
+    /// Whether the log has only the latest arrival, or fits a quarter beside these protected messages.
+    fn is_log_short(&self, limits: &Limits, messages: u64, bytes: u64) -> bool {
+        let fits = |used: u64, limit: usize| used <= limit as u64 / RECENT_DIVISOR;
+        self.messages.len() <= 1
+            || (fits(self.messages.len() as u64 + messages, limits.messages_max)
+                && fits(self.log_bytes as u64 + bytes, limits.retained_bytes_max))
     }
 
     fn pop_log(&mut self) -> Option<Record> {
         let record = self.messages.pop_first()?;
         self.log_bytes -= record.bytes();
+        self.left_log_bytes += record.bytes() as u64;
         self.evicted_bytes += record.in_flight_bytes();
         self.trim_large_offsets();
         Some(record)
@@ -220,10 +249,16 @@ mod tests {
     use crate::report::{MessageQuery, Which};
     use crate::time::{Monotonic, Wall};
 
+    /// Stores the next message of node 1.
     fn receive(store: &mut Store, limits: &Limits, stamp: u64, bytes: usize) {
-        let payload = vec![7; bytes];
-        let mut arrival =
-            Arrival::of(MessageId::new(1, 1, store.messages.end + 1), &payload, 1, &[1]);
+        let origin = MessageId::new(1, 1, 1).origin;
+        let sequence = store.ledger.entry(origin).map_or(0, |entry| entry.highest) + 1;
+        receive_as(MessageId { origin, sequence }, store, limits, stamp, bytes);
+    }
+
+    fn receive_as(id: MessageId, store: &mut Store, limits: &Limits, stamp: u64, bytes: usize) {
+        let (payload, path) = (vec![7; bytes], [id.origin.node.0 as u8]);
+        let mut arrival = Arrival::of(id, &payload, 1, &path);
         arrival.rumor.sent_at = Wall(stamp);
         store.insert(&arrival, SentCopies::default());
         store.evict(limits, &mut Recorded::default(), |_, _| ());
@@ -271,32 +306,113 @@ mod tests {
         }
     }
 
+    /// Room for 64 messages, and so for 4 protected ones.
+    fn small_limits() -> Limits {
+        Limits { messages_max: 64, ..Limits::default() }
+    }
+
+    fn stream(store: &mut Store, count: u64) {
+        (0..count).for_each(|_| receive(store, &small_limits(), store.messages.end, 1));
+    }
+
+    /// Stores 3.2 to 3.`last` without 3.1, and then `others` messages of node 1.
+    fn store_with_hole(last: u64, others: u64) -> Store {
+        let mut store = Store::default();
+        for sequence in 2..=last {
+            receive_as(MessageId::new(3, 1, sequence), &mut store, &small_limits(), 0, 1);
+        }
+        stream(&mut store, others);
+        store
+    }
+
+    fn behind_hole(store: &Store) -> Vec<u64> {
+        (2..20).filter(|sequence| store.get(MessageId::new(3, 1, *sequence)).is_some()).collect()
+    }
+
+    #[test]
+    fn held_back_messages_outlast_their_wait_whenever_it_ends() {
+        for (others, arrives) in (55..140).flat_map(|it| [(it, true), (it, false)]) {
+            let (mut store, missing) = (store_with_hole(5, others), MessageId::new(3, 1, 1));
+            if arrives {
+                receive_as(missing, &mut store, &small_limits(), 0, 1);
+            } else {
+                store.ledger.give_up(missing.origin, 1);
+            }
+            stream(&mut store, 4);
+            assert_eq!(behind_hole(&store), [2, 3, 4, 5], "{others}");
+            stream(&mut store, 10);
+            assert_eq!((behind_hole(&store), store.len()), (vec![], 64), "{others}");
+        }
+    }
+
+    #[test]
+    fn newest_held_back_messages_fill_the_share_until_they_expire() {
+        let mut store = store_with_hole(12, 200);
+        assert_eq!(behind_hole(&store), [9, 10, 11, 12]);
+        store.expire(Monotonic(0) + Duration::from_secs(2), Duration::from_secs(1));
+        store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
+        assert_eq!((store.len(), store.bytes()), (0, 0));
+    }
+
+    #[test]
+    fn held_back_message_is_protected_after_a_restart() {
+        let saved = store_with_hole(2, 200);
+        let (me, now, log) = (NodeId(2), Monotonic(0), &saved.messages);
+        let bytes = |index| saved.save_message(Slot(index)).unwrap();
+        let mut store = Store::default();
+        store.restore_evicted(now, Some(&saved.save_evicted(now, 0)), log.first).unwrap();
+        for index in log.first..log.end {
+            store.restore_message(me, now, &bytes(index), false).unwrap();
+        }
+        store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
+        store.restore_value(me, now, 0, &bytes(0)).unwrap();
+        stream(&mut store, 100);
+        assert_eq!(behind_hole(&store), [2]);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Each run has a first stamp, a length and a size of its messages.
+        /// Each run has a first stamp, a length and a size of its messages. `hole_period` says how
+        /// often one is from node 3, whose first message never arrives.
         #[test]
         fn only_old_messages_are_evicted_and_no_recent_arrival(
             messages_max in 1..300_usize,
             retained_bytes_max in 5_000..150_000_usize,
+            hole_period in prop_oneof![Just(u64::MAX), 1..5_u64, 5..200_u64],
             runs in prop::collection::vec((0..1_000_u64, 1..120_u64, prop_oneof![4 => 1..40_usize, 1 => 1..9_000_usize]), 1..12),
         ) {
             let limits = Limits { messages_max, retained_bytes_max, ..Limits::default() };
-            let exceed_quarter = |sizes: Vec<usize>| {
-                sizes.len() > 1 && (sizes.len() > messages_max / 4 || sizes.iter().sum::<usize>() > retained_bytes_max / 4)
+            let exceed_quarter = |sizes: Vec<usize>, (count, size): (usize, usize)| {
+                sizes.len() > 1 && (count + sizes.len() > messages_max / 4 || size + sizes.iter().sum::<usize>() > retained_bytes_max / 4)
             };
+            let is_held_back = |slot: Slot| (slot.0 + 1).is_multiple_of(hole_period);
             let mut store = Store::default();
             // The slot and stamp of each stored message, and the size of each arrival.
             let (mut held, mut sizes) = (Vec::new(), Vec::new());
             for (first, count, bytes) in runs {
                 for stamp in first..first + count {
-                    held.push((Slot(store.messages.end), stamp));
-                    receive(&mut store, &limits, stamp, bytes);
-                    sizes.push(store.messages.newest().unwrap().bytes());
+                    let slot = Slot(store.messages.end);
+                    held.push((slot, stamp));
+                    if is_held_back(slot) {
+                        receive_as(MessageId::new(3, 1, slot.0 + 2), &mut store, &limits, stamp, bytes);
+                    } else {
+                        receive(&mut store, &limits, stamp, bytes);
+                    }
+                    let newest = store.messages.newest().unwrap().bytes();
+                    sizes.push(newest);
+                    let held_back = held.iter().filter(|(slot, _)| is_held_back(*slot));
+                    let held_back: Vec<_> = held_back.map(|(slot, _)| sizes[slot.0 as usize]).collect();
+                    let (count, size) = (held_back.len(), held_back.iter().sum::<usize>());
+                    let share = (count.min(messages_max / 16), size.min(retained_bytes_max / 16));
                     for (slot, stamp) in held.extract_if(.., |(slot, _)| store.at(*slot).is_none()) {
-                        let older = store.newest_first().filter(|record| record.stamp() < stamp);
-                        prop_assert!(!exceed_quarter(older.map(Record::bytes).collect()));
-                        prop_assert!(exceed_quarter(sizes[slot.0 as usize..].to_vec()));
+                        // The latest arrival stays, however large it is.
+                        let others = store.newest_first().skip(usize::from(store.messages.len() == 1));
+                        let older = others.filter(|record| record.stamp() < stamp);
+                        prop_assert!(!exceed_quarter(older.map(Record::bytes).collect(), (0, 0)));
+                        prop_assert!(exceed_quarter(sizes[slot.0 as usize..].to_vec(), share));
+                        let has_room = share == (count, size) && size + newest <= retained_bytes_max;
+                        prop_assert!(!(is_held_back(slot) && has_room));
                     }
                     let total: usize = held.iter().map(|(slot, _)| sizes[slot.0 as usize]).sum();
                     prop_assert_eq!((store.len(), store.bytes()), (held.len(), total));

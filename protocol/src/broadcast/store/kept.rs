@@ -20,17 +20,28 @@ use crate::ids::set::{Checksum, IdRange};
 pub(super) struct Kept {
     /// By slot.
     pub(super) records: BTreeMap<u64, Record>,
-    /// The stamp and slot of each record that was passed over. The ledger still has these slots.
+    /// The stamp and slot of each record that was passed over, and is in line for eviction. The
+    /// ledger still has these slots.
     pub(super) passed_over: BTreeSet<(u64, u64)>,
-    pub(super) passed_over_bytes: usize,
     /// How many of the oldest of them have expired.
     pub(super) expired: usize,
+    /// Those that were taken out of that line, because they are [held back](super::waits).
+    protected: BTreeSet<(u64, u64)>,
+    protected_bytes: usize,
+    /// The bytes of both sets.
+    pub(super) passed_over_bytes: usize,
     /// The slots of the others.
     slots: BTreeMap<MessageId, Slot>,
     /// The slots of the spared records.
     spared: BTreeSet<u64>,
     /// The slot at which [`Store::spared`] begins.
     spared_from: u64,
+}
+
+impl Kept {
+    pub(super) fn passed_over_count(&self) -> usize {
+        self.passed_over.len() + self.protected.len()
+    }
 }
 
 /// The number of a node's own messages that are spared or not yet evicted, and their in-flight bytes.
@@ -57,7 +68,7 @@ impl Own {
 }
 
 impl Store {
-    /// Keeps a message that has left the log, but is too new to be evicted.
+    /// Keeps a message that has left the log, but is not to be evicted yet.
     pub(super) fn pass_over(&mut self, slot: Slot, mut record: Record) {
         record.copies.stop_awaiting();
         let kept = self.kept.get_or_insert_default();
@@ -69,7 +80,8 @@ impl Store {
     /// Whether more of the retention has been passed over than is in the log.
     pub(crate) fn is_mostly_passed_over(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| {
-            kept.passed_over.len() > self.messages.len() || kept.passed_over_bytes > self.log_bytes
+            kept.passed_over_count() > self.messages.len()
+                || kept.passed_over_bytes > self.log_bytes
         })
     }
 
@@ -84,13 +96,45 @@ impl Store {
         kept.passed_over.first().map(|(_, slot)| Slot(*slot))
     }
 
-    /// Removes that message.
-    pub(super) fn pop_passed_over(&mut self) -> Option<Record> {
+    /// Takes that message out of the line.
+    pub(super) fn protect_oldest(&mut self) {
+        if let Some(kept) = &mut self.kept
+            && let Some((stamp, slot)) = kept.passed_over.pop_first()
+        {
+            kept.protected.insert((stamp, slot));
+            kept.protected_bytes += kept.records[&slot].bytes();
+        }
+    }
+
+    /// Puts all protected messages back in line, where eviction looks at them again.
+    pub(super) fn unprotect(&mut self) {
+        if let Some(kept) = &mut self.kept {
+            kept.passed_over.extend(std::mem::take(&mut kept.protected));
+            kept.protected_bytes = 0;
+        }
+    }
+
+    pub(super) fn oldest_protected(&self) -> Option<(u64, u64)> {
+        self.kept.as_ref()?.protected.first().copied()
+    }
+
+    /// Returns the number and bytes of the protected messages.
+    pub(super) fn protected(&self) -> (u64, u64) {
+        let kept = self.kept.as_ref();
+        kept.map_or((0, 0), |kept| (kept.protected.len() as u64, kept.protected_bytes as u64))
+    }
+
+    /// Removes the oldest message in line, or the oldest protected one.
+    pub(super) fn remove_passed_over(&mut self, slot: Slot) -> Option<Record> {
         let kept = self.kept.as_mut()?;
-        let (_, slot) = kept.passed_over.pop_first()?;
-        let record = kept.records.remove(&slot)?;
+        let record = kept.records.remove(&slot.0)?;
+        let key = (record.stamp(), slot.0);
+        if kept.passed_over.remove(&key) {
+            kept.expired = kept.expired.saturating_sub(1);
+        } else if kept.protected.remove(&key) {
+            kept.protected_bytes -= record.bytes();
+        }
         kept.passed_over_bytes -= record.bytes();
-        kept.expired = kept.expired.saturating_sub(1);
         self.revision += 1;
         Some(record)
     }
