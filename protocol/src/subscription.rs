@@ -8,7 +8,8 @@
 //! The ids of forgotten senders cannot be named. A batch begins with an *unnamed gap* if the ledger
 //! has forgotten a sender that changed after the subscription last looked. It also does if senders
 //! have been dropped here or at a peer, and the batch has a gap for the last messages of an idle
-//! sender: older ones may then have been missed too.
+//! sender: older ones may then have been missed too. A resumed cursor has no version to compare, so
+//! it also gets one when its highest stamp first passes that of the forgotten messages.
 //!
 //! A message's *date* says when it was sent, which decides whether it precedes [`StartAt::Now`].
 
@@ -137,6 +138,8 @@ pub struct Subscription {
     last_scan: Option<Scan>,
     /// The gaps of the idle senders up to this version of the ledger have been yielded.
     read_version: u64,
+    /// The stamp of a forgotten message that is newer than all that a resumed cursor has read.
+    missed_stamp: Option<u64>,
     /// The end index of the store when the subscription began. Messages before it are replayed
     /// history.
     live_from: u64,
@@ -201,7 +204,11 @@ impl Subscription {
             StartAt::Retained => Self { next_value_slot: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
-                Self { cursor, unverified, read_version: store.ledger.forgotten_version(), ..new }
+                let newest = cursor.positions().filter_map(|position| position.stamp_time).max();
+                let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
+                let missed_stamp = forgotten.filter(|stamp| newest.is_some_and(|it| it < *stamp));
+                let read_version = store.ledger.forgotten_version();
+                Self { cursor, unverified, read_version, missed_stamp, ..new }
             }
             StartAt::Now => {
                 // Start each sender after the last of its messages that is known to exist, whether
@@ -488,6 +495,8 @@ impl Subscription {
                 },
             };
             self.cursor.extend([position]);
+            // Any sooner, and a consumer that resumes for each batch would get it again and again.
+            has_unnamed_gap |= self.missed_stamp.is_some_and(|it| position.stamp_time >= Some(it));
             // The consumer learns a position from an item, or else from the batch's `skipped` list.
             if is_yielded {
                 self.skipped.remove(position.id.origin);
@@ -497,6 +506,7 @@ impl Subscription {
             heads.extend(self.next_of(now, store, position.id.origin).map(Reverse));
         }
         if has_unnamed_gap {
+            self.missed_stamp = None;
             entries.insert(0, Entry::Gap(Gap::unnamed()));
         }
         // An idle sender has no stored message, so with only those next, none is left to read.

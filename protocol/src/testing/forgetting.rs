@@ -9,7 +9,7 @@ use crate::datagram::{codec, path};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::narrow_path::NarrowPath;
 use crate::testing::network::{TestNetwork, UNREAD, addr};
-use crate::{Cursor, Event, Item, MessageId, NodeId, StartAt, Subscription, Wall};
+use crate::{Cursor, Event, Item, MessageId, NodeId, Position, StartAt, Subscription, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends the copies. It is not a full node.
@@ -277,6 +277,23 @@ fn only_followers_that_missed_forgotten_senders_get_an_unnamed_gap() {
         (StartAt::Cursor(cursor), false),
     ] {
         assert_eq!(has_unnamed_gap(&network.read(1, start.clone())), expected, "{start:?}");
+    }
+}
+
+/// Only senders that the cursor has read are left idle, so no named gap hints at the loss.
+#[test]
+fn cursor_behind_the_horizon_gets_one_unnamed_gap() {
+    let (mut network, mut cursor) = (line(&[20]), Cursor::default());
+    churn(&mut network, 1..=60);
+    let ledger = &network.node(1).broadcast.store.ledger;
+    let idle = ledger.entries().filter(|(_, entry)| entry.is_idle());
+    cursor
+        .extend(idle.map(|(origin, _)| Position::new(MessageId { origin, sequence: 1 }, Some(5))));
+    for (sender, expected) in [(None, true), (Some(61), false)] {
+        sender.into_iter().for_each(|it| churn(&mut network, it..=it));
+        let mut subscription = network.node(1).subscribe(None, StartAt::Cursor(cursor.clone()));
+        let items = drain(&mut network, &mut subscription, &mut cursor);
+        assert_eq!(has_unnamed_gap(&items), expected, "{items:?}");
     }
 }
 

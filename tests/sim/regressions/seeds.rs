@@ -436,3 +436,10 @@ fn refused_message_waits_for_a_new_neighbour() {
 fn queued_answer_prevents_a_gap() {
     plan::run(&plan::random(1_798_786_443_293, &[&ALL, &BUSY[..11]].concat())).unwrap();
 }
+
+/// While a follower was away, old senders that it had read displaced newer ones from the ledger.
+#[test]
+#[ignore = "slow"]
+fn resumed_follower_learns_of_forgotten_senders() {
+    plan::run(&plan::random(1_798_802_055_098, &[&ALL, &BUSY[..11]].concat())).unwrap();
+}
