@@ -13,8 +13,10 @@ mod kept;
 mod large;
 mod log;
 mod misses;
+mod protected;
 mod record;
 mod saved;
+mod usage;
 mod values;
 mod waits;
 
@@ -28,8 +30,9 @@ use log::Log;
 use misses::Misses;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
+use usage::Usage;
 use values::Values;
-use waits::Waits;
+use waits::EndedWaits;
 
 use super::ledger::{Date, Entry, Ledger};
 pub(crate) use super::ledger::{Lookup, Slot};
@@ -63,7 +66,7 @@ pub(crate) struct Store {
     pub(crate) misses: Option<Box<Misses>>,
     /// Allocated when the store is first full.
     stamps: Option<Box<Stamps>>,
-    waits: Option<Box<Waits>>,
+    ended_waits: Option<Box<EndedWaits>>,
     /// Whether the only copy of an own message is spared. With repair off, nobody would fetch it.
     pub(crate) spares: bool,
     /// Counts the changes that a disk needs beside those of the log.
@@ -230,9 +233,7 @@ impl Store {
     pub(crate) fn exceeds_fraction(&self, limits: &Limits, mark: Mark, divisor: u64) -> bool {
         let (messages, bytes) = self.since(mark);
         // A single message never counts as a backlog, however large it is.
-        messages > 1
-            && (messages > limits.messages_max as u64 / divisor
-                || bytes > limits.retained_bytes_max as u64 / divisor)
+        messages > 1 && Usage { messages, bytes }.exceeds(Usage::fraction(limits, divisor))
     }
 
     /// Returns `mark` with the bytes of its large messages left out.

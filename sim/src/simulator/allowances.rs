@@ -5,6 +5,7 @@
 //! own reasons. If a check fails, change the node.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Topic, Wall};
@@ -44,6 +45,8 @@ allowances! {
     EvictedOnArrival,
     /// delivery.md: "or if more than that waits behind missing messages while the retention turns
     /// over."
+    ///
+    /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
     HeldBackFull,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
@@ -279,7 +282,12 @@ impl Simulation {
         let evicted_at = observed.evicted_at(member, id).unwrap_or(self.at);
         let stay = observed.stored_at(member, id)?..=evicted_at;
         let held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
-        if self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16) {
+        let senders: BTreeSet<_> = held_back.iter().chain([&id]).map(|id| id.origin).collect();
+        let of_sender = held_back.iter().filter(|other| other.origin == id.origin);
+        // Whoever uses the most of a full share uses more than an equal part.
+        if self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16)
+            && self.exceed_retention(of_sender.map(|id| &sent[id]), member, 16 * senders.len())
+        {
             return Some(Allowance::HeldBackFull);
         }
         // Before the wait ends, only a message that fills most of the store can displace it.

@@ -82,6 +82,7 @@ impl Broadcast {
         if let Some(since) = oldest.or(evicted.map(|_| Wall(lowest_next_stamp))) {
             self.store.misses.get_or_insert_default().disk_age = fx.wall.since(since);
         }
+        self.store.forget_ended_waits();
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())
@@ -99,6 +100,7 @@ impl Broadcast {
         }
         // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored.0 = self.store.messages.end;
+        self.store.forget_ended_waits();
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())

@@ -68,6 +68,20 @@ impl Entry {
         self.given_up < self.highest && !self.known.ranges().last().is_some_and(has_rest)
     }
 
+    /// Returns the highest number up to which no message is awaited or yet to come.
+    pub(super) fn complete_up_to(&self) -> u64 {
+        let known = self.known.ranges();
+        let next = known.get(known.partition_point(|(_, last)| *last <= self.given_up));
+        let adjacent = next.filter(|(first, _)| *first <= self.given_up + 1);
+        adjacent.map_or(self.given_up, |(_, last)| *last)
+    }
+
+    /// Returns the first stored message behind an awaited one.
+    pub(super) fn first_held_back(&self) -> Option<u64> {
+        let (complete, held) = (self.has_timer.then(|| self.complete_up_to())?, self.held.ranges());
+        held.get(held.partition_point(|(_, last)| *last <= complete)).map(|(first, _)| *first)
+    }
+
     /// Returns the slot of a message in the log.
     pub(super) fn slot(&self, sequence: u64) -> Option<Slot> {
         self.search(sequence).ok().map(|index| Slot(self.slots[index].1))

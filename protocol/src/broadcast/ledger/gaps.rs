@@ -31,6 +31,8 @@ pub(crate) struct Gaps {
     pub(crate) reports: VecDeque<Gap>,
     /// The gaps that the store has yet to count as misses or not.
     pub(crate) unjudged: Vec<IdRange>,
+    /// For each wait that has ended, the first stored message that it held back.
+    pub(super) unblocked: Vec<MessageId>,
     /// The totals of reported gaps, and of their messages that arrived later.
     pub(crate) count: u64,
     pub(crate) late: u64,
@@ -79,11 +81,9 @@ impl Ledger {
             .collect()
     }
 
-    /// Iterates over the senders with awaited messages, each with the first such sequence number.
-    pub(crate) fn first_awaited(&self) -> impl Iterator<Item = (Origin, u64)> {
-        let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
-        let ranges = timers.filter_map(|timer| self.awaited(timer.origin, 1, u64::MAX).next());
-        ranges.map(|range| (range.origin, range.first))
+    /// Takes [`Gaps::unblocked`].
+    pub(crate) fn take_unblocked(&mut self) -> Vec<MessageId> {
+        self.gaps.as_mut().map(|gaps| std::mem::take(&mut gaps.unblocked)).unwrap_or_default()
     }
 
     /// Returns whether this message or an earlier one of its sender is awaited.

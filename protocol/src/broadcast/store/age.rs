@@ -64,7 +64,7 @@ impl Store {
     /// Marks the messages that are next in line and older than `age_max` for eviction.
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
         self.release_while(|store, slot| store.age(slot, now) > Some(age_max));
-        self.unprotect();
+        self.unprotect_all();
         let is_kept = |index: &u64| self.age(Slot(*index), now).is_none_or(|age| age <= age_max);
         let passed_over = self.kept.iter().flat_map(|kept| &kept.passed_over);
         let expired = passed_over.take_while(|(_, index)| !is_kept(index)).count();

@@ -11,12 +11,13 @@
 //!
 //! A message that is [held back](super::waits) when its turn comes is *protected*: others go first,
 //! while such messages fit a sixteenth of the retention. That share comes out of both quarters.
+//! When it is full, the sender that uses the most of it loses its oldest message.
 
 use std::collections::VecDeque;
 
 use super::log::Log;
-use super::waits::{HELD_BACK_DIVISOR, exceed_share};
-use super::{Date, Record, Slot, Store};
+use super::waits::held_back_share;
+use super::{Date, Record, Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::set::{Checksum, IdRange};
 use crate::report::statistics::Recorded;
@@ -39,8 +40,7 @@ pub(super) struct Stamps {
 #[derive(Clone, Copy, Debug)]
 struct Block {
     end: u64,
-    messages: u64,
-    bytes: u64,
+    usage: Usage,
     lowest_stamp: u64,
 }
 
@@ -48,15 +48,9 @@ impl Block {
     fn plus(self, next: Self) -> Self {
         Self {
             end: next.end,
-            messages: self.messages + next.messages,
-            bytes: self.bytes + next.bytes,
+            usage: self.usage + next.usage,
             lowest_stamp: self.lowest_stamp.min(next.lowest_stamp),
         }
-    }
-
-    fn exceeds_fraction(self, limits: &Limits, divisor: u64) -> bool {
-        self.messages > limits.messages_max as u64 / divisor
-            || self.bytes > limits.retained_bytes_max as u64 / divisor
     }
 }
 
@@ -68,12 +62,10 @@ impl Stamps {
         *self.quartile.get_or_insert_with(|| {
             let mut blocks = Vec::from(self.blocks.clone());
             blocks.sort_unstable_by_key(|block| block.lowest_stamp);
-            let [messages, bytes] = [limits.messages_max, limits.retained_bytes_max]
-                .map(|limit| limit as u64 / HELD_BACK_DIVISOR);
-            let mut sum = Block { end: 0, messages, bytes, lowest_stamp: 0 };
+            let mut sum = held_back_share(limits);
             let beyond = blocks.into_iter().find(|block| {
-                sum = sum.plus(*block);
-                sum.exceeds_fraction(limits, RECENT_DIVISOR)
+                sum = sum + block.usage;
+                sum.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
             });
             beyond.map_or(u64::MAX, |block| block.lowest_stamp)
         })
@@ -86,13 +78,11 @@ impl Stamps {
             self.quartile = None;
         }
         let next = self.blocks.back().map_or(log.first, |block| block.end);
+        let block_max = Usage::fraction(limits, BLOCK_DIVISOR);
         for (end, record) in (next + 1..).zip(log.iter_from(Slot(next))) {
-            let bytes = record.bytes() as u64;
-            let new = Block { end, messages: 1, bytes, lowest_stamp: record.stamp() };
+            let new = Block { end, usage: Usage::of(record), lowest_stamp: record.stamp() };
             match self.blocks.back_mut() {
-                Some(last) if !last.plus(new).exceeds_fraction(limits, BLOCK_DIVISOR) => {
-                    *last = last.plus(new)
-                }
+                Some(last) if !last.plus(new).usage.exceeds(block_max) => *last = last.plus(new),
                 _ => self.blocks.push_back(new),
             }
             self.quartile.take_if(|quartile| new.lowest_stamp < *quartile);
@@ -111,8 +101,8 @@ enum Step {
 
 impl Store {
     /// Evicts messages while they have expired or a limit is exceeded. Shows each that leaves the log
-    /// to `on_left_log`, with whether peers can still fetch it. Only evictions due to a limit are
-    /// counted.
+    /// to `on_left_log`, with whether it stays for peers to fetch, which a protected one may not. Only
+    /// evictions due to a limit are counted.
     pub(crate) fn evict(
         &mut self,
         limits: &Limits,
@@ -121,27 +111,29 @@ impl Store {
     ) {
         self.limit_values(limits, counters);
         self.limit_spared(limits);
-        self.sample_waits(limits);
+        self.note_ended_waits();
         // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
         while let Some((slot, step)) = self.next_step(limits, counters) {
-            if step == Step::Protect {
-                self.protect_oldest();
+            let is_in_log = slot.0 == self.messages.first;
+            if matches!(step, Step::PassOver | Step::Protect) {
+                if is_in_log && let Some(record) = self.pop_log() {
+                    on_left_log(&record, step == Step::PassOver);
+                    self.pass_over(slot, record);
+                }
+                if step == Step::Protect {
+                    self.protect(slot);
+                }
                 continue;
             }
-            let is_in_log = slot.0 == self.messages.first;
             let date = self.date_at(slot);
             let record = if is_in_log { self.pop_log() } else { self.remove_passed_over(slot) };
             let (Some(date), Some(record)) = (date, record) else { break };
             let is_spared =
                 step == Step::Evict && record.is_own() && self.should_spare(&record, limits);
             if is_in_log {
-                on_left_log(&record, is_spared || step == Step::PassOver);
-            }
-            if step == Step::PassOver {
-                self.pass_over(slot, record);
-                continue;
+                on_left_log(&record, is_spared);
             }
             self.unread -= u64::from(!record.read);
             if record.is_own() && !is_spared {
@@ -177,7 +169,7 @@ impl Store {
         }
     }
 
-    /// Applies the rule. The slot is the first in the log, the oldest in line or the oldest protected.
+    /// Applies the rule. The slot is the first in the log, the oldest in line or a protected one.
     fn next_step(&mut self, limits: &Limits, counters: &mut Recorded) -> Option<(Slot, Step)> {
         let first = Slot(self.messages.first);
         if let Some(slot) =
@@ -185,6 +177,7 @@ impl Store {
         {
             return Some((slot, Step::Expire));
         }
+        self.drop_old_waits(limits);
         let counter = if self.len() > limits.messages_max.max(1) {
             &mut counters.limit_messages_evicted
         } else if self.bytes() > limits.retained_bytes_max && self.len() > 1 {
@@ -193,13 +186,15 @@ impl Store {
         } else {
             return None;
         };
-        let (protected, (messages, bytes)) = (self.oldest_protected(), self.protected());
-        // Beyond their share, the protected messages are in line like any others.
-        let surplus = protected.filter(|_| exceed_share(limits, messages, bytes));
-        let (messages, bytes) = if surplus.is_some() { (0, 0) } else { (messages, bytes) };
-        let passed_over = self.oldest_passed_over().into_iter().chain(surplus).min();
-        let slot = match passed_over.or(protected) {
-            Some((_, slot)) if self.is_log_short(limits, messages, bytes) => slot,
+        if self.messages.len() <= 1 && self.oldest_passed_over().is_none() {
+            // The latest arrival is so large that it leaves no room for the protected messages.
+            self.unprotect_all();
+            *counter += 1;
+            return self.oldest_passed_over().map(|(_, slot)| (Slot(slot), Step::Evict));
+        }
+        let passed_over = self.oldest_passed_over();
+        let slot = match passed_over {
+            Some((_, slot)) if self.is_log_short(limits) => slot,
             _ => {
                 let front = (self.messages.get(first)?.stamp(), first.0);
                 let (stamp, slot) = passed_over.map_or(front, |oldest| oldest.min(front));
@@ -209,22 +204,36 @@ impl Store {
                 slot
             }
         };
-        if protected.is_none_or(|(_, it)| it != slot) && self.should_protect(limits, Slot(slot)) {
-            return Some((
-                Slot(slot),
-                if slot == first.0 { Step::PassOver } else { Step::Protect },
-            ));
-        }
-        *counter += 1;
-        Some((Slot(slot), Step::Evict))
+        let (slot, step) = self.step_at_turn(limits, Slot(slot))?;
+        *counter += u64::from(step == Step::Evict);
+        Some((slot, step))
     }
 
-    /// Whether the log has only the latest arrival, or fits a quarter beside these protected messages.
-    fn is_log_short(&self, limits: &Limits, messages: u64, bytes: u64) -> bool {
-        let fits = |used: u64, limit: usize| used <= limit as u64 / RECENT_DIVISOR;
-        self.messages.len() <= 1
-            || (fits(self.messages.len() as u64 + messages, limits.messages_max)
-                && fits(self.log_bytes as u64 + bytes, limits.retained_bytes_max))
+    /// Evicts the message whose turn has come. If it is held back, protects it or makes room for that.
+    fn step_at_turn(&mut self, limits: &Limits, slot: Slot) -> Option<(Slot, Step)> {
+        let (record, share) = (self.at(slot)?, held_back_share(limits));
+        if !self.is_held_back(record.id) || Usage::of(record).exceeds(share) {
+            return Some((slot, Step::Evict));
+        }
+        while let Some(protected) = self.protected()
+            && let Some(busiest) = protected.busiest_if_full(self.at(slot)?, share)
+        {
+            let victim = protected.oldest_of(busiest).unwrap_or(slot);
+            let order = |slot| self.at(slot).map(|record| (record.stamp(), record.id));
+            if order(victim) <= order(slot) {
+                return Some((victim, Step::Evict));
+            }
+            // Much may be older than a newer victim, so that one waits for a turn of its own.
+            self.unprotect(victim);
+        }
+        Some((slot, Step::Protect))
+    }
+
+    /// Whether the log has only the latest arrival, or fits a quarter beside the protected messages.
+    fn is_log_short(&self, limits: &Limits) -> bool {
+        let log = Usage::new(self.messages.len(), self.log_bytes);
+        let used = self.protected().map_or(log, |protected| log + protected.usage);
+        log.messages <= 1 || !used.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
     }
 
     fn pop_log(&mut self) -> Option<Record> {
@@ -355,6 +364,46 @@ mod tests {
     }
 
     #[test]
+    fn busy_sender_behind_a_hole_does_not_displace_a_quiet_one() {
+        let mut store = store_with_hole(3, 0);
+        for sequence in 2..300 {
+            receive_as(MessageId::new(4, 1, sequence), &mut store, &small_limits(), sequence, 1);
+        }
+        assert_eq!((behind_hole(&store), store.len()), (vec![2, 3], 64));
+    }
+
+    #[test]
+    fn old_backlog_behind_a_hole_gets_its_part_of_the_share() {
+        let (mut store, limits) = (Store::default(), small_limits());
+        (2..6).for_each(|it| receive_as(MessageId::new(3, 1, it), &mut store, &limits, 100, 1));
+        (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
+        (2..60).for_each(|it| receive_as(MessageId::new(4, 1, it), &mut store, &limits, it, 1));
+        assert_eq!((behind_hole(&store), store.len()), (vec![4, 5], 64));
+    }
+
+    #[test]
+    fn flow_control_learns_of_each_held_back_message_that_may_go() {
+        let (mut store, mut at_risk) = (store_with_hole(65, 0), 0);
+        let limits = Limits { messages_max: 32, ..Limits::default() };
+        store.evict(&limits, &mut Recorded::default(), |_, stays| at_risk += usize::from(!stays));
+        assert_eq!((store.len(), at_risk), (32, 64 - store.messages.len()));
+    }
+
+    #[test]
+    fn protection_ends_at_the_same_arrival_in_a_batch() {
+        for count in 1..20 {
+            let [single, batched] = [small_limits(), Limits::default()].map(|limits| {
+                let mut store = store_with_hole(5, 100);
+                receive_as(MessageId::new(3, 1, 1), &mut store, &small_limits(), 0, 1);
+                (200..200 + count).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
+                store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
+                listed(&store, Which::All, None)
+            });
+            assert_eq!(single, batched, "{count}");
+        }
+    }
+
+    #[test]
     fn held_back_message_is_protected_after_a_restart() {
         let saved = store_with_hole(2, 200);
         let (me, now, log) = (NodeId(2), Monotonic(0), &saved.messages);
@@ -374,12 +423,13 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         /// Each run has a first stamp, a length and a size of its messages. `hole_period` says how
-        /// often one is from node 3, whose first message never arrives.
+        /// often one is from one of the `blocked` senders, whose first messages never arrive.
         #[test]
         fn only_old_messages_are_evicted_and_no_recent_arrival(
             messages_max in 1..300_usize,
             retained_bytes_max in 5_000..150_000_usize,
             hole_period in prop_oneof![Just(u64::MAX), 1..5_u64, 5..200_u64],
+            blocked in 1..6_u32,
             runs in prop::collection::vec((0..1_000_u64, 1..120_u64, prop_oneof![4 => 1..40_usize, 1 => 1..9_000_usize]), 1..12),
         ) {
             let limits = Limits { messages_max, retained_bytes_max, ..Limits::default() };
@@ -395,7 +445,7 @@ mod tests {
                     let slot = Slot(store.messages.end);
                     held.push((slot, stamp));
                     if is_held_back(slot) {
-                        receive_as(MessageId::new(3, 1, slot.0 + 2), &mut store, &limits, stamp, bytes);
+                        receive_as(MessageId::new(3 + slot.0.trailing_zeros() % blocked, 1, slot.0 + 2), &mut store, &limits, stamp, bytes);
                     } else {
                         receive(&mut store, &limits, stamp, bytes);
                     }

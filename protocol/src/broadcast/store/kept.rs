@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::protected::Protected;
 use super::{AckLevel, Lookup, Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::MessageId;
@@ -26,8 +27,7 @@ pub(super) struct Kept {
     /// How many of the oldest of them have expired.
     pub(super) expired: usize,
     /// Those that were taken out of that line, because they are [held back](super::waits).
-    protected: BTreeSet<(u64, u64)>,
-    protected_bytes: usize,
+    protected: Protected,
     /// The bytes of both sets.
     pub(super) passed_over_bytes: usize,
     /// The slots of the others.
@@ -40,7 +40,7 @@ pub(super) struct Kept {
 
 impl Kept {
     pub(super) fn passed_over_count(&self) -> usize {
-        self.passed_over.len() + self.protected.len()
+        self.passed_over.len() + self.protected.usage.messages as usize
     }
 }
 
@@ -96,43 +96,40 @@ impl Store {
         kept.passed_over.first().map(|(_, slot)| Slot(*slot))
     }
 
-    /// Takes that message out of the line.
-    pub(super) fn protect_oldest(&mut self) {
-        if let Some(kept) = &mut self.kept
-            && let Some((stamp, slot)) = kept.passed_over.pop_first()
-        {
-            kept.protected.insert((stamp, slot));
-            kept.protected_bytes += kept.records[&slot].bytes();
+    /// Takes a message that was passed over out of the line.
+    pub(super) fn protect(&mut self, slot: Slot) {
+        let kept = self.kept.get_or_insert_default();
+        let record = &kept.records[&slot.0];
+        kept.passed_over.remove(&(record.stamp(), slot.0));
+        kept.protected.insert(slot, record);
+    }
+
+    /// Puts a protected message back in line, where eviction looks at it again.
+    pub(super) fn unprotect(&mut self, slot: Slot) {
+        let kept = self.kept.get_or_insert_default();
+        let record = &kept.records[&slot.0];
+        kept.protected.remove(record);
+        kept.passed_over.insert((record.stamp(), slot.0));
+    }
+
+    pub(super) fn unprotect_all(&mut self) {
+        while let Some(slot) = self.protected().and_then(Protected::any) {
+            self.unprotect(slot);
         }
     }
 
-    /// Puts all protected messages back in line, where eviction looks at them again.
-    pub(super) fn unprotect(&mut self) {
-        if let Some(kept) = &mut self.kept {
-            kept.passed_over.extend(std::mem::take(&mut kept.protected));
-            kept.protected_bytes = 0;
-        }
+    pub(super) fn protected(&self) -> Option<&Protected> {
+        self.kept.as_ref().map(|kept| &kept.protected)
     }
 
-    pub(super) fn oldest_protected(&self) -> Option<(u64, u64)> {
-        self.kept.as_ref()?.protected.first().copied()
-    }
-
-    /// Returns the number and bytes of the protected messages.
-    pub(super) fn protected(&self) -> (u64, u64) {
-        let kept = self.kept.as_ref();
-        kept.map_or((0, 0), |kept| (kept.protected.len() as u64, kept.protected_bytes as u64))
-    }
-
-    /// Removes the oldest message in line, or the oldest protected one.
+    /// Removes the oldest message in line, or a protected one.
     pub(super) fn remove_passed_over(&mut self, slot: Slot) -> Option<Record> {
         let kept = self.kept.as_mut()?;
         let record = kept.records.remove(&slot.0)?;
-        let key = (record.stamp(), slot.0);
-        if kept.passed_over.remove(&key) {
+        if kept.passed_over.remove(&(record.stamp(), slot.0)) {
             kept.expired = kept.expired.saturating_sub(1);
-        } else if kept.protected.remove(&key) {
-            kept.protected_bytes -= record.bytes();
+        } else {
+            kept.protected.remove(&record);
         }
         kept.passed_over_bytes -= record.bytes();
         self.revision += 1;

@@ -176,8 +176,6 @@ impl Store {
         if self.knows(rumor.id) {
             return Ok(stamp);
         }
-        // The samples so far took this message for a missing one.
-        self.waits = None;
         if !is_passed_over && !is_spared && !self.is_new_value(rumor) {
             // The value has been superseded, so only its id is remembered.
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);

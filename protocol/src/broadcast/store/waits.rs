@@ -1,53 +1,71 @@
-//! Which messages are *held back*: subscriptions cannot read them, or have only just become able
-//! to, because an earlier message of their sender was missing.
-//!
-//! The store samples the awaited ids after each sixteenth of a retention that arrives, and uses the
-//! last two samples. A message stays in the log for longer than that, so a sample finds it in time.
-//! When its wait ends, subscriptions have one to two sixteenths of arrivals to read it.
+//! Which messages are *held back*: subscriptions cannot read them, because an earlier message of
+//! their sender is missing. When the wait ends, they count as held back until another sixteenth of a
+//! retention has arrived, so that subscriptions have time to read them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
 
-use super::{Slot, Store};
+use super::{Store, Usage};
 use crate::config::Limits;
-use crate::ids::Origin;
+use crate::ids::MessageId;
 
 /// That sixteenth, which is also the share of the retention for held-back messages.
-pub(super) const HELD_BACK_DIVISOR: u64 = 16;
-
-#[derive(Debug, Default)]
-pub(super) struct Waits {
-    /// The first awaited sequence number of each sender.
-    samples: [BTreeMap<Origin, u64>; 2],
-    /// The number and bytes of all arrivals up to the last sample.
-    sampled_at: (u64, u64),
+pub(super) fn held_back_share(limits: &Limits) -> Usage {
+    Usage::fraction(limits, 16)
 }
 
-/// Whether these messages exceed that share.
-pub(super) fn exceed_share(limits: &Limits, messages: u64, bytes: u64) -> bool {
-    messages > limits.messages_max as u64 / HELD_BACK_DIVISOR
-        || bytes > limits.retained_bytes_max as u64 / HELD_BACK_DIVISOR
+/// The waits that have ended recently, each named by the first message that it held back.
+#[derive(Debug, Default)]
+pub(super) struct EndedWaits {
+    ids: BTreeSet<MessageId>,
+    /// Oldest first, with all arrivals up to the end of the wait.
+    queue: VecDeque<(MessageId, Usage)>,
 }
 
 impl Store {
-    /// Takes a sample, if one is due.
-    pub(super) fn sample_waits(&mut self, limits: &Limits) {
-        let (messages, bytes) = self.waits.as_ref().map_or((0, 0), |waits| waits.sampled_at);
-        let arrived = (self.messages.end, self.left_log_bytes + self.log_bytes as u64);
-        if exceed_share(limits, arrived.0 - messages, arrived.1.saturating_sub(bytes)) {
-            let waits = self.waits.get_or_insert_default();
-            waits.samples.swap(0, 1);
-            waits.samples[0] = self.ledger.first_awaited().collect();
-            waits.sampled_at = arrived;
-            self.unprotect();
+    pub(super) fn is_held_back(&self, id: MessageId) -> bool {
+        let up_to_id = MessageId { sequence: 0, ..id }..=id;
+        self.ended_waits.as_ref().is_some_and(|waits| waits.ids.range(up_to_id).next().is_some())
+            || (self.ledger.waiting_since().is_some() && self.ledger.awaits_up_to(id))
+    }
+
+    /// Takes over the waits that have ended since the last call.
+    pub(super) fn note_ended_waits(&mut self) {
+        for id in self.ledger.take_unblocked() {
+            let arrived = self.arrived();
+            let waits = self.ended_waits.get_or_insert_default();
+            waits.ids.insert(id);
+            waits.queue.push_back((id, arrived));
         }
     }
 
-    /// Whether a message is held back, and small enough for the share.
-    pub(super) fn should_protect(&self, limits: &Limits, slot: Slot) -> bool {
-        self.waits.as_ref().zip(self.at(slot)).is_some_and(|(waits, record)| {
-            let mut awaited = waits.samples.iter().filter_map(|it| it.get(&record.id.origin));
-            awaited.any(|first| *first < record.id.sequence)
-                && !exceed_share(limits, 1, record.bytes() as u64)
-        })
+    /// Stops protecting the messages that subscriptions have had time to read.
+    pub(super) fn drop_old_waits(&mut self, limits: &Limits) {
+        while let Some(id) = self.pop_old_wait(limits) {
+            while let Some(slot) = self.protected().and_then(|it| it.oldest_of(id.origin))
+                && self.at(slot).is_some_and(|record| !self.is_held_back(record.id))
+            {
+                self.unprotect(slot);
+            }
+        }
+    }
+
+    fn pop_old_wait(&mut self, limits: &Limits) -> Option<MessageId> {
+        let &(id, ended_at) = self.ended_waits.as_ref()?.queue.front()?;
+        // An arrival counts once there is room for it, so that a run acts like its single messages.
+        let excess = Usage::new(self.len(), self.bytes()) - Usage::fraction(limits, 1);
+        let is_old = (self.arrived() - excess - ended_at).exceeds(held_back_share(limits));
+        let waits = self.ended_waits.as_mut().filter(|_| is_old)?;
+        waits.queue.pop_front();
+        waits.ids.take(&id)
+    }
+
+    /// Call this after a restore, in which messages only seem to wait for those not yet loaded.
+    pub(crate) fn forget_ended_waits(&mut self) {
+        self.ledger.take_unblocked();
+        self.unprotect_all();
+    }
+
+    fn arrived(&self) -> Usage {
+        Usage { messages: self.messages.end, bytes: self.left_log_bytes + self.log_bytes as u64 }
     }
 }
