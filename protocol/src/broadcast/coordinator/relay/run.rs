@@ -87,6 +87,27 @@ mod tests {
         runs
     }
 
+    /// Like [`send`], but waits for the send window, so that nothing in flight is evicted.
+    fn send_within_window(
+        network: &mut TestNetwork,
+        node: u32,
+        topic: &str,
+        mut payloads: &[Vec<u8>],
+        relays: u8,
+    ) {
+        for _ in 0..60_000 {
+            let now = network.now();
+            let window = network.node(node).send_window(now).min(payloads.len());
+            send(network, node, topic, &payloads[..window], relays);
+            payloads = &payloads[window..];
+            if payloads.is_empty() {
+                return;
+            }
+            network.run(Duration::from_millis(1));
+        }
+        panic!("the send window stayed closed");
+    }
+
     /// Once a first burst has opened the congestion windows, 150 messages take at most five runs.
     #[test]
     fn burst_forms_runs() {
@@ -132,7 +153,8 @@ mod tests {
                 network.recorded = Some(Vec::new());
                 for (node, has_topic, lengths, relays, pause_us) in &bursts {
                     let payloads: Vec<_> = lengths.iter().map(|n| vec![*n as u8; *n]).collect();
-                    send(&mut network, *node, if *has_topic { "t" } else { "" }, &payloads, *relays);
+                    let topic = if *has_topic { "t" } else { "" };
+                    send_within_window(&mut network, *node, topic, &payloads, *relays);
                     network.run(Duration::from_micros(*pause_us));
                 }
                 network.run(Duration::from_secs(1));
@@ -142,9 +164,9 @@ mod tests {
                 // A run sets timers once, so after a loss probes may leave at other times. Check
                 // only that all messages arrive and are acknowledged.
                 let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
-                for node in (1..=5).filter(|_| sent <= messages_max) {
+                for node in 1..=5 {
                     for node in [with_runs.node(node), without_runs.node(node)] {
-                        let counts = (node.status().messages, node.in_flight());
+                        let counts = (node.counters().delivered, node.in_flight());
                         prop_assert_eq!(counts, (sent as u64, 0));
                     }
                 }
