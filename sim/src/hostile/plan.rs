@@ -52,6 +52,8 @@ const STEADY_FOR: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long idle traffic is measured. One-off work, such as a last search, then hardly counts.
 const IDLE_FOR: Duration = Duration::from_secs(60);
+/// One of this many such periods must be idle.
+const IDLE_PERIODS_MAX: u32 = 9;
 /// The usual datagrams a second at rest: heartbeats from each end of a link, and each node's
 /// shuffles (exchanges of peer addresses) and polls.
 const IDLE_RATE_PER_END: f64 = 0.8;
@@ -293,11 +295,23 @@ impl Plan {
         }
     }
 
+    /// Returns the datagrams of the first [`IDLE_FOR`] without a delivery, a death or a raised
+    /// incarnation. Each may come late, as when a node first meets a distant one, but they must cease.
+    fn idle_datagrams(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
+        for _ in 0..IDLE_PERIODS_MAX {
+            let activity = simulation.activity();
+            let datagrams = simulation.traffic().datagrams;
+            simulation.run_for(IDLE_FOR)?;
+            if simulation.activity() == activity {
+                return Ok(simulation.traffic().datagrams - datagrams);
+            }
+        }
+        Err("at rest, but deliveries, deaths of peers or raised incarnations continue".into())
+    }
+
     /// Checks that a network at rest sends at most twice its usual traffic.
     fn check_idle(&self, simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
-        let before = simulation.traffic().datagrams;
-        simulation.run_for(IDLE_FOR)?;
-        let rate = (simulation.traffic().datagrams - before) as f64 / IDLE_FOR.as_secs_f64();
+        let rate = Self::idle_datagrams(simulation)? as f64 / IDLE_FOR.as_secs_f64();
         let living = simulation.living();
         let link_ends: usize = living.iter().map(|node| simulation.links(*node)).sum();
         // A strategy that polls when idle does so ten times a second, and each poll is answered.
@@ -330,4 +344,31 @@ pub fn check_delivered(
     let within = Duration::from_secs(30) + allowance;
     simulation.run_until(within, CHECK_INTERVAL, |s| s.undelivered().is_none())?;
     simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::{self, Kind};
+
+    #[test]
+    fn activity_at_rest_must_cease() {
+        let delivery = [(0, Action::Send { node: 1, text: "again".into(), relays: 1 })];
+        let death = [(0, Action::Partition(vec![(1, 1)])), (10, Action::Heal)];
+        let incarnation = [(0, Action::Crash(1)), (0, Action::Start(1))];
+        for actions in [&delivery[..], &death, &incarnation] {
+            for periods in [2, IDLE_PERIODS_MAX] {
+                let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
+                let mut simulation = Simulation::new(Options::new(&graph, 1));
+                for period in 0..periods {
+                    for (seconds, action) in actions {
+                        let at = IDLE_FOR * period + Duration::from_secs(5 + seconds);
+                        simulation.schedule(at, action.clone());
+                    }
+                }
+                let result = Plan::idle_datagrams(&mut simulation);
+                assert_eq!(result.is_ok(), periods == 2, "{actions:?}: {result:?}");
+            }
+        }
+    }
 }

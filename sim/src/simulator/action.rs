@@ -153,6 +153,7 @@ impl Simulation {
             Action::Feed { node, texts } => self.feed(*node, *texts),
             Action::StepWall { node, by_ms } => {
                 self.members[*node as usize - 1].wall_error_ns += by_ms * 1_000_000;
+                self.checker.observed.jumped.extend((*by_ms > 0).then_some(NodeId(*node)));
             }
             Action::Rubbish { node, bytes } => self.send_garbage(*node, *bytes),
             Action::Replay { back, from, to } => self.replay(*back, *from, *to),

@@ -12,7 +12,7 @@ use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Topic, Wall};
 
 use super::invariants::Sent;
 use super::member::Member;
-use super::{Action, Simulation, nanos};
+use super::{Simulation, nanos};
 
 /// Declares [`Allowance`] and the names of its variants.
 macro_rules! allowances {
@@ -229,11 +229,7 @@ impl Simulation {
 
     pub(super) fn may_seem_expired(&self, sent: &Sent) -> bool {
         self.node_options.retention_age.is_some()
-            && Some(sent.at) <= self.checker.observed.restored_at
-            && self
-                .actions
-                .iter()
-                .any(|action| matches!(action, Action::StepWall { by_ms: 1.., .. }))
+            && Some(sent.at) <= self.checker.observed.restored_after_jump_at
     }
 
     /// Whether a subscriber may get an unnamed gap, in place of the ids of earlier messages.

@@ -386,9 +386,6 @@ impl Simulation {
         {
             drain.check(self, index, &all.running[index].peers_seen)?;
         }
-        // Only a late subscriber uses `has_disks`, so the others skip the scan of all members.
-        let is_late = all.running.get(index).is_some_and(|it| it.subscriber.is_late());
-        let has_disks = is_late && all.running.iter().any(|it| it.disk.is_used());
         let Running { behaviour, subscriber, values, disk, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
@@ -404,7 +401,8 @@ impl Simulation {
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
             if behaviour.subscribes_at.is_some() {
-                subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_disks);
+                let has_jump = checker.observed.restored_after_jump_at.is_some();
+                subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_jump);
             }
             let Application { filter, keeps_items, .. } = &*behaviour;
             let mut gaps = Vec::new();

@@ -15,8 +15,10 @@ use super::member::Member;
 pub(super) struct Observed {
     /// Every sender so far.
     pub(super) senders: BTreeSet<Origin>,
-    /// When any member last restored its disk.
-    pub(super) restored_at: Option<u64>,
+    /// When any member last restored its disk after its wall clock had jumped forward.
+    pub(super) restored_after_jump_at: Option<u64>,
+    /// The members whose wall clocks have jumped forward.
+    pub(super) jumped: BTreeSet<NodeId>,
     /// When the latest message was sent.
     last_sent_at: u64,
     /// The longest time from a node's flush until a peer read the datagram.
@@ -173,7 +175,9 @@ impl Observed {
 
     /// Skips the messages that a member has restored from its disk.
     pub(super) fn on_restored(&mut self, at: u64, member: &Member) {
-        self.restored_at = Some(at);
+        if self.jumped.contains(&member.id) {
+            self.restored_after_jump_at = Some(at);
+        }
         let Some(node) = &member.node else { return };
         let storage = self.members.entry(member.id).or_default();
         storage.next = node.stored().end;
@@ -250,6 +254,14 @@ impl Observed {
         self.members.get(&member.id)?.since_start.get(&id).copied()
     }
 
+    /// Returns when a member first restored, stored or gave up a message since its latest start.
+    pub(super) fn wait_ended_at(&self, member: &Member, id: MessageId) -> Option<u64> {
+        let storage = self.members.get(&member.id)?;
+        let restored_at = storage.restored.contains(&id).then_some(storage.started_at);
+        let given_up_at = self.given_up_at(member, id).filter(|at| *at >= storage.started_at);
+        given_up_at.or(self.stored_at(member, id)).or(restored_at)
+    }
+
     /// Returns the time of the audit that found a message evicted.
     pub(super) fn evicted_at(&self, member: &Member, id: MessageId) -> Option<u64> {
         self.members.get(&member.id)?.evicted.get(&id).copied()
@@ -269,12 +281,11 @@ impl Observed {
         sent.filter(|id| {
             let restored_at = storage.restored.contains(id).then_some(storage.started_at);
             let stored_at = self.stored_at(member, *id).or(restored_at);
-            let given_up_at = self.given_up_at(member, *id).filter(|at| *at >= storage.started_at);
             let turn = turns.entry(id.origin).or_default();
             let evicted_at = self.evicted_at(member, *id);
             let has_waited = *turn >= *period.start()
                 && stored_at.is_some_and(|at| at < *turn && at <= *period.end());
-            *turn = given_up_at.or(stored_at).or(evicted_at).unwrap_or(u64::MAX).max(*turn);
+            *turn = self.wait_ended_at(member, *id).or(evicted_at).unwrap_or(u64::MAX).max(*turn);
             has_waited && evicted_at.is_none_or(|at| at >= *period.end())
         })
         .collect()

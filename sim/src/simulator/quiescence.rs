@@ -28,6 +28,13 @@ impl Simulation {
             .or_else(|| self.inaccurate_table())
     }
 
+    /// The totals of deliveries, of peers declared dead and of incarnations. At rest, none grows.
+    pub(crate) fn activity(&self) -> [u64; 3] {
+        let counters = self.counters();
+        let incarnations = self.members.iter().map(|member| u64::from(member.incarnations));
+        [counters.delivered, counters.peers_dead, incarnations.sum()]
+    }
+
     /// Describes the first node that has only part of a message. Even if no peer can supply the
     /// rest, the node must eventually abandon the message.
     fn incomplete_message(&self) -> Option<String> {

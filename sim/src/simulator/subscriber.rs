@@ -74,9 +74,8 @@ struct LateSubscription {
     has_subscribed: bool,
     /// Whether reading a message that was sent before `since` is a violation.
     is_strict: bool,
-    /// Whether any node saves messages to disk. The age of a restored message comes from the wall
-    /// clock, which may be wrong.
-    has_disks: bool,
+    /// Whether a node may have restored messages by a clock that had jumped forward.
+    may_overstate_age: bool,
 }
 
 impl LateSubscription {
@@ -94,10 +93,9 @@ impl LateSubscription {
         self.is_strict && sent.at < self.since && !self.looks_new(sent)
     }
 
-    /// Whether the subscription may skip this message without reporting a gap.
-    fn may_skip(&self, sent: &Sent, tally: &Tally) -> bool {
-        sent.at <= self.since
-            || tally.grant(Allowance::NewSkippedAsOld, self.has_disks && !self.looks_new(sent))
+    /// Whether a message that was sent after the subscription's start may pass for an older one.
+    fn may_seem_old(&self, sent: &Sent) -> bool {
+        self.may_overstate_age && !self.looks_new(sent)
     }
 }
 
@@ -134,14 +132,15 @@ impl Subscriber {
         }
     }
 
-    /// Whether the subscription skips the messages that were sent before it began.
-    pub(super) fn is_late(&self) -> bool {
-        self.late.is_some()
-    }
-
     /// Makes this a late subscription, which begins at the first call, and updates its clocks. Call
     /// it before each [`Subscriber::read`].
-    pub(super) fn update_late(&mut self, time: u64, now: Now, is_strict: bool, has_disks: bool) {
+    pub(super) fn update_late(
+        &mut self,
+        time: u64,
+        now: Now,
+        is_strict: bool,
+        may_overstate_age: bool,
+    ) {
         let (since, has_subscribed) = self.late.map_or((time, false), |it| (it.since, true));
         self.late = Some(LateSubscription {
             since,
@@ -149,7 +148,7 @@ impl Subscriber {
             wall: now.wall,
             has_subscribed,
             is_strict,
-            has_disks,
+            may_overstate_age,
         });
     }
 
@@ -320,12 +319,16 @@ impl Subscriber {
         };
         let skipped = self.position(origin) + 1..first.sequence;
         let skipped = skipped.map(|sequence| MessageId { origin, sequence });
-        // If a message predates a late subscription, so do all earlier ones from its sender.
-        let is_old = |id: &MessageId| {
-            self.late.zip(sent.get(id)).is_some_and(|(late, sent)| late.may_skip(sent, tally))
-        };
-        if let Some(id) = skipped.rev().take_while(|id| !is_old(id)).find(|id| !is_filtered(id)) {
-            return Err(format!("skipped {id} without a gap"));
+        let dated = |id: &MessageId| self.late.zip(sent.get(id));
+        let is_old = |id: &MessageId| dated(id).is_some_and(|(late, sent)| sent.at <= late.since);
+        let mut new = skipped.clone().rev().take_while(|id| !is_old(id));
+        if let Some(id) = new.find(|id| !is_filtered(id)) {
+            // If a message seems to predate the subscription, so do its sender's earlier ones.
+            let mut later = skipped.filter(|later| *later >= id).filter_map(|id| dated(&id));
+            let seems_old = later.any(|(late, sent)| late.may_seem_old(sent));
+            if !tally.grant(Allowance::NewSkippedAsOld, seems_old) {
+                return Err(format!("skipped {id} without a gap"));
+            }
         }
         self.positions.insert(origin, position);
         self.delayed.remove(&origin);
@@ -358,6 +361,9 @@ impl Subscriber {
             let waited = since(delay.since);
             if simulation.may_arrive(member, id) {
                 delay.extended_at = at;
+            }
+            if since(delay.extended_at) > usual + GRACE {
+                delay.extended_at = delay.extended_at.max(simulation.turn_began_at(member, id));
             }
             if since(delay.extended_at) > usual + GRACE {
                 let needless = since(delay.extended_at);

@@ -112,6 +112,21 @@ impl Simulation {
         self.neighbours(member.id.0).is_empty()
     }
 
+    /// Returns when a member last dealt with an earlier message of the same sender, or the present if
+    /// one may still arrive. After a restore from a backup, those can lie before a resumed cursor.
+    ///
+    /// protocol.md, of the wait for a gap: "or from when its sender's earlier messages are dealt
+    /// with".
+    pub(super) fn turn_began_at(&self, member: &Member, id: MessageId) -> u64 {
+        let observed = &self.checker.observed;
+        let earlier = self.checker.sent.range(MessageId { sequence: 0, ..id }..id);
+        let ends = earlier.filter_map(|(id, _)| {
+            let ended_at = observed.wait_ended_at(member, *id);
+            ended_at.or_else(|| self.may_arrive(member, *id).then_some(self.at))
+        });
+        ends.max().unwrap_or(0)
+    }
+
     /// Records which links work at the end of the member at `index`.
     pub(super) fn observe_links(&mut self, index: usize) {
         let member = &self.members[index];

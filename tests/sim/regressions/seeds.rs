@@ -443,3 +443,10 @@ fn queued_answer_prevents_a_gap() {
 fn resumed_follower_learns_of_forgotten_senders() {
     plan::run(&plan::random(1_798_802_055_098, &[&ALL, &BUSY[..11]].concat())).unwrap();
 }
+
+/// A node that was restored from a backup first waits for the holes before its subscriber's cursor.
+#[test]
+#[ignore = "slow"]
+fn holes_before_the_cursor_come_first() {
+    run(8_100_000_422, &[&ALL, &BUSY[..11]].concat());
+}
