@@ -97,6 +97,13 @@ fn one_hostile_scenario() {
     run(1, &hazards::in_suite(1));
 }
 
+/// A sample of [`random_faults`] for CI.
+#[test]
+#[ignore = "slow"]
+fn sample_of_random_faults() {
+    (2..14).for_each(|seed| run(seed, &hazards::in_suite(seed)));
+}
+
 /// The invariants hold for every broadcast strategy.
 #[test]
 #[ignore = "slow"]

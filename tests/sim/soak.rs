@@ -13,7 +13,7 @@ use super::plan::{self, Failure, Outcome};
 use super::{SEEDS, caught_up, churn};
 
 /// Runs seeds from `GOSSIP_SOAK_FROM` on all cores, for `GOSSIP_SOAK_SECONDS` or until the first
-/// failure. Each core runs at least one seed.
+/// failure. It runs at least `GOSSIP_SOAK_SEEDS`, by default one per core.
 #[test]
 #[ignore = "slow"]
 fn new_seeds_pass() {
@@ -26,21 +26,24 @@ fn new_seeds_pass() {
     let soak = Soak::new(number("GOSSIP_SOAK_FROM", SEEDS.end));
     let began = gossip_node::runtime::clock::now().monotonic;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let seeds = number("GOSSIP_SOAK_SEEDS", cores as u64);
+    let elapsed = || gossip_node::runtime::clock::now().monotonic.since(began);
     std::thread::scope(|scope| {
         for core in 0..cores {
             let worker = || {
-                soak.run_one();
-                while gossip_node::runtime::clock::now().monotonic.since(began) < time
-                    && soak.should_continue()
-                {
-                    soak.run_one();
+                while soak.should_continue() {
+                    let seed = soak.next.fetch_add(1, Ordering::Relaxed);
+                    if seed - soak.from >= seeds && elapsed() >= time {
+                        break;
+                    }
+                    soak.run_one(seed);
                 }
             };
             let name = format!("soak {core}");
             std::thread::Builder::new().name(name).spawn_scoped(scope, worker).unwrap();
         }
     });
-    soak.report(gossip_node::runtime::clock::now().monotonic.since(began));
+    soak.report(elapsed());
 }
 
 /// The state that all workers of a soak share.
@@ -77,8 +80,7 @@ impl Soak {
         self.keeps_going || self.failures.lock().unwrap().is_empty()
     }
 
-    fn run_one(&self) {
-        let seed = self.next.fetch_add(1, Ordering::Relaxed);
+    fn run_one(&self, seed: u64) {
         let on_count = |name, count| {
             let mut allowances = self.allowances.lock().unwrap();
             allowances.entry(name).or_default().extend((count > 0).then_some(count));
@@ -111,10 +113,10 @@ impl Soak {
         let passed = self.passed.into_inner().unwrap();
         let datagrams: u64 = passed.iter().map(|(_, outcome)| outcome.datagrams).sum();
         println!(
-            "{} seeds starting at {} passed in {took:.0?}: {:.1} seeds and {:.0} datagrams a second",
+            "{} seeds starting at {} passed in {took:.0?}: {:.1} seeds a minute, {:.0} datagrams a second",
             passed.len(),
             self.from,
-            passed.len() as f64 / took.as_secs_f64(),
+            passed.len() as f64 * 60.0 / took.as_secs_f64(),
             datagrams as f64 / took.as_secs_f64(),
         );
         print_percentiles("last fault to full delivery", &passed, |o| o.everywhere_after);
