@@ -3,6 +3,7 @@
 //! An operation of several steps is written once, as an `async fn` on a [`Caller`]. A thread blocks
 //! inside each step, so its future is complete after one poll and needs no executor.
 
+use std::any::Any;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -89,8 +90,12 @@ impl<'a> Caller<'a> {
         self,
         command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
-        // The caller may have given up.
-        self.ask(ANSWER_TIMEOUT, |runtime, reply| drop(reply.try_send(command(runtime)))).await
+        // All results share one type of channel, because each type is slow to compile.
+        let result = self.ask::<Box<dyn Any + Send>>(ANSWER_TIMEOUT, |runtime, reply| {
+            // The caller may have given up.
+            let _ = reply.try_send(Box::new(command(runtime)));
+        });
+        Ok(*result.await?.downcast().expect("the command returns a `T`"))
     }
 
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
