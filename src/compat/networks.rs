@@ -66,5 +66,6 @@ fn read(directory: &NetworkDir) -> Option<Record> {
     record["settings"] = json!(Settings::default());
     record["place"] = json!("");
     record["host"] = json!("");
-    serde_json::from_value(record).ok()
+    // `from_value` would compile a second deserialiser for the whole record.
+    serde_json::from_slice(record.to_string().as_bytes()).ok()
 }

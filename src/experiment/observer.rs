@@ -2,9 +2,10 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
+
+use crossbeam_channel::{RecvTimeoutError, bounded};
 
 use super::case::Backend;
 use super::error::Error;
@@ -42,7 +43,7 @@ pub(crate) fn unless_cancelled<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, Error> {
     // Nothing is sent: the channel disconnects when `work` returns or panics.
-    let (working, finished) = mpsc::channel::<()>();
+    let (working, finished) = bounded::<()>(0);
     let work = move || {
         let _working = working;
         work()

@@ -87,7 +87,7 @@ impl Runner<'_> {
         self,
         cases: &[Case],
         runs: &[PlannedRun],
-        mut on_run: impl FnMut(Run) -> Result<(), Error>,
+        on_run: &mut dyn FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
         let workers = memory::fitting_runs(needed.max().unwrap_or(0), cores().min(runs.len()));
@@ -123,7 +123,7 @@ impl Runner<'_> {
             loop {
                 match results.recv_timeout(PROGRESS_INTERVAL) {
                     Ok(run) => {
-                        if let Err(error) = run.and_then(&mut on_run) {
+                        if let Err(error) = run.and_then(&mut *on_run) {
                             next.store(runs.len(), Ordering::Relaxed);
                             return Err(error);
                         }

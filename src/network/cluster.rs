@@ -298,7 +298,8 @@ impl Cluster {
             answer: answer_of(member),
         });
         let mut nodes: Vec<Observed<T>> = local.chain(remote).collect();
-        nodes.sort_by_key(|node| node.node);
+        // This sorts only the keys, so every `T` shares its code.
+        nodes.sort_by_cached_key(|node| node.node);
         nodes
     }
 }

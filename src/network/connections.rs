@@ -3,8 +3,10 @@
 //! A closed connection occupies a local port for a while, so macOS sustains only about 550 new ones
 //! a second. The polling thread owns the idle connections, and lends them to the workers.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_node::control::server::IDLE_TIMEOUT;
@@ -12,8 +14,8 @@ use gossip_node::control::{Token, client};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Monotonic, NodeId};
 
-use super::query::Reply;
-use super::{CONTROL_TIMEOUT, Client, NodeRecord, ProcessId, Record, allow_files, fan_out, ports};
+use super::fan_out::{self, Reply};
+use super::{CONTROL_TIMEOUT, Client, NodeRecord, ProcessId, Record, allow_files, ports};
 
 /// Nodes that allow fewer connections than this need them for other commands.
 const NODE_CONNECTIONS_MIN: usize = 16;
@@ -32,6 +34,9 @@ pub(super) enum Protocol {
     /// All other requests.
     Payloads,
 }
+
+/// The reply to an exchange of any type.
+type AnyReply = Reply<Box<dyn Any + Send>>;
 
 struct Idle {
     client: Client,
@@ -69,9 +74,10 @@ impl Record {
     pub(crate) fn query_each<'a, T: Send + 'static>(
         &self,
         nodes: impl IntoIterator<Item = &'a NodeRecord>,
-        exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
+        exchange: impl Fn(&mut Client) -> Reply<T> + Send + Sync + 'static,
     ) -> BTreeMap<NodeId, T> {
         fan_out::answered(each(self, nodes, Protocol::Payloads, CONTROL_TIMEOUT, exchange))
+            .collect()
     }
 }
 
@@ -81,20 +87,34 @@ pub(super) fn each<'a, T: Send + 'static>(
     nodes: impl IntoIterator<Item = &'a NodeRecord>,
     protocol: Protocol,
     timeout: Duration,
-    exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
-) -> Vec<(NodeId, Reply<T>)> {
+    exchange: impl Fn(&mut Client) -> Reply<T> + Send + Sync + 'static,
+) -> impl Iterator<Item = (NodeId, Reply<T>)> {
+    let boxed = move |client: &mut Client| Ok(exchange(client)?.map(|it| Box::new(it) as _));
+    let unbox = |reply: AnyReply| Ok(reply?.map(|it| *it.downcast().expect("it was a `T`")));
+    let replies = each_boxed(record, &mut nodes.into_iter(), protocol, timeout, Arc::new(boxed));
+    replies.into_iter().map(move |(node, reply)| (node, unbox(reply)))
+}
+
+/// Implements [`each`] without type parameters, so that its threads and channels are compiled once.
+fn each_boxed(
+    record: &Record,
+    nodes: &mut dyn Iterator<Item = &NodeRecord>,
+    protocol: Protocol,
+    timeout: Duration,
+    exchange: Arc<dyn Fn(&mut Client) -> AnyReply + Send + Sync>,
+) -> Vec<(NodeId, AnyReply)> {
     let mut pool = IDLE.take();
     let job = |node: &NodeRecord| {
         let idle = pool.as_mut().and_then(|pool| pool.remove(&(node.node, protocol)));
         (node.node, ports::control_addr(node.addr), node.process, idle)
     };
-    let jobs: Vec<_> = nodes.into_iter().map(job).collect();
+    let jobs: Vec<_> = nodes.map(job).collect();
     let missing = jobs.iter().filter(|(.., idle)| idle.is_none()).count();
     let keeps = pool.is_some()
         && record.settings.limits.control_connections_max >= NODE_CONNECTIONS_MIN
         && (missing == 0 || allow_files((missing + fan_out::WORKERS) as u64).is_ok());
     let token = Token::of(&record.key);
-    let ask = exchange.clone();
+    let ask = Arc::clone(&exchange);
     let answers = fan_out::map(jobs, move |(node, addr, process, idle)| {
         let client = match idle.filter(|idle| idle.is_usable(process)) {
             Some(idle) => Ok(idle.client),
@@ -122,7 +142,7 @@ pub(super) fn each<'a, T: Send + 'static>(
     // it. Stop keeping them, and ask again.
     IDLE.set(pool.filter(|_| busy.is_empty()));
     if !busy.is_empty() {
-        replies.extend(each(record, busy, protocol, timeout, exchange));
+        replies.extend(each_boxed(record, &mut busy.into_iter(), protocol, timeout, exchange));
     }
     replies
 }

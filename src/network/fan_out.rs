@@ -11,31 +11,32 @@ use gossip_node::control::{Request, Response, Token};
 use gossip_protocol::{Key, NodeId};
 
 use super::ports;
-use super::query::Reply;
 use super::{CONTROL_TIMEOUT, Client, NodeRecord, Record};
 
 /// How many nodes are asked at the same time.
 pub(super) const WORKERS: usize = 32;
 
+/// The result of an exchange with a node; `Ok(None)` if the response did not match the request.
+pub(crate) type Reply<T> = Result<Option<T>, client::Error>;
+
 /// One node's answer.
 pub(super) type Answer<T> = (NodeId, Result<T, client::Error>);
 
-/// Runs an exchange with each node, given its UDP address and an argument. Results arrive in any
-/// order, and the channel closes after the last one.
+/// Sends a request to each node, given its UDP address. Results arrive in any order, and the
+/// channel closes after the last one.
 ///
 /// A fixed pool of workers keeps a thousand nodes fast, and a suspended node blocks only one
 /// worker. Dropping the receiver cancels the rest: each worker exits after its current exchange, in
 /// which every wait is bounded by `timeout`.
-pub(super) fn each<Q: Send + 'static, T: Send + 'static>(
-    nodes: impl IntoIterator<Item = (NodeId, SocketAddr, Q)>,
+pub(super) fn each(
+    requests: Vec<(NodeId, SocketAddr, Request)>,
     key: &Key,
     timeout: Duration,
-    exchange: impl Fn(&mut Client, Q) -> Result<T, client::Error> + Clone + Send + 'static,
-) -> Receiver<Answer<T>> {
+) -> Receiver<Answer<Response>> {
     let token = Token::of(key);
-    map(nodes, move |(node, addr, argument)| {
+    map(requests, move |(node, addr, request)| {
         let client = Client::connect(ports::control_addr(addr), &token, timeout);
-        (node, client.and_then(|mut client| exchange(&mut client, argument)))
+        (node, client.and_then(|mut client| client.ask(&request)))
     })
 }
 
@@ -68,8 +69,8 @@ pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
 /// The results of the nodes whose reply is `Ok(Some(_))`.
 pub(super) fn answered<T>(
     replies: impl IntoIterator<Item = (NodeId, Reply<T>)>,
-) -> BTreeMap<NodeId, T> {
-    replies.into_iter().filter_map(|(node, reply)| Some((node, reply.ok()??))).collect()
+) -> impl Iterator<Item = (NodeId, T)> {
+    replies.into_iter().filter_map(|(node, reply)| Some((node, reply.ok()??)))
 }
 
 impl Record {
@@ -95,16 +96,16 @@ impl Record {
     ) -> BTreeMap<NodeId, T> {
         let token = Token::of(&self.key);
         let nodes = nodes.into_iter().map(|node| (node.node, ports::control_addr(node.addr)));
-        answered(map(nodes, move |(node, addr)| {
+        let replies = map(nodes, move |(node, addr)| {
             let client = client::Client::connect(addr, &token, CONTROL_TIMEOUT);
             (node, client.and_then(|mut client| exchange(&mut client)))
-        }))
+        });
+        answered(replies).collect()
     }
 
     /// Sends each node a request, and returns the live nodes that did not acknowledge it.
     pub(super) fn send_each(&self, requests: Vec<(NodeId, SocketAddr, Request)>) -> Vec<NodeId> {
-        let answers =
-            each(requests, &self.key, CONTROL_TIMEOUT, |client, request| client.ask(&request));
+        let answers = each(requests, &self.key, CONTROL_TIMEOUT);
         let failed = answers.iter().filter(|(_, answer)| !matches!(answer, Ok(Response::Done)));
         let mut unreached: Vec<NodeId> = failed.map(|(node, _)| node).collect();
         // A node that exited in the meantime needs no update.

@@ -125,8 +125,7 @@ impl Launcher<'_> {
     /// Confirms every node over its control port. An unconfirmed node exits on its own.
     pub(super) fn confirm(&self, nodes: &[NodeRecord], key: &Key) -> Result<(), Error> {
         let asked = nodes.iter().map(|node| (node.node, node.addr, Request::Confirm));
-        let answers =
-            fan_out::each(asked, key, CONFIRM_TIMEOUT, |client, request| client.ask(&request));
+        let answers = fan_out::each(asked.collect(), key, CONFIRM_TIMEOUT);
         let mut confirmed = 0;
         while confirmed < nodes.len() {
             self.check_interrupted()?;

@@ -1,5 +1,6 @@
 //! Queries to one node of a network, or to all of them at once.
 
+use std::collections::HashMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -9,10 +10,9 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{NodeId, PeerInfo, Status};
 use gossip_sim::analysis::trace::NodeState;
 
-use super::{Client, NodeRecord, Record};
-
-/// The result of an exchange with a node; `Ok(None)` if the response did not match the request.
-pub(crate) type Reply<T> = Result<Option<T>, client::Error>;
+use super::connections::{self, Protocol};
+pub(crate) use super::fan_out::Reply;
+use super::{CONTROL_TIMEOUT, Client, NodeRecord, Record, fan_out};
 
 /// One node of a network and its answer to a query.
 #[derive(Clone, Debug)]
@@ -91,11 +91,13 @@ pub(crate) fn one<T>(
 /// Returns all nodes of the network in order of number, including those that did not respond.
 pub(crate) fn all<T: Send + 'static>(
     record: &Record,
-    exchange: impl Fn(&mut Client) -> Reply<T> + Clone + Send + 'static,
+    exchange: impl Fn(&mut Client) -> Reply<T> + Send + Sync + 'static,
 ) -> Vec<NodeAnswer<'_, T>> {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
     let began = clock::monotonic();
-    let mut answers = record.query_each(running, exchange);
+    let replies = connections::each(record, running, Protocol::Payloads, CONTROL_TIMEOUT, exchange);
+    // A `BTreeMap` is several times as much code for each `T`.
+    let mut answers: HashMap<_, _> = fan_out::answered(replies).collect();
     log(Diagnostic::NodesResponded(answers.len(), clock::monotonic().since(began)));
     let nodes = record.nodes.iter().map(|node| {
         let answer = answers.remove(&node.node);

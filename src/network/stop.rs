@@ -348,8 +348,7 @@ fn numbers(nodes: &[NodeRecord]) -> Vec<NodeId> {
 fn send_to_all(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTreeSet<NodeId> {
     let mut received = BTreeSet::new();
     let nodes = nodes.iter().map(|node| (node.node, node.addr, request.clone()));
-    let answers =
-        fan_out::each(nodes, &record.key, ASK_TIMEOUT, |client, request| client.ask(&request));
+    let answers = fan_out::each(nodes.collect(), &record.key, ASK_TIMEOUT);
     let mut deadline = clock::now().monotonic + QUIET_MAX;
     while let Ok((node, answer)) = answers.recv_timeout(deadline.since(clock::now().monotonic)) {
         // A node that exits at once may close the connection before it has replied.

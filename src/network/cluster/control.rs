@@ -25,7 +25,7 @@ pub(super) fn has_names(record: &Record, timeout: Duration) -> bool {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
     let first = running.take(PROBES_MAX).find_map(|node| {
         let (_, reply) =
-            connections::each(record, [node], Protocol::Cluster, timeout, describe).pop()?;
+            connections::each(record, [node], Protocol::Cluster, timeout, describe).next()?;
         reply.ok()
     });
     matches!(first, Some(Some(Description::Member(info))) if info.name.is_some())
@@ -35,6 +35,7 @@ pub(super) fn has_names(record: &Record, timeout: Duration) -> bool {
 pub(super) fn describe_all(record: &Record, timeout: Duration) -> BTreeMap<NodeId, Description> {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
     fan_out::answered(connections::each(record, running, Protocol::Cluster, timeout, describe))
+        .collect()
 }
 
 fn describe(client: &mut Client) -> Reply<Description> {
@@ -55,7 +56,7 @@ pub(super) fn survey(
     let began = clock::monotonic();
     let ask = move |client: &mut Client| client.survey(query, timeout);
     let (_, survey) =
-        connections::each(record, [gateway], Protocol::Cluster, CONTROL_TIMEOUT, ask).pop()?;
+        connections::each(record, [gateway], Protocol::Cluster, CONTROL_TIMEOUT, ask).next()?;
     query::log(match &survey {
         Ok(_) => Diagnostic::Surveyed(node, clock::monotonic().since(began)),
         Err(error) => Diagnostic::SurveyFailed(node, error),
