@@ -2149,6 +2149,7 @@ fn gossip_sim_Host() {
     fields!(Host { uplink: Option<Shaper>, downlink: Option<Shaper>, delay: Duration } ..);
     let _: fn(Shaper) -> Host = Host::behind;
     implements!(Host: Clone + Eq + PartialEq + Default + Debug + Copy + Send + Sync + Unpin + RefUnwindSafe + UnwindSafe);
+    fields!(Host { uplink: Option<Shaper>, downlink: Option<Shaper>, delay: Duration, jitter: Duration, wander: Duration } ..);
 }
 fn gossip_sim_HostTraffic() {
     fields!(HostTraffic { uplink: LinkTraffic, downlink: LinkTraffic } ..);
