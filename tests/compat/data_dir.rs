@@ -1,28 +1,72 @@
 //! A data directory in each released format still opens, with all its contents.
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use gossip_node::{Builder, Handle, Item, Key, NodeId, StartAt};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
-use crate::harness::Lab;
+use crate::harness::{Lab, wait_for};
 
 /// A database in format 1. `stored/README.md` describes its contents.
 const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
 const WITH_SPARED: &[u8] = include_bytes!("stored/data-dir-75a20af1.redb.gz");
+const WITH_PASSED_OVER: &[u8] = include_bytes!("stored/data-dir-9dce3985.redb.gz");
+
+fn unpack(compressed: &[u8], to: &Path) {
+    std::io::copy(&mut GzDecoder::new(compressed), &mut File::create(to).unwrap()).unwrap();
+}
 
 /// Starts node 7 on a copy of a database.
 fn open(lab: &Lab, compressed: &[u8]) -> Handle {
     let path = lab.directory().join("data");
     fs::create_dir(&path).unwrap();
     File::create(path.join("gossip-format-1")).unwrap();
-    let mut database = File::create(path.join("gossip.redb")).unwrap();
-    std::io::copy(&mut GzDecoder::new(compressed), &mut database).unwrap();
+    unpack(compressed, &path.join("gossip.redb"));
 
     // With a number and no seed, the node contacts none of the stored peers.
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
+    // Without a neighbour, a missing message holds back later ones for 60 gap timeouts.
+    let builder = builder.gap_timeout(Duration::from_millis(10));
     builder.number(NodeId(7)).data_dir(&path).spawn().unwrap()
+}
+
+/// The texts and gaps that a new reader gets.
+fn history(node: &Handle) -> Vec<String> {
+    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
+    let text = |item| match item {
+        Item::Message(message) => String::from_utf8(message.payload).unwrap(),
+        Item::Gap(gap) => format!("gap of {}", gap.count()),
+    };
+    let items = reader.read(Duration::from_secs(60)).unwrap().items;
+    items.into_iter().map(text).collect()
+}
+
+#[test]
+fn passed_over_messages_open_intact() {
+    let lab = Lab::new();
+    let copy = lab.directory().join("copy.redb");
+    unpack(WITH_PASSED_OVER, &copy);
+    let database = Database::open(copy).unwrap();
+    let table = TableDefinition::<u64, &[u8]>::new("passed-over");
+    let table = database.begin_read().unwrap().open_table(table).unwrap();
+    let mut rows = table.iter().unwrap().map(|row| row.unwrap().1.value().to_vec());
+    // A row ends with the flags (1 passed over, 2 read), the payload and a checksum.
+    for end in ["\x03apple", "\x01pear", "\x0112"] {
+        let row = rows.next().unwrap();
+        assert!(row[..row.len() - 16].ends_with(end.as_bytes()), "{}", row.escape_ascii());
+    }
+
+    let node = open(&lab, WITH_PASSED_OVER);
+    let status = node.status().unwrap();
+    assert_eq!((status.messages, status.unread), (32, 31));
+    wait_for("the messages behind the gap", || history(&node).len() > 3);
+    let mut expected = vec!["gap of 11".to_owned()];
+    expected.extend((12..=40).map(|number| number.to_string()));
+    expected.extend(["apple".into(), "pear".into(), "plum".into()]);
+    assert_eq!(history(&node), expected);
 }
 
 #[test]
@@ -30,16 +74,10 @@ fn spared_messages_open_intact() {
     let lab = Lab::new();
     let node = open(&lab, WITH_SPARED);
     assert_eq!(node.status().unwrap().messages, 32, "the spared ones are beyond the retention");
-    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
-    let text = |item| match item {
-        Item::Message(message) => String::from_utf8(message.payload).unwrap(),
-        Item::Gap(gap) => format!("gap of {}", gap.count()),
-    };
-    let items = reader.read(Duration::from_secs(60)).unwrap().items;
     let mut expected = vec!["gap of 8".to_owned()];
     expected.extend((9..=40).map(|number| number.to_string()));
     expected.extend(["apple".into(), "pear".into()]);
-    assert_eq!(Vec::from_iter(items.into_iter().map(text)), expected);
+    assert_eq!(history(&node), expected);
 }
 
 #[test]

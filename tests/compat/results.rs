@@ -61,6 +61,7 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
         ("9194e42", "0.1.2"),
         ("e09dd798", "0.1.3"),
         ("75a20af1", "0.1.4"),
+        ("9dce3985", "0.1.5"),
     ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));

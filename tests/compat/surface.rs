@@ -68,7 +68,8 @@ struct Output {
     names: BTreeSet<String>,
 }
 
-const RELEASES: [&str; 6] = ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1"];
+const RELEASES: [&str; 7] =
+    ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985"];
 
 #[test]
 #[ignore = "slow"]
