@@ -320,6 +320,7 @@ fn manual_nodes_form_network() {
 /// The hub listens on `[::]`, so it sees its IPv4 peers at IPv4-mapped IPv6 addresses. It must pass
 /// on plain IPv4 addresses, which the other two nodes can use.
 #[test]
+#[ignore = "needs IPv6"]
 fn dual_stack_hub_shares_usable_addresses() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
