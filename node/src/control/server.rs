@@ -356,6 +356,7 @@ mod tests {
     /// Two threads keep opening connections that never authenticate. A client with the token must
     /// still be served every time.
     #[test]
+    #[ignore = "needs 512 file descriptors"]
     fn connection_flood_locks_no_client_out() {
         let (_guard, addr, token) = start();
         let should_stop = AtomicBool::new(false);
