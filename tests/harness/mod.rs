@@ -18,6 +18,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -132,9 +133,8 @@ impl Lab {
     /// Builds a command for any program. It inherits neither the test's locale, terminal and home
     /// nor its ignored signals.
     pub(crate) fn tool(&self, program: impl AsRef<OsStr>) -> Command {
-        let mut command = Command::new("/usr/bin/env");
-        // Only GNU `env` has this option.
-        command.args(cfg!(target_os = "linux").then_some("--default-signal=HUP,INT")).arg(program);
+        catch_signals();
+        let mut command = Command::new(program);
         command.env_clear().current_dir(&self.directory);
         if let Some(path) = std::env::var_os("PATH") {
             command.env("PATH", path);
@@ -352,6 +352,14 @@ pub(crate) fn finish(child: Child) -> Run {
 pub(crate) fn signal(pid: i32, signal: Signal) {
     // It may have exited already.
     let _ = kill_process(Pid::from_raw(pid).unwrap(), signal);
+}
+
+/// Gives child processes the default action for SIGINT and SIGHUP, which a background job or `nohup`
+/// ignores. `exec` keeps an ignored signal ignored, but resets one that is caught.
+#[expect(clippy::disallowed_methods, reason = "the signal must still end the tests")]
+fn catch_signals() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| ctrlc::set_handler(|| std::process::exit(130)).unwrap());
 }
 
 pub(crate) fn make_fifo(path: &Path) {

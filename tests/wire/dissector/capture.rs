@@ -189,7 +189,7 @@ fn reports_missing_tool_or_permission() {
     let elsewhere = lab.directory().join("scripts/capture");
     fs::create_dir(elsewhere.parent().unwrap()).unwrap();
     fs::copy(format!("{SCRIPTS}/capture"), &elsewhere).unwrap();
-    let stderr = bin.run(&lab, elsewhere.to_str().unwrap(), &[]).fails("no program");
+    let stderr = bin.run(&lab, "bash", &[elsewhere.to_str().unwrap()]).fails("no program");
     assert!(stderr.contains("there is no program called gossip"), "{stderr}");
 }
 
