@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::harness::{Lab, finish};
+use crate::harness::{Lab, finish, path_to_program};
 
 /// Command lines, and a part of the advice for each.
 const MISTAKES: [(&[&str], &str); 44] = [
@@ -134,7 +134,8 @@ fn hints_appear_only_on_a_terminal() {
     // `script` runs a command in a pseudo-terminal, where lines end with `\r\n`.
     let in_terminal = |line: &str| {
         let mut terminal = lab.tool("script");
-        let line = format!("{} {line}", env!("CARGO_BIN_EXE_gossip"));
+        let line = format!("gossip {line}");
+        terminal.env("PATH", path_to_program());
         terminal.args(["-qec", &line, "/dev/null"]).env("TERM", "xterm");
         finish(terminal.spawn().unwrap()).ok(&line)
     };

@@ -2,16 +2,16 @@
 
 use std::fs;
 
-use crate::harness::{Lab, Run, finish};
+use crate::harness::{Lab, Run, finish, path_to_program};
 
-/// Runs a shell script in a private mount namespace, with `$GOSSIP` set to the program.
+/// Runs a shell script in a private mount namespace, with the program on its `PATH`.
 fn in_mount_namespace(lab: &Lab, script: &str) -> Run {
     let mut unshare = lab.tool("unshare");
     if !rustix::process::geteuid().is_root() {
         unshare.args(["--user", "--map-root-user"]);
     }
     unshare.args(["--mount", "sh", "-c", script]);
-    unshare.env("GOSSIP", env!("CARGO_BIN_EXE_gossip"));
+    unshare.env("PATH", path_to_program());
     let help = "this test needs unshare (util-linux), and the right to mount in it";
     finish(unshare.spawn().unwrap_or_else(|error| panic!("{help}: {error}")))
 }
@@ -112,12 +112,12 @@ fn full_disk_leaves_no_partial_file() {
     let script = "set -e; mkdir full; mount -t tmpfs -o size=8k none full; cd full
         echo an old page > old.html
         for page in old new; do
-          if $GOSSIP trace-message 1.1 --html $page.html; then exit 3; fi
+          if gossip trace-message 1.1 --html $page.html; then exit 3; fi
         done
-        if $GOSSIP plot-network x.dot > /dev/null; then rm x.dot; else exit 4; fi
+        if gossip plot-network x.dot > /dev/null; then rm x.dot; else exit 4; fi
         head -c 8192 /dev/zero > rest || true
-        if $GOSSIP new-key my.key; then exit 5; fi
-        if $GOSSIP plot-network x.dot; then exit 6; fi
+        if gossip new-key my.key; then exit 5; fi
+        if gossip plot-network x.dot; then exit 6; fi
         rm rest; cat *";
     let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), "an old page\n"), "{run:?}");
@@ -134,10 +134,10 @@ fn stops_network_with_read_only_state() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     let script = "set -e; mount --bind state state; mount -o remount,bind,ro state
-        if $GOSSIP add-node; then exit 3; fi
-        if $GOSSIP stop-network; then exit 4; fi
-        if $GOSSIP show-network; then exit 5; fi
-        $GOSSIP list-networks";
+        if gossip add-node; then exit 3; fi
+        if gossip stop-network; then exit 4; fi
+        if gossip show-network; then exit 5; fi
+        gossip list-networks";
     let run = in_mount_namespace(&lab, script);
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""), "{run:?}");
     let stopped = run.stderr.split("error: ").find(|error| error.contains("3 nodes"));

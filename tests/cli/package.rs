@@ -26,19 +26,15 @@ fn packages_install_run_and_uninstall() {
     let lab = Lab::new();
     let run = |words: &str| {
         let (program, rest) = words.split_once(' ').unwrap();
-        let mut command = lab.tool(program);
-        // At the default level, compressing the debug build takes most of this test's time.
-        command.args(rest.split(' ')).env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
-        let run = finish(command.spawn().unwrap());
-        assert_eq!(run.code, Some(0), "{words}: {run:?}");
-        run.stdout
+        finish(lab.tool(program).args(rest.split(' ')).spawn().unwrap()).ok(words)
     };
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
+    let mut script = lab.tool(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/package"));
     let packages = lab.directory().join("made");
     let playground = lab.directory().join("page.html");
     fs::write(&playground, "<!doctype html>").unwrap();
-    let inputs = format!("{} {}", env!("CARGO_BIN_EXE_gossip"), playground.display());
-    run(&format!("{} {} {inputs}", script.display(), packages.display()));
+    script.arg(&packages).arg(env!("CARGO_BIN_EXE_gossip")).arg(playground);
+    // At the default level, compressing the debug build takes most of this test's time.
+    finish(script.env("DPKG_DEB_COMPRESSOR_LEVEL", "0").spawn().unwrap()).ok("scripts/package");
     let package = |suffix: &str| {
         let has_suffix = |path: &PathBuf| path.to_string_lossy().ends_with(suffix);
         files(&packages).into_iter().find(has_suffix).unwrap()

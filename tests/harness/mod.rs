@@ -49,8 +49,11 @@ pub(crate) fn example(name: &str) -> PathBuf {
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
     // Cargo writes a Makefile rule, `EXECUTABLE: SOURCES`, to a `.d` file beside the executable.
     let sources = fs::read_to_string(path.with_extension("d")).unwrap_or_default();
-    let sources = sources.split_whitespace().skip(1).map(Path::new);
-    let (built_at, edited_at) = (modified(&path), sources.filter_map(modified).max());
+    // It escapes the spaces within a path. NUL, which no path has, stands for them while splitting.
+    let sources = sources.replace("\\ ", "\0");
+    let sources = sources.split_whitespace().skip(1).map(|it| it.replace('\0', " "));
+    let built_at = modified(&path);
+    let edited_at = sources.filter_map(|it| modified(Path::new(&it))).max();
     if built_at.is_none() || edited_at > built_at {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["build", "--frozen", "--example", name]);

@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::iter::once;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Child;
 
-use crate::harness::{Lab, Lines, Run, TEST_TIMEOUT, finish, signal, try_within, wait_for};
+use crate::harness::{
+    Lab, Lines, Run, TEST_TIMEOUT, finish, path_to_program, signal, try_within, wait_for,
+};
 use rustix::process::{Pid, Signal, getpgid};
 use serde_json::{Value, json};
 
@@ -145,16 +146,11 @@ fn interrupted_start_leaves_nothing() {
 #[ignore = "needs Linux and script"]
 fn nodes_outlive_their_terminal() {
     let lab = Lab::new();
-    let words = ["start-network", "circular", "-n", "3", "--ports-origin"];
-    let start = lab.command_of(words.into_iter().chain([lab.ports_origin().to_string().as_str()]));
-    // `script` needs the whole command as one string.
-    let line: Vec<&str> = once(start.get_program())
-        .chain(start.get_args())
-        .map(|word| word.to_str().unwrap())
-        .collect();
+    let line = format!("gossip start-network circular -n 3 --ports-origin {}", lab.ports_origin());
     // `script` gives the command its own terminal, which hangs up when the command exits.
     let mut terminal = lab.tool("script");
-    terminal.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]);
+    terminal.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+    terminal.env("PATH", path_to_program());
     let run = terminal.spawn().expect("this test needs script, which scripts/test --all installs");
     let run = finish(run);
     assert_eq!(run.code, Some(0), "{run:?}");

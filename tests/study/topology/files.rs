@@ -13,9 +13,11 @@ use gossip_sim::topology::file::{
 };
 use gossip_sim::topology::{Kind, build, neighbours};
 
-/// The topology argument for a sample file.
-fn file(name: &str) -> String {
-    format!("file:{}/tests/topologies/{name}", env!("CARGO_MANIFEST_DIR"))
+/// Copies a sample file to the lab, and returns its topology argument, which has no whitespace.
+fn file(lab: &Lab, name: &str) -> String {
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/topologies").join(name);
+    std::fs::copy(sample, lab.directory().join(name)).unwrap();
+    format!("file:./{name}")
 }
 
 /// Each sample: its name, options, node count, link count, and what stderr must report.
@@ -43,7 +45,7 @@ const FILES: [(&str, &str, u64, u64, &[&str]); 4] = [
 fn files_run_in_the_simulator() {
     let lab = Lab::new();
     for (name, options, nodes, links, notices) in FILES {
-        let line = format!("simulate {} {options} --seed 1 --json", file(name));
+        let line = format!("simulate {} {options} --seed 1 --json", file(&lab, name));
         let run = lab.run(&line);
         for notice in notices {
             assert!(run.stderr.contains(notice), "{notice}: {run:?}");
@@ -63,7 +65,7 @@ fn files_run_in_the_simulator() {
 fn files_run_on_processes() {
     let lab = Lab::new();
     for (name, options, nodes, links, notices) in FILES {
-        let (topology, origin) = (file(name), lab.ports_origin());
+        let (topology, origin) = (file(&lab, name), lab.ports_origin());
         let run =
             lab.run(&format!("start-network {topology} {options} --ports-origin {origin} --json"));
         for notice in notices {
@@ -83,7 +85,7 @@ fn files_run_on_processes() {
 #[test]
 fn labels_appear_in_every_output() {
     let lab = Lab::new();
-    lab.start(&format!("{} --plot topology.dot", file("zoo.gml")));
+    lab.start(&format!("{} --plot topology.dot", file(&lab, "zoo.gml")));
     let shown = lab.ok("show-network");
     assert!(shown.lines().any(|line| line.ends_with("  St. Pölten")), "{shown}");
     assert!(shown.contains("file:zoo.gml"), "{shown}");
@@ -106,7 +108,7 @@ fn labels_appear_in_every_output() {
 #[test]
 fn link_latency_survives_heal_and_pause() {
     let lab = Lab::new();
-    lab.start(&file("shadow.gml"));
+    lab.start(&file(&lab, "shadow.gml"));
     let shown = lab.ok("show-network");
     let is_listed = |line: &str| line.contains("2 links") && line.contains("latency");
     assert!(shown.lines().any(is_listed), "{shown}");
@@ -147,7 +149,7 @@ fn unusable_files_are_rejected_with_advice() {
     write("pieces", "1 2\n2 3\n7 8\n");
     write("cut", "graph [\n  node [\n    id 1\n");
     write("empty", "# nothing\n");
-    let directed = file("snap.txt");
+    let directed = file(&lab, "snap.txt");
     for (line, why, next) in [
         (&*directed, "directed (11 links)", "--undirected"),
         ("file:pieces", "3 and 2 nodes", "--largest-piece"),

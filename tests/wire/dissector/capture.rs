@@ -142,9 +142,11 @@ fn uses_first_installed_tool() {
     let tcpdump = command_line(&bin, &["f", "--", "-c", "1"]);
     assert_eq!(tcpdump, "tcpdump -i lo -w f -U -c 1 udp portrange 7001-7016\n");
     let bin = bin.with_tool("tshark", LISTS_DISSECTOR);
+    let dissector = fs::canonicalize(format!("{SCRIPTS}/gossip.lua")).unwrap();
     let options = format!(
         "-i lo -w gossip-default.pcapng -f udp portrange 7001-7016 \
-         -o udp.try_heuristic_first:TRUE -X lua_script:{SCRIPTS}/gossip.lua"
+         -o udp.try_heuristic_first:TRUE -X lua_script:{}",
+        dissector.display()
     );
     assert_eq!(command_line(&bin, &[]), format!("tshark {options} -q\n"));
     let bin = bin.with_tool("dumpcap", "");
