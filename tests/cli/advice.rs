@@ -77,7 +77,8 @@ fn reports_inotify_limit() {
 fn simulation_exceeding_memory_is_rejected() {
     let lab = Lab::new();
     let mut shell = lab.tool("sh");
-    let script = "ulimit -v 400000; exec \"$0\" simulate -n 200000";
+    // The run needs over a terabyte, so it is also too large if the system refuses the limit.
+    let script = "ulimit -v 400000 2>/dev/null; exec \"$0\" simulate -n 200000 --messages 10000";
     shell.args(["-c", script, env!("CARGO_BIN_EXE_gossip")]);
     let error = finish(shell.spawn().unwrap()).fails("too little memory");
     assert_mentions(&error, &["200000 nodes", "MB of memory", "--num-nodes"]);
