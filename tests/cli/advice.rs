@@ -19,8 +19,9 @@ fn listen_errors_name_the_address() {
     lab.ok("new-key my.key");
     let port = lab.ports_origin() + 1;
     let run = |ip: &str| lab.fails(&format!("run-node 1 --listen {ip}:{port} --key-file my.key"));
+    let list_addresses = if cfg!(target_os = "linux") { "`ip address`" } else { "`ifconfig`" };
     // This address is reserved for documentation, so no machine has it.
-    assert_mentions(&run("192.0.2.1"), &["address 192.0.2.1", "`ip address`"]);
+    assert_mentions(&run("192.0.2.1"), &["address 192.0.2.1", list_addresses]);
     // The control port is the TCP port with the same number, and is always on 127.0.0.1.
     let _tcp = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let tcp_port = format!("TCP port {port}");
