@@ -186,6 +186,11 @@ pub(crate) fn is_piped() -> bool {
     fs::fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_fifo())
 }
 
+/// Whether stdout is a regular file.
+pub(crate) fn is_file() -> bool {
+    fs::fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+}
+
 /// Writes a note to stderr.
 pub(crate) fn note(text: &str) {
     if is_quiet() {

@@ -106,7 +106,7 @@ fn reports_drawing_errors() {
 }
 
 #[test]
-fn says_how_to_pipe_the_picture() {
+fn says_how_to_pipe_or_redirect_the_picture() {
     let lab = Lab::new();
     lab.start("line -n 2 --network farm");
     let run = lab.run("plot-network --network farm");
@@ -114,4 +114,8 @@ fn says_how_to_pipe_the_picture() {
     let advice = run.stderr.split('`').nth(1).unwrap();
     let piped = lab.ok(advice.strip_prefix("gossip").unwrap());
     assert!(piped.contains("1 -- 2"), "{piped}");
+
+    let file = fs::File::create(lab.directory().join("net.dot")).unwrap();
+    let redirected = lab.command("plot-network --network farm").stdout(file).spawn().unwrap();
+    assert_eq!(harness::finish(redirected).stderr, run.stderr);
 }

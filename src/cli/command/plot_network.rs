@@ -68,13 +68,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         return Ok(());
     }
     let path = path.to_string_lossy();
-    if args.file.is_none() && !global.json && output::is_piped() {
+    if args.file.is_none() && !global.json && (output::is_piped() || output::is_file()) {
         let advice = match format {
             Format::Dot => "`gossip plot-network -`".into(),
             _ => format!("`gossip plot-network - --format {}`", word(&format)),
         };
         let advice = advice_on(&advice, &global.network);
-        output::note(&format!("the picture went to {path}; to pipe it, use {advice}"));
+        output::note(&format!("the picture went to {path}; to write it to stdout, use {advice}"));
     }
     let document = document(&record, &cluster, &overlay, &path, format);
     output::answer(global, &document, &text(&record, &drawn, &path))
