@@ -19,6 +19,8 @@ mod follow;
 mod handlers;
 #[cfg(target_os = "linux")]
 mod hosts;
+#[cfg(target_os = "linux")]
+mod idle;
 mod keys;
 mod launch;
 mod launch_join;
