@@ -7,7 +7,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use crate::harness::{Lab, TEST_TIMEOUT, example, finish, path_to_program};
 use gossip_node::runtime::clock;
@@ -89,10 +88,8 @@ fn run(lab: &Lab, line: &str) -> Vec<String> {
     } else {
         line.clone()
     };
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("exec 2>&1; {script}")]).current_dir(lab.directory());
-    shell.env("PATH", path_to_program()).env("XDG_STATE_HOME", lab.state_home()).env("TZ", "UTC");
-    shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut shell = lab.tool("sh");
+    shell.args(["-c", &format!("exec 2>&1; {script}")]).env("PATH", path_to_program());
     let actual = finish(shell.spawn().unwrap()).stdout;
     // Simulations print no ports, but a result could be mistaken for one.
     let is_simulation = ["simulate", "compare-strategies", "run-experiment", "merge-results"]
