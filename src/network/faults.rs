@@ -341,7 +341,7 @@ mod tests {
         let temp = TempDir::new();
         let state = temp.state();
         // Both nodes are paused, so no acknowledgement is expected.
-        let (one, two) = (Helper::cat(), Helper::cat());
+        let (one, two) = (Helper::idle(), Helper::idle());
         write_record(&state, &record("default", &[one.process(), two.process()]));
         state.pause_node("default", NodeId(1)).unwrap();
         state.pause_node("default", NodeId(2)).unwrap();
@@ -398,7 +398,7 @@ mod tests {
     fn rejects_a_fault_with_unknown_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         write_record(&state, &record("default", &[helper.process()]));
         let unknown = state.inject_fault("default", partition(&[&[(1, 1)], &[(2, 2)]]));
         assert!(matches!(unknown, Err(Error::UnknownNode(NodeId(2), _))), "{unknown:?}");
@@ -409,7 +409,7 @@ mod tests {
     fn lists_unresponsive_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         write_record(&state, &record("default", &[helper.process()]));
         let (_, unacknowledged) = state.heal("default", None).unwrap();
         assert_eq!(unacknowledged, [NodeId(1)]);

@@ -345,7 +345,7 @@ mod tests {
     fn unwritable_record_prevents_a_start() {
         let temp = TempDir::new();
         let state = temp.state();
-        let other = Helper::cat();
+        let other = Helper::idle();
         let dir = write_record(&state, &record("default", &[other.process()]));
         fs::create_dir(dir.path.join("network.json.new")).unwrap();
         let program = script(&temp, "echo started >&2");
@@ -358,7 +358,7 @@ mod tests {
     fn rejects_duplicate_number_and_wrong_key() {
         let temp = TempDir::new();
         let state = temp.state();
-        let other = Helper::cat();
+        let other = Helper::idle();
         write_record(&state, &record("default", &[other.process()]));
         let twice = state.register("default", &KEY, me(1));
         assert!(matches!(twice, Err(Error::NodeUp(NodeId(1), _))), "{twice:?}");

@@ -186,7 +186,7 @@ mod tests {
     fn rewiring_needs_two_running_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
-        let (one, two) = (Helper::cat(), Helper::cat());
+        let (one, two) = (Helper::idle(), Helper::idle());
         write_record(&state, &record("default", &[one.process(), two.process()]));
         state.pause_node("default", NodeId(2)).unwrap();
         let rewired = state.rewire("default", (None, None), 1);
@@ -198,7 +198,7 @@ mod tests {
     fn rewiring_is_recorded_and_lists_unresponsive_nodes() {
         let temp = TempDir::new();
         let state = temp.state();
-        let (one, two) = (Helper::cat(), Helper::cat());
+        let (one, two) = (Helper::idle(), Helper::idle());
         write_record(&state, &record("default", &[one.process(), two.process()]));
         let rewired = state.rewire("default", (None, Some(1)), 7).unwrap();
         assert_eq!(rewired.rewiring, Rewiring { min_peers: 1, max_peers: 1, seed: 7 });
@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(gap(&ring, 1), Some((5, 2, true)));
         ring.nodes[3].removed = true;
         assert_eq!(gap(&ring, 3), Some((2, 5, true)));
-        let stopped = Helper::cat();
+        let stopped = Helper::idle();
         ring.nodes[1].process = stopped.process();
         assert_eq!(gap(&ring, 3), Some((2, 5, true)));
         drop(stopped);

@@ -376,8 +376,8 @@ mod tests {
     fn signals_unreachable_nodes_but_no_bystander() {
         let temp = TempDir::new();
         let (obeys_sigterm, ignores_sigterm, paused) =
-            (Helper::cat(), Helper::ignoring_sigterm(), Helper::cat());
-        let bystander = Helper::cat();
+            (Helper::idle(), Helper::ignoring_sigterm(), Helper::idle());
+        let bystander = Helper::idle();
         // The bystander has reused the pid of a node that exited.
         let ended = ProcessId { started: bystander.process().started - 1, ..bystander.process() };
         let processes =
@@ -402,7 +402,7 @@ mod tests {
     #[test]
     fn foreign_record_kills_nothing() {
         let temp = TempDir::new();
-        let bystander = Helper::cat();
+        let bystander = Helper::idle();
         let mut copied = record("default", &[bystander.process()]);
         copied.place = "another".to_owned();
         let dir = write_record(&temp.state(), &copied);
@@ -414,7 +414,7 @@ mod tests {
     #[test]
     fn truncated_record_kills_nothing() {
         let temp = TempDir::new();
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         let dir = write_record(&temp.state(), &record("default", &[helper.process()]));
         let whole = fs::read(dir.record_file()).unwrap();
         fs::write(dir.record_file(), &whole[..whole.len() - 1]).unwrap();
@@ -427,7 +427,7 @@ mod tests {
     #[test]
     fn a_removed_node_stays_in_the_record() {
         let temp = TempDir::new();
-        let (one, two) = (Helper::cat(), Helper::cat());
+        let (one, two) = (Helper::idle(), Helper::idle());
         write_record(&temp.state(), &record("default", &[one.process(), two.process()]));
         let state = temp.state();
         state.remove_node("default", NodeId(1)).unwrap();
@@ -447,7 +447,7 @@ mod tests {
     fn stale_state_is_cleaned_up() {
         let temp = TempDir::new();
         let state = temp.state();
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         let dir = write_record(&state, &record("default", &[helper.process()]));
         assert_eq!(state.list().unwrap().len(), 1);
         state.kill_node("default", NodeId(1)).unwrap();
@@ -460,7 +460,7 @@ mod tests {
     fn pause_and_resume_are_applied_and_recorded() {
         let temp = TempDir::new();
         let state = temp.state();
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         write_record(&state, &record("default", &[helper.process()]));
         let paused = || state.load("default").unwrap().history.troubles[0].clone();
         state.pause_node("default", NodeId(1)).unwrap();

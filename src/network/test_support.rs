@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::UdpSocket;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -53,12 +52,12 @@ impl Drop for TempDir {
 pub(super) struct Helper(Child);
 
 impl Helper {
-    /// Runs `cat` under the name `run-node`, because only node processes are ever signalled.
-    pub(super) fn cat() -> Self {
-        Self::command(Command::new("cat").arg0("run-node"))
+    /// Runs a shell with the argument `run-node`, because only node processes are ever signalled.
+    pub(super) fn idle() -> Self {
+        Self::command(Command::new("sh").args(["-c", "read -r line", "run-node"]))
     }
 
-    /// Like [`Helper::cat`], but ignores SIGTERM.
+    /// Like [`Helper::idle`], but ignores SIGTERM.
     pub(super) fn ignoring_sigterm() -> Self {
         let mut child = Command::new("sh");
         child

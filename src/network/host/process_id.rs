@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn zombie_counts_as_exited() {
-        let helper = Helper::cat();
+        let helper = Helper::idle();
         let process = helper.process();
         assert!(process.is_alive());
         assert!(!process.wait_gone(clock::now().monotonic));

@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn applies_only_to_listed_processes_that_are_up() {
-        let (temp, unlisted) = (TempDir::new(), Helper::cat());
+        let (temp, unlisted) = (TempDir::new(), Helper::idle());
         let me = ProcessId::current().unwrap();
         let exited = ProcessId { started: me.started - 1, ..me };
         let mut record = record("default", &[me, exited, unlisted.process()]);
