@@ -68,18 +68,21 @@ fn foreground_network_stops_with_blocked_output() {
     assert!(lab.processes().is_empty());
 }
 
-/// The shell holds a file lock on descriptor 9 while it starts the network. Nodes that inherited
-/// the descriptor would keep the lock. They must not keep the shell's working directory either.
+/// The shell has a file open on descriptor 9 while it starts the network. Nodes that inherited
+/// the descriptor would keep its lock. They must not keep the shell's working directory either.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn nodes_inherit_no_descriptors() {
     let lab = Lab::new();
-    let prelude = "exec 9> lock; flock 9";
-    finish(spawn_after(&lab, prelude, &start_network_args(&lab)))
-        .ok("start-network while holding a file lock");
-    let lock = File::open(lab.directory().join("lock")).unwrap();
-    assert!(lock.try_lock().is_ok(), "a node inherited the file lock");
+    finish(spawn_after(&lab, "exec 9> inherited", &start_network_args(&lab)))
+        .ok("start-network with an open file");
     for pid in pids(&lab) {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
+        let files: Vec<_> = descriptors.flat_map(|it| fs::read_link(it.path())).collect();
+        assert!(
+            !files.is_empty() && !files.iter().any(|it| it.ends_with("inherited")),
+            "{files:?}"
+        );
         assert_eq!(fs::read_link(format!("/proc/{pid}/cwd")).unwrap().to_str(), Some("/"));
     }
 }
