@@ -185,6 +185,7 @@ fn resubmitted_slurm_tasks_keep_their_shards() {
 /// If the first submission has only some of the tasks, the number of shards is unknown. The tasks
 /// must then fail without writing anything.
 #[test]
+#[ignore = "needs bash"]
 fn unpinned_partial_slurm_array_is_rejected() {
     let lab = Lab::new();
     write(&lab, "links.toml", LINKS);
