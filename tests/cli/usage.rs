@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::thread;
 
-use crate::harness::{Lab, UnrelatedProcess, finish, host_context};
+use crate::harness::{Lab, UnrelatedProcess, finish, host_context, make_trusted_directory};
 use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
 use gossip_protocol::{Key, NodeId};
 use gossip_sim::topology::Kind;
@@ -235,7 +235,7 @@ fn unusable_state_directory_gives_advice() {
 /// Writes the state file of the network `default`.
 fn write_state(lab: &Lab, text: &str) {
     let directory = lab.network_dir("default");
-    fs::create_dir_all(&directory).unwrap();
+    make_trusted_directory(&directory);
     fs::write(directory.join("network.json"), text).unwrap();
 }
 

@@ -16,6 +16,7 @@ use std::ffi::OsStr;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Once;
@@ -367,6 +368,11 @@ fn catch_signals() {
 
 pub(crate) fn make_fifo(path: &Path) {
     assert!(Command::new("mkfifo").args(["-m", "600"]).arg(path).status().unwrap().success());
+}
+
+/// Creates a directory and its parents such that the program trusts them, whatever the umask.
+pub(crate) fn make_trusted_directory(path: &Path) {
+    fs::DirBuilder::new().recursive(true).mode(0o755).create(path).unwrap();
 }
 
 /// Creates a unique temporary directory. The pid alone is not unique across pid namespaces.

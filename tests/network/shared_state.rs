@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, chown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
-use crate::harness::{Lab, Run, finish};
+use crate::harness::{Lab, Run, finish, make_trusted_directory};
 use rustix::process::geteuid;
 
 /// The path, inode and contents of each file in a directory, except logs and the lock.
@@ -61,7 +61,7 @@ fn container_leaves_host_networks_alone() {
 fn refuses_symbolic_links() {
     let lab = Lab::new();
     let unrelated_dir = lab.directory().join("notes");
-    fs::create_dir(&unrelated_dir).unwrap();
+    make_trusted_directory(&unrelated_dir);
     fs::write(unrelated_dir.join("node-1.log"), "milk").unwrap();
     let directory = lab.network_dir("default");
     for (link, target) in [
@@ -72,9 +72,9 @@ fn refuses_symbolic_links() {
         // The network's directory itself is the link.
         ("", "notes"),
     ] {
-        fs::create_dir_all(directory.parent().unwrap()).unwrap();
+        make_trusted_directory(directory.parent().unwrap());
         if !link.is_empty() {
-            fs::create_dir(&directory).unwrap();
+            make_trusted_directory(&directory);
         }
         let link_path = if link.is_empty() { directory.clone() } else { directory.join(link) };
         symlink(lab.directory().join(target), link_path).unwrap();
