@@ -514,7 +514,7 @@ impl Runtime {
     /// Answers the threads that wait for the node, and passes new messages to the storage.
     #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
     fn reply(&mut self, now: Now, events: &[Event]) {
-        self.readers.serve(now, &self.node);
+        self.readers.serve(now, &mut self.node);
         self.catch_up_waits.serve(now.monotonic, &self.node, self.admission.is_leaving);
         self.member_waits.serve(now, &self.node);
         #[cfg(feature = "storage")]

@@ -338,7 +338,7 @@ table! {
     sample_max = 16;
     /// Maximum missing messages requested from one peer at a time.
     ///
-    /// Above 256, a node requests only twice what the peer delivers in an RTT. This limit bounds the
+    /// Above 32, a node requests only twice what the peer delivers in an RTT. This limit bounds the
     /// memory for that, and the messages fetched per RTT.
     ///
     /// Default: 4,096.

@@ -124,6 +124,23 @@ pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     }
 }
 
+/// Returns the messages that a datagram requests, as repairs or in chunks. Not a stable API.
+#[doc(hidden)]
+#[must_use]
+pub fn requests(bytes: &[u8]) -> Vec<MessageId> {
+    let Some((header, frames)) = parse(bytes) else { return Vec::new() };
+    let mut ids = Vec::new();
+    for frame in &frames {
+        match (frame, transfer_in(&header, frame)) {
+            (Frame::Want(ranges), _) => ids.extend(ranges.iter().flat_map(|range| range.ids())),
+            (_, Some(TransferFrame::FetchRun(range))) => ids.extend(range.ids()),
+            (_, Some(TransferFrame::Fetch { id, chunks })) if !chunks.is_empty() => ids.push(id),
+            _ => {}
+        }
+    }
+    ids
+}
+
 /// Decodes `frame` as a transfer frame, if it is one.
 fn transfer_in<'a>(header: &Header, frame: &Frame<'a>) -> Option<TransferFrame<'a>> {
     let Frame::Extension { kind, body } = frame else { return None };

@@ -486,7 +486,7 @@ impl Node {
         self.broadcast.flush(&mut self.fx);
         self.update_catch_up();
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.store.count_misses(fx.now(), fx.running_time());
+        broadcast.count_misses(fx);
         // Report the peers whose release is too old for something that broadcast had to send.
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
             && let Some(addr) = fx.sessions.addr_of(node)

@@ -18,6 +18,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
+use losses::{Losses, Since};
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
@@ -30,6 +31,7 @@ use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
 use crate::time::{Monotonic, Now};
 
 mod cursor;
+mod losses;
 
 /// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
 /// builds a batch.
@@ -151,6 +153,7 @@ pub struct Subscription {
     /// Unlike the cursor, it is never pruned: a peer may offer these messages again after the node
     /// has forgotten them, and their age may be too low to show that they are old.
     known_at_start: Vec<MessageId>,
+    pub(crate) losses: Losses,
 }
 
 /// What [`Subscription::find_pending`] saw, so that its next call can look only at what is new.
@@ -198,13 +201,14 @@ impl Subscription {
         start: StartAt,
     ) -> Self {
         let store = &broadcast.store;
-        let new = Self { topic, live_from: store.messages.end, ..Self::default() };
+        let mut new = Self { topic, live_from: store.messages.end, ..Self::default() };
         match start {
             StartAt::Beginning => new,
             StartAt::Retained => Self { next_value_slot: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
                 let newest = cursor.positions().filter_map(|position| position.stamp_time).max();
+                new.losses.since = newest.map_or(Since::New, Since::Stamp);
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
                 let missed_stamp = forgotten.filter(|stamp| newest.is_some_and(|it| it < *stamp));
                 let read_version = store.ledger.forgotten_version();
@@ -223,6 +227,7 @@ impl Subscription {
                         cursor.extend([Position::new(id, stamp_time)]);
                     }
                 }
+                new.losses.since = Since::Start;
                 let start = Some(Moment::before(now, Duration::ZERO));
                 let known_at_start = cursor.positions().map(|position| position.id).collect();
                 let read_version = store.ledger.version;
@@ -310,6 +315,7 @@ impl Subscription {
     #[doc(hidden)]
     pub fn skip_older_than(&mut self, now: Now, age: Duration) {
         self.start = Some(Moment::before(now.monotonic, age));
+        self.losses.since = Since::Start;
     }
 
     /// Reads the next batch. `senders_max` bounds the number of positions in the cursor.
@@ -466,6 +472,7 @@ impl Subscription {
                 Next::Gap { first, last } => {
                     let gap = Gap::new(first.origin, first.sequence, last);
                     entries.push(Entry::Gap(gap));
+                    self.losses.on_gap(now, store, gap);
                     let sender = ledger.entry(first.origin).filter(|_| ledger.has_overflowed());
                     has_unnamed_gap |= sender.is_some_and(|it| it.is_idle() && it.highest == last);
                     (Position::new(gap.last, None), true)
@@ -508,6 +515,11 @@ impl Subscription {
         if has_unnamed_gap {
             self.missed_stamp = None;
             entries.insert(0, Entry::Gap(Gap::unnamed()));
+            self.losses.on_gap(now, store, Gap::unnamed());
+        }
+        if matches!(self.losses.since, Since::New) {
+            let began = Moment::before(now.monotonic, Duration::ZERO);
+            self.losses.since = Since::FirstBatch(began, ledger.version);
         }
         // An idle sender has no stored message, so with only those next, none is left to read.
         let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { .. });

@@ -12,6 +12,7 @@ use rand::{Rng, SeedableRng};
 
 use super::harness::{SimulationExt, graph, millis, secs};
 
+mod backlog;
 mod bad_links;
 mod busy;
 mod congestion;

@@ -206,7 +206,7 @@ pub(super) struct Readers(Vec<Loan>);
 
 impl Readers {
     /// Answers the readers that have something to read.
-    pub(super) fn serve(&mut self, now: Now, node: &Node) {
+    pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
         self.0.retain_mut(|loan| {
             loan.raw = if loan.encodes {
                 let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
@@ -214,6 +214,7 @@ impl Readers {
             } else {
                 RawBatch::read(now, node, &mut loan.subscription, loan.pool.as_deref())
             };
+            node.count_losses(&mut loan.subscription);
             if loan.reports_unknown {
                 loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);
             }

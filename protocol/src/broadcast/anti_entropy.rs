@@ -180,10 +180,6 @@ impl Context<'_> {
         ranges.retain(|range| !self.defer_offer(from, range));
         self.repair.add_offers(self.fx, self.store, from, &ranges)
     }
-
-    fn request(&mut self, from: NodeId) {
-        self.repair.request(self.fx, self.store, self.links, from);
-    }
 }
 
 impl AntiEntropy {
@@ -328,9 +324,6 @@ impl AntiEntropy {
         let (difference, known_before) = self.difference(cx, from, summary);
         if difference == Checksum::default() {
             self.comparisons.remove(&from);
-            // Offers for forgotten senders may remain even though the summaries agree. Request them
-            // now, because an open offer keeps extending its sender's gap timeout.
-            cx.request(from);
             return Some(known_before);
         }
         let comparison = self.comparisons.entry(from).or_default();
@@ -343,8 +336,9 @@ impl AntiEntropy {
         cx.fx.counters.summaries_differing += u64::from(difference != agreed);
         if cx.repair.is_fetching_from(from) {
             // Fetch offered messages before listing, because they may be the whole difference.
-            cx.request(from);
-        } else if let Some(listing) = listing {
+            return None;
+        }
+        if let Some(listing) = listing {
             if listing.resend_after <= cx.fx.now {
                 self.list_ranges(cx, from, listing);
             }
@@ -409,7 +403,6 @@ impl AntiEntropy {
         let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
-        cx.request(from);
         self.dates.send(cx, from, &gone);
         if cx.fx.sessions.supports(from, HEADS) != Some(false) || !lists_downloads(theirs) {
             cx.on_evicted(from, &theirs.gone);
@@ -456,7 +449,6 @@ impl AntiEntropy {
                 result = comparison.collected.take().map(|ids| (listing.began, ids));
             }
         }
-        cx.request(from);
         result
     }
 

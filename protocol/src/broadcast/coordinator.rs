@@ -24,13 +24,14 @@ use super::downloads::Downloads;
 use super::flow_control::FlowControl;
 use super::holders::{self, Holders};
 use super::links::Links;
+use super::misses::Misses;
 use super::recovery::{IDS_PER_FRAME_MAX, Recovery};
 use super::stamp_clock::StampClock;
 use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, WHOLE_BYTES_MAX};
-use crate::datagram::extension::{Extension, Pause, Verdict};
+use crate::datagram::extension::{CHUNKS, Extension, Pause, Verdict};
 use crate::datagram::frame::{Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
@@ -78,6 +79,8 @@ pub(crate) struct Broadcast {
     pub(crate) delivery: Option<Box<Delivery>>,
     /// Allocated on first use.
     search: Option<Box<Search>>,
+    /// Allocated on first use.
+    pub(crate) misses: Option<Box<Misses>>,
 }
 
 impl Broadcast {
@@ -174,6 +177,8 @@ impl Broadcast {
         }
         self.tick_gaps(fx);
         if membership_ticked {
+            // The head of a window may have been given up.
+            self.recovery.repair.may_request = true;
             self.tick_overdue(fx);
             if self.catch_up.is_done() {
                 holders::pass_on_spared(fx, &mut self.store, &self.links, &self.transport);
@@ -200,6 +205,10 @@ impl Broadcast {
 
     /// Moves what is batched or queued to the outbox, in order of priority. Call before each flush.
     pub(crate) fn flush(&mut self, fx: &mut Effects) {
+        if std::mem::take(&mut self.recovery.repair.may_request) {
+            self.recovery.repair.flush(fx, &self.store, &self.links, self.downloads.as_deref());
+            self.downloads.iter_mut().for_each(|downloads| downloads.may_start = true);
+        }
         self.start_downloads(fx, None);
         self.downloads.take_if(|downloads| downloads.clear_if_idle(fx));
         let Self { store, links, flow, transport, .. } = self;
@@ -282,6 +291,9 @@ impl Broadcast {
             ids.iter().partition(|range| cx.defer_offer(from.node, range));
         for range in ids.iter().filter(|range| range.last().is_some()) {
             self.store.ledger.on_supplied(*range);
+            if fx.sessions.supports(from.node, CHUNKS) == Some(true) {
+                self.downloads.iter_mut().for_each(|all| all.on_have(from.node, *range));
+            }
         }
         let known = coming.iter().flat_map(|range| self.store.known().common_with(*range));
         ids.extend(known.take(IDS_PER_FRAME_MAX));

@@ -10,8 +10,8 @@
 //!
 //! A peer reveals a large message with a *manifest*, the length and hash of its payload. The
 //! manifest comes alone in an *announcement*, or with a *copy* if the peer has the whole message,
-//! which makes that peer a *complete* source. A download first *waits* for memory, and is then
-//! *active*. It counts against the quota of one peer, its *owner*.
+//! which makes that peer a *complete* source. A download first *waits* for memory and the
+//! [`ReceiveWindow`], and is then *active*. It counts against the quota of one peer, its *owner*.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,15 +21,18 @@ use download::{Body, PendingCopy, Request, SOURCES_MAX};
 use early::Early;
 
 use super::links::Links;
+use super::receive_window::{Pace, ReceiveWindow};
+use super::recovery::repair::Repair;
+use super::store::Store;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
 use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
-use crate::datagram::transfer::{Chunk, Manifest, TransferFrame};
+use crate::datagram::transfer::{CHUNK_BYTES, Chunk, Manifest, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId};
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 use crate::time::timers::{Due, back_off};
 
@@ -59,6 +62,11 @@ const DISPLACED_AFTER: Duration = Duration::from_secs(2);
 /// this long for each chunk, up to a limit, plus a quarter of its RTT.
 const PUSH_WAIT_PER_CHUNK: Duration = Duration::from_millis(2);
 const PUSH_WAIT_MAX: Duration = Duration::from_millis(20);
+/// This much of a sender's backlog may be requested, however few chunks arrive.
+const WINDOW_MIN_BYTES: usize = 32 << 10;
+/// A hole that nobody has offered yet closes the window for this long, and four RTTs. An announcement
+/// may overtake the comparison of ids that finds its sender's backlog.
+const OFFER_WAIT: Duration = Duration::from_secs(1);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -71,12 +79,14 @@ pub(crate) fn reassembly_bytes_max(limits: &Limits) -> usize {
 pub(crate) struct Downloads {
     /// Boxed, because the map moves its values with each removal.
     by_id: BTreeMap<MessageId, Box<Download>>,
-    /// The downloads that wait for memory or a push, oldest first.
+    /// The downloads that wait for memory, the window or a push, oldest first.
     waiting: VecDeque<MessageId>,
     peers: BTreeMap<NodeId, Supplier>,
     pub(crate) used: Usage,
     /// Whether a waiting download may be able to start.
-    may_start: bool,
+    pub(super) may_start: bool,
+    /// The bytes of new chunks from all peers.
+    pace: Pace,
     timer: Due,
     /// Messages that have lost their last complete source, so that repair has to find another. The
     /// coordinator takes them in `release_orphans`.
@@ -109,6 +119,16 @@ struct Supplier {
 impl Downloads {
     pub(super) fn ids(&self) -> impl Iterator<Item = MessageId> {
         self.by_id.keys().copied()
+    }
+
+    pub(super) fn first_from(&self, first: MessageId) -> Option<MessageId> {
+        self.by_id.range(first..).next().map(|(id, _)| *id)
+    }
+
+    /// Returns the payload length of each download in a valid `range`.
+    pub(super) fn lengths(&self, range: IdRange) -> impl Iterator<Item = usize> {
+        let last = MessageId { origin: range.origin, sequence: range.first + range.more };
+        self.by_id.range(range.first_id()..=last).map(|(_, it)| it.manifest.length as usize)
     }
 
     pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
@@ -147,9 +167,9 @@ impl Downloads {
         Some(self.by_id.get(&id)?.progress_at)
     }
 
-    /// Returns whether only requested messages get a download.
+    /// Returns whether repair has to hold back, because its replies may find no download.
     pub(super) fn is_crowded(&self) -> bool {
-        self.used.messages >= DOWNLOADS_MAX - RESERVED
+        self.used.messages >= RESERVED / 2
     }
 
     /// The chunks of a message that have arrived so far.
@@ -178,15 +198,21 @@ impl Downloads {
             self.remove(id);
         }
         if !self.by_id.contains_key(&id) {
-            let owner = self.peers.entry(from.node).or_default();
+            let owned = self.peers.get(&from.node).map_or(0, |owner| owner.used.messages);
             let limit = if is_requested { DOWNLOADS_MAX } else { DOWNLOADS_MAX - RESERVED };
-            if self.used.messages >= limit || owner.used.messages >= limit / 2 {
+            let is_later = |other: &MessageId| other.origin == id.origin && *other > id;
+            if self.used.messages >= limit || owned >= limit / 2 {
+                // Its sender's later messages may be waiting for this one, so the last makes room.
+                let last = self.waiting.iter().copied().rfind(is_later).filter(|_| is_requested);
                 fx.transport_counters().transfers_refused += 1;
-                return false;
+                let Some(last) = last else { return false };
+                self.remove(last);
+                self.orphaned.push(last);
             }
-            owner.used.messages += 1;
+            self.peers.entry(from.node).or_default().used.messages += 1;
             self.used.messages += 1;
-            self.waiting.push_back(id);
+            let index = self.waiting.iter().position(is_later).unwrap_or(self.waiting.len());
+            self.waiting.insert(index, id);
             self.may_start = true;
         }
         let download = self
@@ -228,16 +254,22 @@ impl Downloads {
         true
     }
 
+    /// Notes that a peer has probed for these messages, and so can replace a slower source.
+    pub(super) fn on_have(&mut self, from: NodeId, range: IdRange) {
+        let downloads = self.by_id.range_mut(range.first_id()..);
+        for (_, download) in downloads.take_while(|(id, _)| Some(**id) <= range.last_id()) {
+            if download.has_complete_source() {
+                download.add_source(from, true);
+            }
+        }
+    }
+
     /// Returns whether a download waits to be started, and `node` has the whole message.
     pub(super) fn is_waiting_for(&self, id: MessageId, node: NodeId) -> bool {
-        self.may_start
-            && self.by_id.get(&id).is_some_and(|download| {
-                download.body.is_none()
-                    && download
-                        .sources
-                        .iter()
-                        .any(|source| source.node == node && source.is_complete)
-            })
+        self.by_id.get(&id).is_some_and(|download| {
+            download.body.is_none()
+                && download.sources.iter().any(|source| source.node == node && source.is_complete)
+        })
     }
 
     /// Gives the origin time to push a message, so that it is not fetched from a relay as well.
@@ -260,26 +292,36 @@ impl Downloads {
         sources.for_each(|source| source.was_asked |= source.node == id.origin.node);
     }
 
-    /// Starts the next waiting download for which there is memory. Returns its id and manifest, and
+    /// Starts the next waiting download for which there is room. Returns its id and manifest, and
     /// the source to which the caller must send the request. There is none if it is being `pushed`.
     pub(super) fn start_next(
         &mut self,
         fx: &Effects,
-        links: &Links,
+        (store, links, repair): (&Store, &Links, &Repair),
         pushed: Option<(MessageId, NodeId)>,
     ) -> Option<(MessageId, Manifest, Option<NodeId>)> {
-        if !std::mem::take(&mut self.may_start) || self.used.active >= ACTIVE_MAX {
+        if !(std::mem::take(&mut self.may_start) || pushed.is_some())
+            || self.used.active >= ACTIVE_MAX
+        {
             return None;
         }
         let bytes_max = reassembly_bytes_max(&fx.config.limits);
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
+        let mut blocked_senders: Vec<Origin> = Vec::new();
+        let mut timer = Due::default();
+        let window =
+            ReceiveWindow { limits: &fx.config.limits, store, repair, downloads: Some(self) };
         let index = self.waiting.iter().position(|id| {
+            let is_pushed = pushed.is_some_and(|(pushed, _)| pushed == *id);
+            if blocked_senders.contains(&id.origin) && !is_pushed {
+                return false;
+            }
             let download @ Download { owner, manifest, .. } = &*self.by_id[id];
             if let Some(due) = download.push_due.filter(|due| *due > fx.now)
                 && !download.has_source(id.origin.node)
             {
-                self.timer.at(due);
+                timer.at(due);
                 return false;
             }
             if blocked_owners.contains(owner) {
@@ -291,10 +333,15 @@ impl Downloads {
                 && self.used.bytes + length <= bytes_max;
             if !fits {
                 blocked_owners.push(*owner);
+            } else if !is_pushed && !self.is_in_window(fx, window, *id, length) {
+                blocked_senders.push(id.origin);
+                timer.at(fx.now + PERIOD_MIN);
+                return false;
             }
             fits
-        })?;
-        let id = self.waiting.remove(index)?;
+        });
+        timer.earliest().into_iter().for_each(|at| self.timer.at(at));
+        let id = self.waiting.remove(index?)?;
         self.may_start = !self.waiting.is_empty();
         let download = self.by_id.get_mut(&id)?;
         (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
@@ -315,6 +362,30 @@ impl Downloads {
         source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
         self.timer.at(fx.now + PERIOD_MIN);
         Some((id, manifest, source.filter(|_| pusher.is_none())))
+    }
+
+    /// Returns whether the store has room for a message and, if repair has requested it, the link too.
+    fn is_in_window(
+        &self,
+        fx: &Effects,
+        window: ReceiveWindow<'_>,
+        id: MessageId,
+        bytes: usize,
+    ) -> bool {
+        let is_due = if window.repair.wanted.contains_key(&id) {
+            let earlier = self.by_id.range(MessageId { sequence: 0, ..id }..id);
+            let requested =
+                earlier.filter(|(_, it)| it.request.is_some() && it.has_complete_source());
+            let chunks: usize = requested.map(|(_, it)| it.missing() as usize).sum();
+            chunks * CHUNK_BYTES < self.pace.window().max(WINDOW_MIN_BYTES)
+        } else {
+            let ledger = &window.store.ledger;
+            let wait = OFFER_WAIT + fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4;
+            let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
+            let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
+            hole.is_none_or(|hole| window.room_behind(hole.first_id(), id, bytes) > 0)
+        };
+        is_due && window.room(id, bytes) > 0
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was
@@ -407,7 +478,7 @@ impl Downloads {
     /// from this peer.
     pub(super) fn on_chunk(
         &mut self,
-        now: Monotonic,
+        fx: &Effects,
         from: NodeId,
         chunk: &Chunk<'_>,
     ) -> (usize, bool) {
@@ -418,7 +489,9 @@ impl Downloads {
         if stored > 0 {
             let supplier = self.peers.entry(from).or_default();
             supplier.supplied += stored as u64;
-            (supplier.supplied_at, download.progress_at) = (now, now);
+            (supplier.supplied_at, download.progress_at) = (fx.now, fx.now);
+            self.pace.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), stored);
+            self.may_start |= body.missing.len() as usize * CHUNK_BYTES < self.pace.window();
         }
         let request = download.request.as_mut().filter(|request| request.node == from);
         let Some(request) = request else { return (stored, false) };

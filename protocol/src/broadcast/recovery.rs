@@ -125,9 +125,10 @@ impl Recovery {
         let knows_any = !got.is_empty();
         acks::send(fx, store, from.node, got);
         flow.repeat(fx, from.node);
-        let requested = self.repair.request(fx, store, links, from.node);
-        if !knows_any && !requested {
-            // Everything is requested already. An empty answer shows that the link still works.
+        if let Some(source) = self.repair.sources.get_mut(&from.node).filter(|_| lacks_any) {
+            source.is_owed_answer |= !knows_any;
+        } else if !knows_any {
+            // Everything is being downloaded. An empty answer shows that the link still works.
             fx.send(from.node, &Frame::Got(Vec::new()));
         }
     }

@@ -12,7 +12,6 @@ mod eviction;
 mod kept;
 mod large;
 mod log;
-mod misses;
 mod protected;
 mod record;
 mod saved;
@@ -27,12 +26,12 @@ use eviction::Stamps;
 use kept::{Kept, Own};
 use large::Large;
 use log::Log;
-use misses::Misses;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
-use usage::Usage;
+pub(crate) use usage::Usage;
 use values::Values;
 use waits::EndedWaits;
+pub(crate) use waits::held_back_share;
 
 use super::ledger::{Date, Entry, Ledger};
 pub(crate) use super::ledger::{Lookup, Slot};
@@ -63,7 +62,6 @@ pub(crate) struct Store {
     values: Option<Box<Values>>,
     kept: Option<Box<Kept>>,
     own: Own,
-    pub(crate) misses: Option<Box<Misses>>,
     /// Allocated when the store is first full.
     stamps: Option<Box<Stamps>>,
     ended_waits: Option<Box<EndedWaits>>,

@@ -30,6 +30,12 @@ impl IdRange {
         Self { more: u64::MAX - id.sequence, ..Self::one(id) }
     }
 
+    /// The ids of `end`'s sender after the sequence number `after` and before `end`, if any.
+    pub(crate) fn between(after: u64, end: MessageId) -> Option<Self> {
+        let more = end.sequence.checked_sub(after)?.checked_sub(2)?;
+        Some(Self { origin: end.origin, first: after + 1, more })
+    }
+
     /// The first id of the range.
     pub(crate) fn first_id(&self) -> MessageId {
         MessageId { origin: self.origin, sequence: self.first }

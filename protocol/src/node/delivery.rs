@@ -140,7 +140,7 @@ impl Node {
     pub fn delivery_status(&self) -> DeliveryStatus {
         let store = &self.broadcast.store;
         let (gaps, gap_messages) =
-            store.misses.as_ref().map_or((0, 0), |misses| (misses.gaps, misses.messages));
+            self.broadcast.misses.as_ref().map_or((0, 0), |misses| (misses.gaps, misses.messages));
         let late_messages = store.ledger.gaps.as_ref().map_or(0, |gaps| gaps.late);
         let storage = self.broadcast.delivery.as_ref().and_then(|it| it.storage.clone());
         let (durable, storage_error) = (storage.is_some(), storage.and_then(Result::err));

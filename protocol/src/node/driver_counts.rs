@@ -2,11 +2,21 @@
 
 use crate::datagram::faults::FaultCounts;
 use crate::node::Node;
+use crate::subscription::Subscription;
 
 impl Node {
     /// Counts one wait for the send window, by one message or by a batch.
     pub fn count_held_up(&mut self) {
         self.fx.counters.limit_in_flight_held_up += 1;
+    }
+
+    /// Counts the messages that a subscription has lost in [`Node::delivery_status`]. Call it after
+    /// reading. Not a stable API.
+    #[doc(hidden)]
+    pub fn count_losses(&mut self, subscription: &mut Subscription) {
+        for ids in subscription.losses.take() {
+            self.broadcast.misses.get_or_insert_default().count(ids);
+        }
     }
 
     /// Counts failed socket sends and receives. The protocol treats these datagrams as lost.

@@ -183,7 +183,7 @@ with_statistics! {
     #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
     #[non_exhaustive]
     pub struct DeliveryStatus {
-        /// Runs of one sender's messages that this node missed, apart from history before its time.
+        /// Runs of one sender's messages that this node or a follower lost, apart from earlier history.
         pub gaps: u64 as Counter,
         /// Messages in those gaps.
         pub gap_messages: u64 as Counter,

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, NodeOptions, StrategyChoice, Topic, Wall};
+use gossip_protocol::{Limits, MessageId, NodeOptions, StrategyChoice, Topic, Wall};
 
 use super::invariants::Sent;
 use super::member::Member;
@@ -273,11 +273,16 @@ impl Simulation {
     }
 
     /// The allowance, if any, under which a member had no room to keep a message until its turn.
+    /// What it requested too early is neither covered, nor a reason to lose other messages.
     fn overflow(&self, member: &Member, id: MessageId) -> Option<Allowance> {
+        if self.is_requested_early(member, id) {
+            return None;
+        }
         let (observed, sent) = (&self.checker.observed, &self.checker.sent);
         let evicted_at = observed.evicted_at(member, id).unwrap_or(self.at);
         let stay = observed.stored_at(member, id)?..=evicted_at;
-        let held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
+        let mut held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
+        held_back.retain(|id| !self.is_requested_early(member, *id));
         let senders: BTreeSet<_> = held_back.iter().chain([&id]).map(|id| id.origin).collect();
         let of_sender = held_back.iter().filter(|other| other.origin == id.origin);
         // Whoever uses the most of a full share uses more than an equal part.
@@ -291,10 +296,23 @@ impl Simulation {
             let stored_at = observed.stored_at(member, **id).filter(|at| stay.contains(at));
             stored_at.is_some_and(|at| {
                 at == self.at || self.exceed_retention([*other].into_iter(), member, 2)
-            })
+            }) && !self.is_requested_early(member, **id)
         };
         let burst = sent.iter().filter(is_burst).map(|(_, sent)| sent);
         self.exceed_retention(burst, member, 16).then_some(Allowance::EvictedOnArrival)
+    }
+
+    /// protocol.md: "Behind the first message that it is fetching, it requests at most a sixteenth of
+    /// the retention".
+    fn is_requested_early(&self, member: &Member, id: MessageId) -> bool {
+        let limits = self.limits_of(member);
+        let ahead = self.checker.observed.fetched_ahead(member, id);
+        let bytes: usize = ahead.iter().map(|id| self.checker.sent[id].bytes).sum();
+        ahead.len() > limits.messages_max / 16 || bytes > limits.retained_bytes_max / 16
+    }
+
+    fn limits_of(&self, member: &Member) -> &Limits {
+        self.limit_overrides.get(&member.id.0).unwrap_or(&self.config.limits)
     }
 
     /// Whether a member may evict its own message although no other has stored it.
@@ -319,7 +337,7 @@ impl Simulation {
         member: &Member,
         divisor: usize,
     ) -> bool {
-        let limits = self.limit_overrides.get(&member.id.0).unwrap_or(&self.config.limits);
+        let limits = self.limits_of(member);
         let bytes: usize = messages.clone().map(|sent| sent.bytes + RECORD_OVERHEAD_BYTES).sum();
         messages.count() > limits.messages_max / divisor
             || bytes > limits.retained_bytes_max / divisor

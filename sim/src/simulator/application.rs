@@ -324,7 +324,8 @@ impl Simulation {
     pub(super) fn run_application(&mut self, index: usize) {
         // Taken out, so that the checks can look at the rest of the simulation.
         let Some(mut all) = self.applications.take() else { return };
-        if let Err(what) = self.try_application(&mut all, index) {
+        let result = self.try_application(&mut all, index);
+        if let Err(what) = result.and(self.check_alert(&mut all.of(index).subscriber, index)) {
             self.checker.violated(self.at, self.members[index].id, what);
         }
         self.applications = Some(all);
@@ -419,6 +420,7 @@ impl Simulation {
             subscriber.read(node, now, filter.as_ref(), *keeps_items, records, on_item)?;
             gaps.iter()
                 .try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
+            subscriber.gaps = gaps;
             if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
                 return Err("read an unnamed gap, although every sender can be named".into());
             }

@@ -57,6 +57,8 @@ struct Storage {
     next: u64,
     /// The messages that it has reported as gaps, in any start, and when it last did.
     given_up: BTreeMap<MessageId, u64>,
+    /// When it first requested each message since its latest start.
+    requested: BTreeMap<MessageId, u64>,
     /// The number of gaps since its latest start.
     gaps: u64,
     started_at: u64,
@@ -119,6 +121,30 @@ impl Observed {
         }
     }
 
+    pub(super) fn on_requests(&mut self, at: u64, member: NodeId, ids: &[MessageId]) {
+        for id in ids {
+            self.members.entry(member).or_default().requested.entry(*id).or_insert(at);
+        }
+    }
+
+    /// Returns what a member had fetched ahead of its turn once it had fetched `id`: the messages up
+    /// to that one, behind an earlier one that it had requested before and that was yet to come.
+    pub(super) fn fetched_ahead(&self, member: &Member, id: MessageId) -> Vec<MessageId> {
+        let requested = &self.members[&member.id].requested;
+        let Some((requested_at, stored_at)) = requested.get(&id).zip(self.stored_at(member, id))
+        else {
+            return Vec::new();
+        };
+        let mut earlier = requested.range(MessageId { sequence: 0, ..id }..=id);
+        earlier.find(|(hole, at)| {
+            *at <= requested_at
+                && self.stored_at(member, **hole) > Some(stored_at)
+                && self.given_up_at(member, **hole).is_none()
+        });
+        let ahead = earlier.map(|(id, _)| *id);
+        ahead.filter(|id| self.stored_at(member, *id).is_some_and(|at| at <= stored_at)).collect()
+    }
+
     pub(super) fn on_start(&mut self, at: u64, member: NodeId, limits: &Limits) {
         let storage = self.members.entry(member).or_default();
         let limit = limits.id_ranges_max.max(limits.messages_max);
@@ -127,6 +153,7 @@ impl Observed {
         storage.started_at = at;
         storage.gaps = 0;
         storage.links.clear();
+        storage.requested.clear();
         storage.restored.clear();
         storage.held.clear();
         storage.evicted.clear();
@@ -160,6 +187,10 @@ impl Observed {
         let messages = gaps.iter().flat_map(|gap| sent.range(gap.first..=gap.last));
         storage.given_up.extend(messages.map(|(id, _)| (*id, at)));
         gaps
+    }
+
+    pub(super) fn started_at(&self, member: &Member) -> u64 {
+        self.members.get(&member.id).map_or(0, |storage| storage.started_at)
     }
 
     pub(super) fn given_up_at(&self, member: &Member, id: MessageId) -> Option<u64> {

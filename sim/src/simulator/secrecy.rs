@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use gossip_protocol::inspect::{self, RumorSeen};
-use gossip_protocol::{Encryption, Node, NodeId, Outputs, TAG_BYTES};
+use gossip_protocol::{Encryption, MessageId, Node, NodeId, Outputs, TAG_BYTES};
 
 use super::virtual_network::node_at;
 
@@ -14,6 +14,7 @@ use super::virtual_network::node_at;
 pub(super) struct Contents {
     /// The copies of broadcast messages in it.
     pub(super) rumors: Vec<RumorSeen>,
+    pub(super) requests: Vec<MessageId>,
     /// Whether it contains a reply of any kind: see [`inspect::answers`].
     pub(super) answers: bool,
 }
@@ -70,7 +71,8 @@ impl Secrecy {
         }
         let mut rumors = Vec::new();
         inspect::rumors(&revealed.clear, |rumor| rumors.push(rumor));
-        let contents = Contents { rumors, answers: inspect::answers(&revealed.clear) };
+        let requests = inspect::requests(&revealed.clear);
+        let contents = Contents { rumors, requests, answers: inspect::answers(&revealed.clear) };
         self.contents.extend(bytes.last_chunk().map(|tag| (*tag, contents)));
         Ok(())
     }

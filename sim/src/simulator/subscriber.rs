@@ -38,6 +38,10 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
+    /// Whether the subscription began without a cursor, and with the first messages.
+    pub(super) is_from_beginning: bool,
+    /// The gaps that it has read in this step.
+    pub(super) gaps: Vec<Gap>,
     /// Since when it has read after every step.
     pub(super) reading_since: Option<u64>,
     /// When the subscriber last read an unnamed gap.
@@ -244,6 +248,7 @@ impl Subscriber {
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
+                self.is_from_beginning = self.positions.is_empty() && self.late.is_none();
                 let is_new = self.late.is_some_and(|late| !late.has_subscribed);
                 let start = if is_new { StartAt::Now } else { StartAt::Cursor(cursor) };
                 let mut subscription = node.subscribe(filter.cloned(), start);
@@ -292,6 +297,13 @@ impl Subscriber {
                 self.items.extend(batch.items);
             }
         }
+    }
+
+    /// Has the node count what the subscription has lost. Returns how many messages that adds.
+    pub(super) fn count_losses(&mut self, node: &mut Node) -> u64 {
+        let before = node.delivery_status().gap_messages;
+        self.subscription.iter_mut().for_each(|subscription| node.count_losses(subscription));
+        node.delivery_status().gap_messages - before
     }
 
     /// Advances a sender's position to `position`, after an item that began at the id `first`.

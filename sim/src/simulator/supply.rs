@@ -10,7 +10,9 @@ use std::time::Duration;
 use gossip_protocol::{FaultRule, Gap, MessageId, NodeId, PeerState};
 
 use super::allowances::{Allowance, working_loss_max};
+use super::invariants::Sent;
 use super::member::{Life, Member};
+use super::subscriber::Subscriber;
 use super::{Simulation, nanos};
 
 impl Simulation {
@@ -57,6 +59,37 @@ impl Simulation {
             {
                 return Err(format!("read a gap of {gap}, but has not given up {id}"));
             }
+        }
+        Ok(())
+    }
+
+    /// Checks that a node counts the new messages in its subscriber's gaps, and nothing for history.
+    pub(super) fn check_alert(
+        &mut self,
+        subscriber: &mut Subscriber,
+        index: usize,
+    ) -> Result<(), String> {
+        let gaps = std::mem::take(&mut subscriber.gaps);
+        let Some(node) = self.members[index].node.as_mut().filter(|_| !gaps.is_empty()) else {
+            return Ok(());
+        };
+        let added = subscriber.count_losses(node);
+        let counted = node.delivery_status().gap_messages;
+        let (member, observed) = (&self.members[index], &self.checker.observed);
+        let mut lost = gaps.iter().flat_map(|gap| self.checker.sent.range(gap.first..=gap.last));
+        // A clock that has jumped makes a message seem older.
+        let since = subscriber.reading_since.max(observed.restored_after_jump_at);
+        let new = lost.clone().filter(|(_, sent)| Some(sent.at) > since).count();
+        if counted < new as u64 {
+            return Err(format!("counts {counted} lost messages, but its subscriber lost {new}"));
+        }
+        let is_history = |(id, sent): (&MessageId, &Sent)| {
+            sent.at < observed.started_at(member)
+                && !observed.has_ever_stored(member, *id)
+                && self.refusal(member, *id).is_none()
+        };
+        if added > 0 && subscriber.is_from_beginning && lost.all(is_history) {
+            return Err(format!("counts {added} messages from before its start as lost"));
         }
         Ok(())
     }

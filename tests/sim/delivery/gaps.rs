@@ -65,10 +65,8 @@ fn gaps_match_evicted_messages() {
             "{disconnect:?}"
         );
         assert!(messages.iter().map(|message| message.id).eq(from_node_1[1_500..].iter().copied()));
-        // Without a disk, a restarted node takes them for history from before its time.
-        let (gaps, lost) = if disconnect == Action::Crash(4) { (0, 0) } else { (2, 2_000) };
         let status = simulation.node(4).unwrap().delivery_status();
-        assert_eq!((status.gaps, status.gap_messages, status.late_messages), (gaps, lost, 0));
+        assert_eq!((status.gaps, status.gap_messages, status.late_messages), (2, 2_000, 0));
     }
 }
 

@@ -97,6 +97,37 @@ fn only_a_miss_is_counted_and_only_once() {
     }
 }
 
+#[test]
+fn followers_count_what_their_node_cannot() {
+    let missed = |s: &Simulation, node| s.node(node).unwrap().delivery_status().gap_messages;
+    let mut simulation = full_cluster(false);
+    // Node 2 has no disk, and its follower resumes a cursor.
+    restart(&mut simulation, 2);
+    assert_eq!(missed(&simulation, 2), 0);
+    simulation.crash(2);
+    let mut slow = Application::default();
+    slow.stalled = simulation.elapsed()..simulation.elapsed() + secs(20);
+    simulation.set_application(3, slow);
+    feed(&mut simulation, RETENTION + 9);
+    restart(&mut simulation, 2);
+    assert_eq!([1, 2, 3].map(|node| missed(&simulation, node)), [0, 9, 9]);
+    restart(&mut simulation, 2);
+    assert_eq!(missed(&simulation, 2), 0);
+}
+
+#[test]
+fn offline_restart_does_not_wait_again_for_a_gap() {
+    let mut simulation = full_cluster(true);
+    (1..=3).for_each(|node| simulation.crash(node));
+    for _ in 0..2 {
+        simulation.take_items(3);
+        simulation.start(3);
+        simulation.run_for(secs(1)).unwrap();
+        assert_eq!(simulation.take_items(3).len(), 1 + RETENTION as usize);
+        simulation.crash(3);
+    }
+}
+
 /// At 256 messages per RTT, this would take over 12 s.
 #[test]
 #[ignore = "slow"]

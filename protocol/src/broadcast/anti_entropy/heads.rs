@@ -169,7 +169,6 @@ impl Heads {
             }
             is_lacking |= can_fetch;
         }
-        cx.request(from);
         // The page is requested again after each heartbeat, until its values have arrived.
         if !is_lacking && page.after == peer.settled {
             (peer.settled, peer.lacking) = (page.up_to, None);

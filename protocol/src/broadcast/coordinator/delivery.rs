@@ -45,6 +45,16 @@ impl Broadcast {
         timeout.saturating_add(self.strategy_delay(fx))
     }
 
+    /// Counts the misses among the gaps since the last call, and has those that were given up saved.
+    pub(crate) fn count_misses(&mut self, fx: &Effects) {
+        let Self { store, misses, .. } = self;
+        while let Some(ids) = store.ledger.gaps.as_mut().and_then(|gaps| gaps.unjudged.pop()) {
+            misses.get_or_insert_default().on_gap(store, fx.now(), fx.running_time(), ids);
+            // A refused message is not saved early: a restart with higher limits should fetch it.
+            store.revision += u64::from(!store.known().contains(ids.first_id()));
+        }
+    }
+
     pub(super) fn retention_age(&self) -> Option<Duration> {
         self.delivery.as_ref()?.options.retention_age
     }
@@ -80,9 +90,9 @@ impl Broadcast {
         // If all messages have expired, the last stamp still says when the node was there.
         let oldest = self.store.records_from(0).next().map(|(_, record)| record.received_at);
         if let Some(since) = oldest.or(evicted.map(|_| Wall(lowest_next_stamp))) {
-            self.store.misses.get_or_insert_default().disk_age = fx.wall.since(since);
+            self.misses.get_or_insert_default().disk_age = fx.wall.since(since);
         }
-        self.store.forget_ended_waits();
+        self.store.finish_restore();
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())
@@ -100,7 +110,7 @@ impl Broadcast {
         }
         // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored.0 = self.store.messages.end;
-        self.store.forget_ended_waits();
+        self.store.finish_restore();
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())

@@ -19,6 +19,8 @@ use smallvec::SmallVec;
 use super::Broadcast;
 use super::strategy_driver::{Cause, context};
 use crate::broadcast::copies::{Copies, LinkCopies};
+use crate::broadcast::receive_window::ReceiveWindow;
+use crate::broadcast::recovery::Recovery;
 use crate::broadcast::store::{self, Arrival, Lookup, Record, SentCopies, Slot, Store};
 use crate::broadcast::strategy::{CopyKind, Message, Output};
 use crate::datagram::annotation::{Annotation, Retain};
@@ -201,6 +203,11 @@ impl Broadcast {
                 }
                 1
             }
+            Lookup::Unknown if rumor.repaired && self.exceeds_window(fx, rumor) => {
+                self.recovery.repair.postpone(&fx.config.limits, from.node, rumor);
+                needs_ack = false;
+                1
+            }
             Lookup::Unknown => self.on_new(fx, (from, link), run, send_now),
         };
         fx.counters.rumors_received += count as u64;
@@ -225,10 +232,9 @@ impl Broadcast {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
         // If repair had requested the message, complete that request.
-        let (catching_up, requested_from) =
-            self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
+        let request = self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
         // Children count on their parent for all but the history from before its start.
-        let catching_up = catching_up
+        let catching_up = request == Some(true)
             && !(self.strategy.handlers.has_one_parent() && rumor.age() < fx.running_time());
         self.cancel_download(rumor.id);
         if self.store.accepts_again(rumor.id) {
@@ -243,7 +249,7 @@ impl Broadcast {
             // Only the first message went through `may_keep`. The next ones need just the checks
             // below, because they are small, and state the same age.
             let continues_run = |next: &&Rumor<'_>| {
-                requested_from.is_none()
+                request.is_none()
                     && !next.repaired
                     && !self.recovery.repair.wanted.contains_key(&next.id)
                     && !self.store.ledger.is_behind_horizon(next.id.origin, next.stamp())
@@ -260,22 +266,29 @@ impl Broadcast {
             self.record(fx, &run[..count], copies, &stats);
             self.deliver(fx, from.node, &run[..count], catching_up);
         }
-        // Request more only once the message is stored, or it might be requested again.
-        if let Some(requested_from) = requested_from {
-            self.recovery.repair.request(fx, &self.store, &self.links, requested_from);
-        }
         count
     }
 
     /// Requests a message whose copy came without the payload. That happens if this node is
     /// catching up, or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
-        let Self { store, links, recovery, .. } = self;
+        let Self { store, recovery, .. } = self;
         if !fx.config.spreading.repair {
             store.ledger.expect(fx.now, &[IdRange::one(id)]);
-        } else if recovery.repair.add_offers(fx, store, from, &[IdRange::one(id)]).lacks_any {
-            recovery.repair.request(fx, store, links, from);
+        } else {
+            recovery.repair.add_offers(fx, store, from, &[IdRange::one(id)]);
         }
+    }
+
+    /// Returns whether a reply is longer than its request presumed, and so lies beyond the window.
+    fn exceeds_window(&self, fx: &Effects, rumor: &Rumor<'_>) -> bool {
+        let Self { store, recovery: Recovery { repair, .. }, downloads, .. } = self;
+        let reserved = repair.wanted.get(&rumor.id).and_then(|wanted| wanted.reserved_bytes);
+        let limits = &fx.config.limits;
+        let window = ReceiveWindow { limits, store, repair, downloads: downloads.as_deref() };
+        reserved.is_some_and(|bytes| bytes < rumor.payload.len())
+            && !store.is_arriving(rumor.id)
+            && window.room(rumor.id, rumor.payload.len()) == 0
     }
 
     /// Returns whether a new message with a payload of `bytes` may be stored. If not, it is refused.

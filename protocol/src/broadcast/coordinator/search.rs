@@ -297,7 +297,6 @@ impl Broadcast {
                             || !cx.defer_offer(from, range)
                     });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
-                    self.recovery.repair.request(fx, &self.store, &self.links, from);
                 }
                 lacking.retain(|range| self.can_promise(range));
                 SearchStep::Coming(lacking)
@@ -312,8 +311,7 @@ impl Broadcast {
     /// Stops awaiting the predecessors of a message behind the horizon, which would be refused too.
     /// One that is on its way may be a new retained value, so the wait goes on then.
     pub(super) fn give_up_before(&mut self, id: MessageId) {
-        let Some(more) = id.sequence.checked_sub(2) else { return };
-        let earlier = IdRange { origin: id.origin, first: 1, more };
+        let Some(earlier) = IdRange::between(0, id) else { return };
         let offered = self.recovery.repair.first_offered(&self.store, earlier, |_| true);
         let arriving = self.store.arriving().and_then(|it| it.ids().common_with(earlier).next());
         if offered.or(arriving).is_none() {

@@ -125,7 +125,6 @@ impl Broadcast {
             Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
                 self.cancel_download(id);
                 self.recovery.repair.cancel(id);
-                self.recovery.repair.request(fx, &self.store, &self.links, from.node);
                 return;
             }
             // Ignore the announcement of a message that this node would not fetch.
@@ -138,6 +137,10 @@ impl Broadcast {
         let is_requested = repair.wanted.contains_key(&id) || !fx.config.spreading.repair;
         let is_accepted =
             downloads.on_manifest(fx, &self.links, from, (id, manifest), copy, is_requested);
+        if let Some(earlier) = IdRange::between(0, id).filter(|_| is_accepted && !is_requested) {
+            // The window depends on whether any peer can supply these.
+            self.store.ledger.expect(fx.now, &[earlier]);
+        }
         if self.recovery.acks.are_implicit
             && manifest.length as usize <= WHOLE_BYTES_MAX
             && downloads.used.messages <= STREAM_ABOVE
@@ -147,6 +150,7 @@ impl Broadcast {
             downloads.expect_push(fx, id);
         }
         if is_accepted && copy.is_some() {
+            repair.on_download(fx, id);
             self.release_orphans();
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
@@ -159,7 +163,6 @@ impl Broadcast {
         } else if copy.is_some() && !is_requested {
             // The message waits its turn as an offer, which costs no state of its own.
             repair.add_offer(&fx.config.limits, from.node, IdRange::one(id));
-            repair.request(fx, &self.store, &self.links, from.node);
         }
     }
 
@@ -241,7 +244,7 @@ impl Broadcast {
         }
         let downloads = self.downloads.as_mut();
         let (stored_bytes, wants_more) =
-            downloads.map_or((0, false), |all| all.on_chunk(fx.now, from.node, chunk));
+            downloads.map_or((0, false), |all| all.on_chunk(fx, from.node, chunk));
         fx.transport_counters().chunk_bytes_dropped += (chunk.bytes.len() - stored_bytes) as u64;
         // Cancel the fetch again, because the earlier cancellation may have been lost.
         if !wants_more && chunk.ack_now {
@@ -301,9 +304,9 @@ impl Broadcast {
         pushed: Option<(MessageId, NodeId)>,
     ) {
         let mut run: Option<FetchRun> = None;
-        while let Some((id, manifest, source)) =
-            self.downloads.as_mut().and_then(|all| all.start_next(fx, &self.links, pushed))
-        {
+        while let Some((id, manifest, source)) = self.downloads.as_mut().and_then(|all| {
+            all.start_next(fx, (&self.store, &self.links, &self.recovery.repair), pushed)
+        }) {
             if let Some(to) = source {
                 match &mut run {
                     Some(run) if run.is_continued_by(fx, to, id) => run.ids.more += 1,
@@ -319,9 +322,6 @@ impl Broadcast {
             }
         }
         run.inspect(|run| run.send(fx));
-        if let Some(downloads) = &self.downloads {
-            self.recovery.repair.are_downloads_crowded = downloads.is_crowded();
-        }
     }
 
     /// Lets the neighbours fetch a message's chunks as they arrive. That gains nothing for a medium

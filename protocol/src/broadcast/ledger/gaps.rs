@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::Ledger;
+use super::{Entry, Ledger};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
 use crate::report::delivery::Gap;
@@ -29,8 +29,10 @@ pub(crate) struct Gaps {
     /// The lowest sequence number of each such sender that was supplied since its timer started.
     pub(super) supplied: BTreeMap<Origin, u64>,
     pub(crate) reports: VecDeque<Gap>,
-    /// The gaps that the store has yet to count as misses or not.
+    /// The gaps that have yet to be counted as misses or not.
     pub(crate) unjudged: Vec<IdRange>,
+    /// During a restore, the ids that an earlier start had given up.
+    pub(crate) saved: Vec<IdRange>,
     /// For each wait that has ended, the first stored message that it held back.
     pub(super) unblocked: Vec<MessageId>,
     /// The totals of reported gaps, and of their messages that arrived later.
@@ -204,8 +206,39 @@ impl Ledger {
         }
     }
 
+    /// Returns the ids that were given up and are still missing.
+    pub(crate) fn given_up(&self) -> impl Iterator<Item = IdRange> {
+        let ranges = self.entries().filter_map(|(origin, entry)| {
+            Some(IdRange { origin, first: 1, more: entry.given_up.checked_sub(1)? })
+        });
+        ranges.flat_map(|range| self.known().missing_in(range))
+    }
+
+    /// Gives up the [saved](Gaps::saved) ids again, without a report. That stops at a message that is
+    /// not restored yet. If it never reached the disk, it can still be fetched.
+    pub(crate) fn restore_given_up(&mut self) {
+        let mut saved = std::mem::take(&mut self.gaps.get_or_insert_default().saved);
+        saved.sort_unstable_by_key(IdRange::first_id);
+        saved.retain(|ids| {
+            let is_next = ids.first - 1 <= self.entry(ids.origin).map_or(0, Entry::complete_up_to);
+            if is_next {
+                self.change(ids.origin, |entry| {
+                    entry.given_up = entry.given_up.max(ids.first + ids.more);
+                    entry.highest = entry.highest.max(entry.given_up);
+                });
+            }
+            !is_next
+        });
+        self.gaps.get_or_insert_default().saved = saved;
+    }
+
     /// Returns a sender's awaited ids from sequence number `first` to `last`.
-    fn awaited(&self, origin: Origin, first: u64, last: u64) -> impl Iterator<Item = IdRange> {
+    pub(crate) fn awaited(
+        &self,
+        origin: Origin,
+        first: u64,
+        last: u64,
+    ) -> impl Iterator<Item = IdRange> {
         let range = self.entry(origin).and_then(|entry| {
             let first = entry.given_up.checked_add(1)?.max(first);
             Some(IdRange { origin, first, more: last.min(entry.highest).checked_sub(first)? })

@@ -1,7 +1,8 @@
 //! Repair: requests the messages that this node is missing.
 //!
 //! Probes and anti-entropy reveal which peers hold a missing message. It is requested from one of
-//! them at a time ([`Frame::Want`]), and arrives as a rumor that is marked as repaired.
+//! them at a time ([`Frame::Want`]), and arrives as a rumor that is marked as repaired. Each
+//! flush requests the oldest that fit the [`ReceiveWindow`].
 //!
 //! A *source* is a peer that holds missing messages. Its *offers* are the ids that it holds and
 //! that have not been requested yet. In *catch-up mode*, a node that is far behind does not relay
@@ -14,12 +15,12 @@ use smallvec::SmallVec;
 use source::Source;
 
 use super::IDS_PER_FRAME_MAX;
-use crate::broadcast::downloads;
+use crate::broadcast::downloads::{self, Downloads};
 use crate::broadcast::links::Links;
+use crate::broadcast::receive_window::ReceiveWindow;
 use crate::broadcast::store::Store;
 use crate::config::Limits;
 use crate::datagram::frame::{Frame, Rumor};
-use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::{IdRange, IdSet};
@@ -29,6 +30,10 @@ use crate::time::timers::{Due, back_off};
 
 mod source;
 
+/// The requests that all sources share, however few replies arrive.
+const WINDOW_MIN: usize = 32;
+/// The most senders with a closed window that one source skips in a flush.
+const SKIPPED_MAX: usize = 64;
 /// The most retries for one message. After that, only a later summary causes a new request.
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// Backoff does not lengthen a request timeout beyond this.
@@ -63,8 +68,10 @@ pub(crate) struct Repair {
     pub(crate) repaired_by_non_neighbour: bool,
     /// The requests and offers that were dropped since the last flush.
     pub(in crate::broadcast) abandoned: Vec<IdRange>,
-    /// Whether the sources have to share the downloads that are reserved for repair.
-    pub(in crate::broadcast) are_downloads_crowded: bool,
+    /// Whether there are new offers, or the window may have opened.
+    pub(in crate::broadcast) may_request: bool,
+    /// The largest payload of the recent replies that came whole; 0 before the first.
+    reply_bytes: u32,
     /// Whether the node is in catch-up mode, which lasts until nothing is missing.
     catching_up: bool,
 }
@@ -94,8 +101,22 @@ pub(crate) struct Wanted {
     attempts: u8,
     /// Whether the peer has answered a later request, which shows that this one was lost.
     is_overtaken: bool,
+    /// The payload for which the window had room; `None` once the reply has begun a download.
+    pub(in crate::broadcast) reserved_bytes: Option<usize>,
     /// Other peers that have the message.
     other_sources: SmallVec<[NodeId; 2]>,
+}
+
+impl Wanted {
+    /// Frees the request's place at its source. That may have been removed and added again since.
+    fn release(&mut self, sources: &mut BTreeMap<NodeId, Source>) {
+        if let Some(peer) = sources.get_mut(&self.asked) {
+            peer.asked = peer.asked.saturating_sub(1);
+            peer.downloading =
+                peer.downloading.saturating_sub(self.reserved_bytes.is_none().into());
+        }
+        self.reserved_bytes.get_or_insert(0);
+    }
 }
 
 impl Repair {
@@ -127,6 +148,24 @@ impl Repair {
         let offered =
             sources.filter_map(|(_, source)| source.offers.ids().common_with(range).next());
         offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
+    }
+
+    /// Counts the ids in a valid `range` that are on offer or await their reply, up to `limit`.
+    pub(in crate::broadcast) fn count_expected(&self, range: IdRange, limit: u64) -> u64 {
+        let offered = self.sources.values().map(|peer| {
+            let offers = peer.offers.ids().common_with(range).take(limit as usize);
+            offers.map(|ids| ids.more + 1).sum::<u64>()
+        });
+        let offered = offered.max().unwrap_or(0).min(limit);
+        let wanted = self.wanted.range(range.first_id()..);
+        let wanted = wanted.take_while(|(id, _)| Some(**id) <= range.last_id());
+        let unanswered = wanted.filter(|(_, wanted)| wanted.reserved_bytes.is_some());
+        offered + unanswered.take((limit - offered) as usize).count() as u64
+    }
+
+    /// Returns the payload that a reply is presumed to have.
+    pub(in crate::broadcast) fn reply_bytes(&self, limits: &Limits) -> usize {
+        if self.reply_bytes == 0 { limits.short_text_bytes_max } else { self.reply_bytes as usize }
     }
 
     /// Returns the ids that are on offer or requested.
@@ -194,44 +233,105 @@ impl Repair {
         let offers = &mut self.sources.entry(from).or_default().offers;
         let has_room = offers.ranges() < limits.ledger_max();
         offers.extend(has_room.then_some(ids));
+        self.may_request = true;
         has_room
     }
 
-    /// Requests as many offered messages from a peer as the limit allows. The peer paces its
-    /// replies. Returns whether a request was sent.
-    pub(in crate::broadcast) fn request(
+    /// Requests what the window allows from each source, and answers their probes.
+    pub(in crate::broadcast) fn flush(
         &mut self,
         fx: &mut Effects,
         store: &Store,
         links: &Links,
+        downloads: Option<&Downloads>,
+    ) {
+        let is_busy = |peer: &Source| peer.asked > 0 || !peer.offers.is_empty();
+        let busy = self.sources.iter().filter(|(_, peer)| is_busy(peer));
+        let busy = Vec::from_iter(busy.map(|(node, _)| *node));
+        for &node in &busy {
+            let count = self.room_at(&fx.config.limits, downloads, node, busy.len());
+            let ids = self.take_requests(fx, (store, links, downloads), node, count);
+            let peer = self.sources.entry(node).or_default();
+            if std::mem::take(&mut peer.is_owed_answer) && ids.is_empty() {
+                // An empty answer shows that the link still works.
+                fx.send(node, &Frame::Got(Vec::new()));
+            }
+            // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
+            // fetches are not relayed either.
+            self.catching_up |= !ids.is_empty()
+                && peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(self.wanted.len()));
+            send_request(fx, node, ids);
+        }
+        // Everything on offer may already have arrived by other paths.
+        self.catching_up &= !self.wanted.is_empty();
+    }
+
+    /// Returns how many more requests a peer may get, as one of `sources` that share the link.
+    fn room_at(
+        &self,
+        limits: &Limits,
+        downloads: Option<&Downloads>,
+        node: NodeId,
+        sources: usize,
+    ) -> usize {
+        let peer = &self.sources[&node];
+        let mut limit = limits.request_max();
+        if peer.downloading > 0 && downloads.is_some_and(Downloads::is_crowded) {
+            limit = limit.min(downloads::RESERVED.div_ceil(sources));
+        }
+        let window = peer.replies.window().max(WINDOW_MIN.div_ceil(sources)).min(limit);
+        let room = (window + peer.downloading).min(limit).saturating_sub(peer.asked);
+        // Also bound the total, because requests can outlive the sources that they were sent to.
+        let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
+        // Request in batches, instead of once for each reply.
+        if room * 4 < window { 0 } else { room.min(total_max.saturating_sub(self.wanted.len())) }
+    }
+
+    /// Turns up to `count` of a peer's offers into requests.
+    fn take_requests(
+        &mut self,
+        fx: &Effects,
+        (store, links, downloads): (&Store, &Links, Option<&Downloads>),
         from: NodeId,
-    ) -> bool {
+        count: usize,
+    ) -> Vec<MessageId> {
         let limits = &fx.config.limits;
-        let mut wanted_max = limits.request_max();
-        if self.are_downloads_crowded {
-            let others =
-                self.sources.iter().filter(|(node, peer)| **node != from && peer.asked > 0);
-            wanted_max = wanted_max.min(downloads::RESERVED.div_ceil(others.count() + 1));
-        }
-        let Some(peer) = self.sources.get_mut(&from) else { return false };
-        let wanted_max = peer.window(wanted_max);
-        // Request in batches, instead of once for each reply: wait until a quarter of the limit is
-        // free.
-        if peer.offers.is_empty() || peer.asked > wanted_max * 3 / 4 {
-            return false;
-        }
         let wait = request_timeout(fx, links, from);
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let presumed_rtt = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(presumed_rtt);
         let (now, retry_at) = (fx.now, fx.now + wait);
         let mut requests = Vec::new();
-        // Also bound the total, because requests can outlive the sources that they were sent to.
-        let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
-        while peer.asked < wanted_max && self.wanted.len() < total_max {
-            let Some(id) = peer.pop_offer() else { break };
+        let bytes = self.reply_bytes(limits);
+        // The room in each sender's window, and the id from which it counts.
+        let mut rooms = BTreeMap::new();
+        let mut skipped = 0;
+        while requests.len() < count
+            && skipped <= rooms.len().min(SKIPPED_MAX)
+            && let Some(id) = self.sources[&from].next_offer()
+        {
             // The message may have arrived by the flood since it was offered.
-            if store.knows(id) || store.is_arriving(id) {
+            let is_needless = store.knows(id) || store.is_arriving(id);
+            let mut fits = true;
+            if !is_needless && !self.wanted.contains_key(&id) {
+                let window = ReceiveWindow { limits, store, repair: self, downloads };
+                let (first, room) = rooms.entry(id.origin).or_insert((0, 0));
+                // Ids that nobody offers take no room, so look again at the end of it.
+                if *first < id.sequence && id.sequence - *first >= *room {
+                    *first = id.sequence;
+                    *room = window.room(id, bytes);
+                }
+                fits = *room > 0;
+            }
+            let peer = self.sources.entry(from).or_default();
+            if !fits {
+                peer.end_turn(id.origin);
+                skipped += 1;
+                continue;
+            }
+            skipped = 0;
+            peer.take_offer(id);
+            if is_needless {
                 continue;
             }
             if let Some(wanted) = self.wanted.get_mut(&id) {
@@ -240,7 +340,7 @@ impl Repair {
                 // crossed, or the peer is still working through its queue. Both are ruled out after
                 // a silence of one RTT, plus an eighth as a margin.
                 let silence = now.since(wanted.last_requested.max(peer.replied_at));
-                if wanted.asked == from && silence > rtt * 9 / 8 {
+                if wanted.asked == from && silence > rtt * peer.timeout_factor() * 9 / 8 {
                     (wanted.last_requested, wanted.retry_at) = (now, retry_at);
                     requests.push(id);
                 } else if wanted.asked != from && !wanted.other_sources.contains(&from) {
@@ -257,28 +357,34 @@ impl Repair {
                 retry_at,
                 attempts: 0,
                 is_overtaken: false,
+                reserved_bytes: Some(bytes),
                 other_sources,
             };
             self.wanted.insert(id, wanted);
             peer.asked += 1;
             requests.push(id);
         }
-        // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
-        // fetches are not relayed either.
-        let missing = self.wanted.len();
-        self.catching_up |= peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(missing));
-        // Everything on offer may already have arrived by other paths.
-        self.catching_up &= missing > 0;
-        self.timer.at(retry_at);
-        let has_requests = !requests.is_empty();
-        send_request(fx, from, requests);
-        has_requests
+        if !requests.is_empty() {
+            self.timer.at(retry_at);
+        }
+        requests
+    }
+
+    /// Notes that a download has begun, which answers any request for its message.
+    pub(in crate::broadcast) fn on_download(&mut self, fx: &Effects, id: MessageId) {
+        if let Some(wanted) = self.wanted.get_mut(&id)
+            && wanted.reserved_bytes.take().is_some()
+            && let Some(peer) = self.sources.get_mut(&wanted.asked)
+        {
+            peer.downloading += 1;
+            peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(wanted.asked).smoothed(), 1);
+            self.may_request = true;
+        }
     }
 
     /// Completes the request for a message that has arrived, if there was one.
     ///
-    /// Returns whether the message is part of a catch-up, and the peer that it was requested from.
-    /// Call [`Self::request`] for that peer once the message is stored.
+    /// Returns whether the message is part of a catch-up, or `None` if it was not requested.
     pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
@@ -286,8 +392,10 @@ impl Repair {
         links: &Links,
         Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
-    ) -> (bool, Option<NodeId>) {
-        let Some(wanted) = self.wanted.remove(&rumor.id) else { return (false, None) };
+    ) -> Option<bool> {
+        // Any message may be the head of a window.
+        self.may_request = true;
+        let mut wanted = self.wanted.remove(&rumor.id)?;
         fx.counters.repairs_received += u64::from(rumor.repaired);
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
@@ -296,15 +404,15 @@ impl Repair {
         // it does not count as missing.
         let was_missing = !store.ledger.is_behind_horizon(rumor.id.origin, rumor.stamp());
         self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
-        if let Some(peer) = self.sources.get_mut(&wanted.asked) {
-            // Saturate, because the source may have been removed and added again with a count of 0.
-            peer.asked = peer.asked.saturating_sub(1);
-        }
         // A large message is fetched separately, so its arrival says nothing about other requests.
-        let is_short_answer = is_answer && rumor.payload.len() <= CHUNK_BYTES;
+        let is_short_answer =
+            is_answer && wanted.reserved_bytes.is_some() && !store.is_arriving(rumor.id);
+        wanted.release(&mut self.sources);
         if let Some(peer) = self.sources.get_mut(&wanted.asked).filter(|_| is_short_answer) {
             let rtt = fx.sessions.likely_rtt(from).smoothed().unwrap_or_default();
-            peer.on_reply(fx.now, rtt);
+            peer.replies.on_arrival(fx.now, Some(rtt), 1);
+            peer.replied_at = fx.now;
+            self.reply_bytes = (self.reply_bytes * 255 / 256).max(rumor.payload.len() as u32);
             let was_requested_once = wanted.first_requested == wanted.last_requested;
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
             // after a short reordering window.
@@ -323,21 +431,27 @@ impl Repair {
                 }
             }
         }
-        // The last message of a catch-up is still part of it.
-        let catching_up = self.catching_up;
-        let offers_more =
-            self.sources.get(&wanted.asked).is_some_and(|peer| !peer.offers.is_empty());
-        self.catching_up &= offers_more || !self.wanted.is_empty();
-        (catching_up, Some(wanted.asked))
+        Some(self.catching_up)
     }
 
     /// Drops the request for a message that this node refuses.
     pub(in crate::broadcast) fn cancel(&mut self, id: MessageId) {
-        let asked = self.wanted.remove(&id).and_then(|wanted| self.sources.get_mut(&wanted.asked));
-        if let Some(peer) = asked {
-            peer.asked = peer.asked.saturating_sub(1);
+        if let Some(mut wanted) = self.wanted.remove(&id) {
+            wanted.release(&mut self.sources);
         }
-        self.catching_up &= !self.wanted.is_empty();
+        self.may_request = true;
+    }
+
+    /// Turns a reply for which the window has no room back into an offer.
+    pub(in crate::broadcast) fn postpone(
+        &mut self,
+        limits: &Limits,
+        from: NodeId,
+        reply: &Rumor<'_>,
+    ) {
+        self.reply_bytes = self.reply_bytes.max(reply.payload.len() as u32);
+        self.cancel(reply.id);
+        self.add_offer(limits, from, IdRange::one(reply.id));
     }
 
     pub(in crate::broadcast) fn is_catching_up(&self) -> bool {
@@ -348,7 +462,9 @@ impl Repair {
     pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
+        let mut sender = None;
         for (id, wanted) in &mut self.wanted {
+            let is_senders_first = sender.replace(id.origin) != Some(id.origin);
             if wanted.retry_at <= fx.now && store.is_arriving(*id) {
                 // The message is being downloaded in chunks, so only check on it later.
                 wanted.retry_at = fx.now + WANT_WAIT_MAX;
@@ -356,9 +472,17 @@ impl Repair {
                 && !wanted.is_overtaken
                 && let Some(peer) = self.sources.get(&wanted.asked)
             {
-                // A peer that keeps replying is working through its queue.
+                // A peer that keeps replying is working through its queue. But a message that holds back
+                // stored ones is worth a duplicate.
                 let wait = request_timeout(fx, links, wanted.asked);
-                wanted.retry_at = wanted.retry_at.max(peer.replied_at + wait);
+                let mut later = store.held().common_with(IdRange::starting_at(*id));
+                let due = if is_senders_first && later.next().is_some() {
+                    wanted.last_requested + wait * peer.timeout_factor().min(2)
+                } else {
+                    wanted.last_requested.max(peer.replied_at) + wait * peer.timeout_factor()
+                };
+                // By then, this may be the one.
+                wanted.retry_at = due.min(fx.now + wait);
             }
             if wanted.retry_at <= fx.now {
                 // Drop a source that is not a neighbour and has stopped answering.
@@ -397,8 +521,6 @@ impl Repair {
                 (fx.now.since(wanted.first_requested) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
             self.timer.at(wanted.retry_at.max(fx.now + granularity));
         }
-        // Abandoned requests must not keep the node in catch-up mode.
-        self.catching_up &= self.wanted.len() > given_up.len();
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
             self.abandoned.push(IdRange::one(id));
@@ -412,11 +534,7 @@ impl Repair {
         for (node, ids) in requests {
             send_request(fx, node, ids);
         }
-        // Only a reply asks a source for more, and none comes once its requests have ended here.
-        let idle = self.sources.iter().filter(|(_, it)| it.asked == 0 && !it.offers.is_empty());
-        for node in Vec::from_iter(idle.map(|(node, _)| *node)) {
-            self.request(fx, store, links, node);
-        }
+        self.may_request = true;
     }
 
     /// Expires the requests to a removed source, so that the next tick sends them elsewhere.
@@ -438,22 +556,23 @@ impl Repair {
         from: NodeId,
         ranges: &[IdRange],
     ) {
-        let Some(peer) = self.sources.get_mut(&from) else { return };
-        let asked_before = peer.asked;
+        let mut refused = 0;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
             for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
                 if wanted.asked == from {
+                    wanted.release(&mut self.sources);
                     (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
-                    peer.asked = peer.asked.saturating_sub(1);
+                    refused += 1;
                 }
             }
         }
-        if peer.asked < asked_before {
+        if let Some(peer) = self.sources.get_mut(&from).filter(|_| refused > 0) {
+            // Otherwise a peer that evicts under a stream could stay ahead of the requests.
+            peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), refused);
             self.retry(fx, store, links);
-            self.request(fx, store, links, from);
         }
     }
 }
@@ -465,15 +584,11 @@ fn next_source(
     sources: &mut BTreeMap<NodeId, Source>,
     asked_max: usize,
 ) -> Option<usize> {
-    // Release the unanswered request's share of the source's limit.
-    if let Some(peer) = sources.get_mut(&wanted.asked) {
-        peer.asked = peer.asked.saturating_sub(1);
-    }
+    wanted.release(sources);
     wanted.other_sources.push(wanted.asked);
     // Drop the sources that have been removed.
     wanted.other_sources.retain(|node| sources.contains_key(node));
-    let has_room =
-        |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < peer.window(asked_max));
+    let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
     wanted.other_sources.iter().position(has_room)
 }
 

@@ -50,8 +50,8 @@ type Incarnations = (Incarnation, Incarnation);
 /// What follows [`Senders`] and a [stamp](no_floor) since release 0.1.3: the horizon's
 /// ranges of incarnations, and the unknown topics.
 type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
-/// What follows [`Details`] since release 0.1.5: the gaps that have been [judged](super::misses).
-type Judged = Vec<IdRange>;
+/// What follows [`Details`] since release 0.1.5: the ids that were given up.
+type GivenUp = Vec<IdRange>;
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
 /// send time, and age in milliseconds.
 type SavedSender = (u64, u64, Wall, u64);
@@ -74,7 +74,7 @@ impl Store {
     }
 
     /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`],
-    /// [`Details`] and [`Judged`]. `stamp_floor` is the lowest stamp for the next message.
+    /// [`Details`] and [`GivenUp`]. `stamp_floor` is the lowest stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -89,9 +89,8 @@ impl Store {
         let evicted: Evicted = (stamp_floor, checksum, ranges);
         let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
-        let judged: Judged =
-            self.misses.iter().flat_map(|misses| &misses.judged).copied().collect();
-        codec::encode(&(evicted, senders, no_floor(), details, judged))
+        let given_up: GivenUp = self.ledger.given_up().collect();
+        codec::encode(&(evicted, senders, no_floor(), details, given_up))
     }
 
     /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
@@ -106,20 +105,19 @@ impl Store {
             return Err(RestoreError::NotEmpty);
         }
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
-        let ((stamp_floor, checksum, ranges), (horizon, senders), (incarnations, unknown), judged) =
-            decoded.ok_or(RestoreError::Evicted)?;
+        let (
+            (stamp_floor, checksum, ranges),
+            (horizon, senders),
+            (incarnations, unknown),
+            given_up,
+        ) = decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
             return Err(RestoreError::Evicted);
         }
         let (horizon_stamp, _, unstamped) = horizon;
         incarnations.into_iter().for_each(|it| self.ledger.horizon_mut().cover(it, horizon_stamp));
-        let misses = self.misses.get_or_insert_default();
-        let holes = ranges.iter().filter_map(|range| {
-            Some(IdRange { first: 1, more: range.first.checked_sub(2)?, ..*range })
-        });
-        misses.settled.extend(holes.chain(judged.iter().copied()));
-        misses.judged = judged.into();
+        self.ledger.gaps.get_or_insert_default().saved = given_up;
         // The order of the ledger's entries is not saved, and that of their stamps is close to it.
         let mut senders: Vec<_> = senders.into_iter().zip(ranges).collect();
         senders.sort_by_key(|((stamp, ..), range)| (*stamp, range.origin.incarnation));
@@ -215,7 +213,7 @@ fn no_floor() -> Stamp {
 
 /// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
 /// first parts.
-fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, Judged)> {
+fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenUp)> {
     fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -230,12 +228,12 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, Judged
     let (horizon @ (_, span, _), senders): Senders = next(&mut bytes, Some(unstamped))?;
     next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
-    let judged: Judged = next(&mut bytes, Some(Vec::new()))?;
+    let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
     let is_valid = senders.len() == ranges.len()
-        && ranges.iter().chain(&judged).all(|range| range.last().is_some())
+        && ranges.iter().chain(&given_up).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), judged))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up))
 }
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.

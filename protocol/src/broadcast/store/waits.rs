@@ -9,7 +9,7 @@ use crate::config::Limits;
 use crate::ids::MessageId;
 
 /// That sixteenth, which is also the share of the retention for held-back messages.
-pub(super) fn held_back_share(limits: &Limits) -> Usage {
+pub(crate) fn held_back_share(limits: &Limits) -> Usage {
     Usage::fraction(limits, 16)
 }
 
@@ -60,7 +60,8 @@ impl Store {
     }
 
     /// Call this after a restore, in which messages only seem to wait for those not yet loaded.
-    pub(crate) fn forget_ended_waits(&mut self) {
+    pub(crate) fn finish_restore(&mut self) {
+        self.ledger.restore_given_up();
         self.ledger.take_unblocked();
         self.unprotect_all();
     }

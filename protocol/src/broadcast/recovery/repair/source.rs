@@ -1,16 +1,14 @@
 //! A peer as a source of missing messages.
 
-use std::time::Duration;
-
+use crate::broadcast::receive_window::Pace;
 use crate::ids::set::IdSet;
 use crate::ids::{MessageId, Origin};
 use crate::time::Monotonic;
 
 /// The most messages of one sender that are requested before the next sender has its turn.
 const TURN_MESSAGES: u8 = 32;
-
-/// How many messages are requested from a peer before its pace is known.
-const WINDOW_MIN: usize = 256;
+/// The smallest congestion window takes this many replies at once.
+const QUEUED_ABOVE: usize = 2;
 
 /// The repair state for one peer, which need not be a neighbour.
 #[derive(Debug, Default)]
@@ -19,46 +17,44 @@ pub(crate) struct Source {
     pub(crate) offers: IdSet,
     /// The number of outstanding requests.
     pub(crate) asked: usize,
+    /// How many of them have become downloads, which have a pace of their own.
+    pub(super) downloading: usize,
+    /// Whether a probe of the peer has yet to be answered.
+    pub(in crate::broadcast) is_owed_answer: bool,
     /// The send time of the newest request that the peer has answered.
     pub(crate) answered: Monotonic,
     /// When its latest reply arrived.
     pub(crate) replied_at: Monotonic,
     /// The sender whose turn it is, and how many of its messages were taken.
     turn: Option<(Origin, u8)>,
-    /// When the current round trip began, and the replies in it and in the one before.
-    round_began: Monotonic,
-    replies: usize,
-    replies_before: usize,
+    pub(super) replies: Pace,
 }
 
 impl Source {
-    /// Returns how many requests may be outstanding: twice the replies of a round trip. The peer then
-    /// always has some queued, so its congestion window sets the pace, and a slow peer holds few.
-    pub(super) fn window(&self, limit: usize) -> usize {
-        (2 * self.replies.max(self.replies_before)).max(WINDOW_MIN).min(limit)
+    /// A peer with a queue of replies pauses while its congestion window is full. A retry would then
+    /// bring duplicates, and its later replies reveal any loss, so it gets several timeouts.
+    pub(super) fn timeout_factor(&self) -> u32 {
+        if self.asked > QUEUED_ABOVE { 3 } else { 1 }
     }
 
-    pub(super) fn on_reply(&mut self, now: Monotonic, rtt: Duration) {
-        if now.since(self.round_began) > rtt {
-            self.round_began = now;
-            self.replies_before = std::mem::take(&mut self.replies);
-        }
-        self.replies += 1;
-        self.replied_at = now;
-    }
-
-    /// Takes the oldest offer of a sender. They take turns, so that none waits for another's stream.
-    pub(super) fn pop_offer(&mut self) -> Option<MessageId> {
+    /// Returns the oldest offer of a sender. They take turns, so that none waits for another's stream.
+    pub(super) fn next_offer(&self) -> Option<MessageId> {
         let offers = self.offers.ids();
         let next = self.turn.and_then(|(origin, taken)| {
             let sequence = if taken < TURN_MESSAGES { 0 } else { u64::MAX };
             offers.between(MessageId { origin, sequence }, None).next()
         });
-        let id = next.or_else(|| offers.iter().next())?.first_id();
+        next.or_else(|| offers.iter().next()).map(|ids| ids.first_id())
+    }
+
+    pub(super) fn take_offer(&mut self, id: MessageId) {
         let turn = self.turn.filter(|(origin, _)| *origin == id.origin);
         self.turn = Some((id.origin, turn.map_or(0, |(_, taken)| taken % TURN_MESSAGES) + 1));
         self.offers.remove(id);
-        Some(id)
+    }
+
+    pub(super) fn end_turn(&mut self, origin: Origin) {
+        self.turn = Some((origin, TURN_MESSAGES));
     }
 
     /// Returns whether at least `messages` are on offer. Examines no more than that many ranges.

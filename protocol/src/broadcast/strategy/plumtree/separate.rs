@@ -254,7 +254,9 @@ impl Tree {
             self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
         }
         let kind = if self.parent == Some(link) { SignalKind::GRAFT } else { SignalKind::REQUEST };
-        missing
+        // If the parent keeps sending, this node's own link may be full, and only repair has a window.
+        let count = if cx.repairs && silence < patience { 0 } else { missing.len() };
+        missing[..count]
             .iter()
             .for_each(|&id| cx.signal(link, kind, About { id, value: GRAFT_AND_REQUEST }));
         wait.requests += usize::from(!missing.is_empty());

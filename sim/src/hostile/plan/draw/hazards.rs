@@ -77,6 +77,7 @@ pub const BUSY: &[Hazard] = &[
     Hazard { name: "late-consumer", one_in: 4, draw: busy::delay_consumers },
     Hazard { name: "stale-disk", one_in: 8, draw: busy::return_with_stale_disk },
     Hazard { name: "varying-delay", one_in: 2, draw: hosts::vary_delay },
+    Hazard { name: "offline-backlog", one_in: 5, draw: busy::return_with_backlog },
 ];
 
 impl Hazard {

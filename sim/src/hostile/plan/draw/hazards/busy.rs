@@ -11,7 +11,7 @@ use rand::seq::SliceRandom;
 
 use super::{hosts, minimum_of};
 use crate::hostile::plan::draw::PlanBuilder;
-use crate::simulator::{Action, Hosts, Shaper};
+use crate::simulator::{Action, Host, Hosts, Shaper};
 
 /// Payload sizes that fit one datagram, straddle its limit, exceed it, or are mixed.
 const SIZES: [Range<usize>; 4] = [10..200, 1_000..1_400, 1_900..2_100, 10..3_000];
@@ -144,6 +144,26 @@ pub(super) fn return_with_stale_disk(builder: &mut PlanBuilder) {
     builder.schedule(third, Action::Feed { node: filler, texts });
     builder.schedule(third * 2, Action::Start(fresh));
     builder.schedule(Duration::MAX, Action::Start(stale));
+}
+
+/// A host accepts messages of mixed sizes while it is cut off, and the others then send a whole
+/// retention. It returns behind one narrow link, which all its neighbours share.
+pub(super) fn return_with_backlog(builder: &mut PlanBuilder) {
+    let [filler, node, ..] = running(builder)[..] else { return };
+    if builder.nodes > LOADED_NODES_MAX {
+        return;
+    }
+    let texts = fill(builder, filler);
+    let link = Shaper::access_link([1_000_000, 5_000_000, 50_000_000][builder.below(3)]);
+    builder.hosts.get_or_insert_default().exceptions.insert(node, Host::behind(link));
+    let quarter = builder.faulty_for / 4;
+    builder.schedule(quarter, Action::Partition(vec![(node, node)]));
+    for _ in 0..builder.rng.random_range(10..40) {
+        let text = "x".repeat([10, 1_000, 8_000, 30_000, 60_000][builder.below(5)]);
+        builder.schedule(quarter * 2, Action::Send { node, text, relays: 1 });
+    }
+    builder.schedule(quarter * 3, Action::Feed { node: filler, texts });
+    builder.schedule(Duration::MAX, Action::Heal);
 }
 
 /// Moves a plan that is on loopback to hosts with narrow uplinks, and sometimes long RTTs.

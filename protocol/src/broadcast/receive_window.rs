@@ -1,0 +1,112 @@
+//! The receive window: how much a node requests at a time.
+//!
+//! It has two bounds, like TCP's. The *store* keeps only a sixteenth of its retention for messages
+//! that wait behind a missing one, so no more is requested beyond a sender's *head*: the first message
+//! that is being fetched. The *link* gets twice what it has delivered in a round trip; see [`Pace`].
+//!
+//! Say that 8.3 to 8.9 are on offer, with 1.5 MiB each, and the sixteenth is 4 MiB. The node fetches
+//! 8.3, the head, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The head is always allowed,
+//! however large. Nobody offers 8.1 and 8.2, so they close no window.
+
+use std::time::Duration;
+
+use super::downloads::Downloads;
+use super::recovery::repair::Repair;
+use super::store::{Store, Usage, held_back_share};
+use crate::config::Limits;
+use crate::ids::MessageId;
+use crate::ids::set::IdRange;
+use crate::time::Monotonic;
+
+/// The senders that are being fetched get equal parts of the sixteenth, but no more parts than this.
+const SENDERS_MAX: usize = 64;
+/// A busy host answers in bursts, so a shorter round trip would show too little of its rate.
+const ROUND_MIN: Duration = Duration::from_millis(5);
+
+/// The store's bound. It has no state of its own.
+#[derive(Clone, Copy)]
+pub(super) struct ReceiveWindow<'a> {
+    pub(super) limits: &'a Limits,
+    pub(super) store: &'a Store,
+    pub(super) repair: &'a Repair,
+    pub(super) downloads: Option<&'a Downloads>,
+}
+
+impl ReceiveWindow<'_> {
+    /// Returns how many messages of `bytes` each may be requested, from `id` on.
+    pub(super) fn room(&self, id: MessageId, bytes: usize) -> u64 {
+        match self.head_before(id) {
+            Some(head) => self.room_behind(head, id, bytes),
+            None => 1 + self.part().holds(bytes),
+        }
+    }
+
+    /// Like [`ReceiveWindow::room`], for an earlier message of the same sender as the `head`.
+    pub(super) fn room_behind(&self, head: MessageId, id: MessageId, bytes: usize) -> u64 {
+        let part = self.part();
+        let Some(between) = IdRange::between(head.sequence, id) else { return part.holds(bytes) };
+        let stored = self.store.held().known_in(between).filter_map(|id| self.store.get(id));
+        let downloads = self.downloads.into_iter().flat_map(|all| all.lengths(between));
+        let known = stored.map(Usage::of).chain(downloads.map(|bytes| Usage::estimate(1, bytes)));
+        let mut used = Usage::default();
+        for usage in known {
+            used = used + usage;
+            if used.exceeds(part) {
+                return 0;
+            }
+        }
+        let others = (between.more + 1).saturating_sub(used.messages);
+        let expected = self.repair.count_expected(between, others.min(part.messages));
+        (part - used - Usage::estimate(expected, self.repair.reply_bytes(self.limits))).holds(bytes)
+    }
+
+    /// Returns the head of `id`'s sender, if it precedes `id`. No subscription waits for a message
+    /// that was given up.
+    fn head_before(&self, id: MessageId) -> Option<MessageId> {
+        let given_up = self.store.ledger.entry(id.origin).map_or(0, |entry| entry.given_up);
+        let earlier = IdRange::between(given_up, id)?;
+        let started = self.first_started(earlier.first_id()).filter(|first| *first < id);
+        let offered = self.repair.sources.values().filter_map(|source| {
+            let offers = source.offers.ids().common_with(earlier);
+            offers.flat_map(|ids| self.store.known().missing_in(ids)).next()
+        });
+        offered.map(|ids| ids.first_id()).chain(started).min()
+    }
+
+    /// Returns the first message from `first` on that has a request or a download.
+    fn first_started(&self, first: MessageId) -> Option<MessageId> {
+        let wanted = self.repair.wanted.range(first..).next().map(|(id, _)| *id);
+        wanted.into_iter().chain(self.downloads.and_then(|all| all.first_from(first))).min()
+    }
+
+    /// Returns one sender's part of the sixteenth.
+    fn part(&self) -> Usage {
+        let next = |id: &MessageId| self.first_started(MessageId { sequence: u64::MAX, ..*id });
+        let senders = std::iter::successors(self.first_started(MessageId::new(0, 0, 0)), next);
+        held_back_share(self.limits) / senders.take(SENDERS_MAX).count().max(1) as u64
+    }
+}
+
+/// What has arrived in the current round trip and in the one before, in messages or bytes.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    round_began: Monotonic,
+    arrived: usize,
+    arrived_before: usize,
+}
+
+impl Pace {
+    /// Returns how much may be outstanding. Sources then always have some requests queued, so their
+    /// congestion windows set the pace, but a retry waits behind few others.
+    pub(super) fn window(&self) -> usize {
+        2 * self.arrived.max(self.arrived_before)
+    }
+
+    pub(super) fn on_arrival(&mut self, now: Monotonic, rtt: Option<Duration>, amount: usize) {
+        if now.since(self.round_began) > rtt.unwrap_or_default().max(ROUND_MIN) {
+            self.round_began = now;
+            self.arrived_before = std::mem::take(&mut self.arrived);
+        }
+        self.arrived += amount;
+    }
+}
