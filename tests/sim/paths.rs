@@ -16,6 +16,7 @@ mod backlog;
 mod bad_links;
 mod busy;
 mod congestion;
+mod duplicates;
 mod encrypted;
 mod large_messages;
 mod retention;

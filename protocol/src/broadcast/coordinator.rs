@@ -41,6 +41,7 @@ use crate::time::Monotonic;
 
 mod catch_up;
 mod delivery;
+mod duplicates;
 mod history;
 mod relay;
 mod search;
@@ -324,6 +325,7 @@ impl Broadcast {
 
     /// Handles a request for these messages.
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        self.on_needed(fx, from.node, ids);
         let unsent = self.recovery.on_want(
             fx,
             &mut self.store,

@@ -14,6 +14,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use duplicates::Duplicates;
 use flight::Flight;
 use received::Received;
 pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
@@ -37,6 +38,7 @@ mod bottleneck;
 pub(super) mod chunk_set;
 mod congestion;
 mod delay;
+mod duplicates;
 mod flight;
 pub(super) mod form;
 mod lasting_loss;
@@ -63,6 +65,9 @@ const BACKLOG_MEMORY_MIN: Duration = Duration::from_millis(250);
 /// Once uploads lag by this much, those requested within this many milliseconds may swap places.
 const SHUFFLE_FROM: Duration = Duration::from_millis(100);
 const SHUFFLE_MS: u64 = 200;
+
+/// Announcements wait for each other for one RTT, up to this, so that they share a datagram.
+const ANNOUNCEMENT_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// The channels of one node.
 #[derive(Debug, Default)]
@@ -93,6 +98,9 @@ pub(super) struct Queued {
 pub(super) struct Channel {
     pub(super) node: NodeId,
     pub(super) queue: VecDeque<Queued>,
+    /// While only announcements are queued, when they are due.
+    pub(super) gathers_until: Monotonic,
+    pub(super) duplicates: Duplicates,
     flight: Flight,
     uploads: Uploads,
     received: Received,
@@ -122,12 +130,18 @@ impl Transport {
         self.search(node).ok().map(|index| self.channels[index].mark_dirty())
     }
 
+    pub(super) fn duplicates(&mut self, node: NodeId) -> Option<&mut Duplicates> {
+        self.search(node).ok().map(|index| &mut self.channels[index].duplicates)
+    }
+
     /// Returns the channel to a peer, creating it if necessary.
     pub(super) fn channel(&mut self, fx: &Effects, node: NodeId) -> &mut Channel {
         let index = self.search(node).unwrap_or_else(|index| {
             let channel = Channel {
                 node,
                 queue: VecDeque::new(),
+                gathers_until: Monotonic(0),
+                duplicates: Duplicates::default(),
                 flight: Flight::new(fx.now, fx.datagram_bytes_max(node), self.first_packet),
                 uploads: Uploads::default(),
                 received: Received::default(),
@@ -182,7 +196,12 @@ impl Transport {
     /// Queues a copy. If the queue is very long, the copy is dropped unless it `is_first` on its
     /// link.
     pub(super) fn queue(&mut self, fx: &Effects, to: NodeId, copy: Queued, is_first: bool) {
-        let queue = &mut self.channel(fx, to).queue;
+        let Channel { queue, gathers_until, duplicates, flight, .. } = self.channel(fx, to);
+        if !duplicates.announces(fx.now, copy.id) {
+            *gathers_until = Monotonic(0);
+        } else if queue.is_empty() {
+            *gathers_until = fx.now + flight.rtt().min(ANNOUNCEMENT_DELAY_MAX);
+        }
         if is_first || queue.len() < QUEUED_REPEATS_MAX {
             queue.push_back(copy);
         }
@@ -262,6 +281,12 @@ impl Transport {
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         if let Some(channel) = self.get_mut(from) {
             channel.flight.on_echo(fx, from, stamp);
+            let controller = &channel.flight.controller;
+            if controller.has_queue(fx.now)
+                && (controller.has_standing_queue() || channel.duplicates.is_on_trial(fx.now))
+            {
+                channel.duplicates.on_full(fx.now);
+            }
         }
     }
 
@@ -359,6 +384,9 @@ impl Channel {
     pub(super) fn may_send(&mut self, now: Monotonic) -> bool {
         let may_send = self.mark_dirty().flight.may_send_short(now);
         self.is_blocked |= !may_send;
+        if !may_send && self.flight.controller.has_queue(now) {
+            self.duplicates.on_full(now);
+        }
         may_send
     }
 
@@ -428,6 +456,9 @@ impl Channel {
         payloads: &mut dyn Payloads,
         timer: &mut Due,
     ) {
+        if self.gathers_until > fx.now {
+            timer.at(self.gathers_until);
+        }
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         let Self { node, flight, uploads, .. } = self;
         if let Some(ack) = self.received.take_ack() {

@@ -184,6 +184,9 @@ impl Broadcast {
             Lookup::Held(slot) => {
                 let count = self.on_duplicates(fx, run, slot, link);
                 fx.counters.rumors_duplicate += count as u64;
+                if is_awaited {
+                    self.on_crossing(fx, from.node, &run[..count]);
+                }
                 self.evict(fx);
                 count
             }
@@ -269,14 +272,17 @@ impl Broadcast {
         count
     }
 
-    /// Requests a message whose copy came without the payload. That happens if this node is
-    /// catching up, or had the message before a restart.
+    /// Requests a message whose copy came without the payload. That happens if the path is
+    /// full, or this node is catching up or had the message before a restart.
     fn fetch_payload(&mut self, fx: &mut Effects, from: NodeId, id: MessageId) {
         let Self { store, recovery, .. } = self;
         if !fx.config.spreading.repair {
             store.ledger.expect(fx.now, &[IdRange::one(id)]);
         } else {
             recovery.repair.add_offers(fx, store, from, &[IdRange::one(id)]);
+            if let Some(source) = recovery.repair.sources.get_mut(&from) {
+                source.announces = recovery.acks.are_implicit;
+            }
         }
     }
 

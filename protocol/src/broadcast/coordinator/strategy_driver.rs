@@ -75,6 +75,9 @@ impl Broadcast {
         signal: frame::Signal,
         about: &[About],
     ) {
+        if let (frame::Signal::Prune, [about]) = (signal, about) {
+            self.on_redundant(fx, from.node, about.id);
+        }
         self.pass_signal(fx, from, &Signal::new(SignalKind(Kind::Standard(signal)), about, &[]));
     }
 

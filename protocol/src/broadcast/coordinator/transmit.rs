@@ -27,9 +27,9 @@ use crate::ids::link::{LinkId, Sender};
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
 /// the payload, and the peer requests each message from only one of them. With one parent per sender,
 /// a copy is late only once its link is pruned, or the peer has the message.
-const LATE_AFTER: Duration = Duration::from_secs(1);
+pub(super) const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
-const ANNOUNCED_ABOVE_BYTES: usize = 64;
+pub(super) const ANNOUNCED_ABOVE_BYTES: usize = 64;
 
 impl Broadcast {
     /// Sends what each peer's window allows of its queued copies, and then of its chunks.
@@ -40,7 +40,8 @@ impl Broadcast {
         // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
         for channel in transport.channels_mut() {
-            while let Some(&copy) = channel.queue.front()
+            while channel.gathers_until <= fx.now
+                && let Some(&copy) = channel.queue.front()
                 && let Some(count) = self.send_queued(fx, channel, copy)
             {
                 channel.queue.drain(..count);
@@ -128,6 +129,8 @@ impl Broadcast {
         } else {
             Form::for_channel(fx, channel, &rumor, is_repair)
         };
+        let is_announced =
+            is_late || (expects_ack && channel.duplicates.announces(fx.now, copy.id));
         let form = match form {
             // The form depends on the peer's features, so wait until they are known.
             None => return None,
@@ -135,9 +138,7 @@ impl Broadcast {
                 self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
                 return DROP_FIRST;
             }
-            Some(Form::Whole | Form::Plain)
-                if is_late && rumor.payload.len() > ANNOUNCED_ABOVE_BYTES =>
-            {
+            Some(Form::Whole | Form::Plain) if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => {
                 Form::Bare
             }
             Some(Form::Manifest) if is_late && takes_push => Form::Bare,

@@ -321,7 +321,10 @@ impl Repair {
                     *first = id.sequence;
                     *room = window.room(id, bytes);
                 }
-                fits = *room > 0;
+                let due = self.sources[&from].announces.then(|| stream_reached(store, id));
+                let due = due.flatten().map(|at| at + wait).filter(|due| *due > now);
+                due.into_iter().for_each(|due| self.timer.at(due));
+                fits = *room > 0 && due.is_none();
             }
             let peer = self.sources.entry(from).or_default();
             if !fits {
@@ -590,6 +593,13 @@ fn next_source(
     wanted.other_sources.retain(|node| sources.contains_key(node));
     let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
     wanted.other_sources.iter().position(has_room)
+}
+
+/// Returns when the message before `id` arrived, if it came unasked and is its sender's latest here.
+fn stream_reached(store: &Store, id: MessageId) -> Option<Monotonic> {
+    let previous = store.get(MessageId { sequence: id.sequence - 1, ..id })?;
+    let is_latest = store.held().common_with(IdRange::starting_at(id)).next().is_none();
+    (is_latest && !previous.first_copy().repaired).then_some(previous.arrived)
 }
 
 /// Requests `ids`, in as many frames as they need.

@@ -40,6 +40,10 @@ const BURST_BYTES: usize = 10 * PACKET_BYTES;
 const BURST_TIME: Duration = Duration::from_millis(4);
 /// Caps a burst to fit a receive buffer. With a very short RTT, `BURST_TIME` covers a whole window.
 const BURST_BYTES_MAX: usize = 128 << 10;
+/// Light traffic is not measured, so the latest RTT may be out of date.
+const SAMPLE_LIFE: Duration = Duration::from_secs(1);
+/// After this time, a higher RTT is taken for a longer route.
+const LOWEST_RTT_LIFE: Duration = Duration::from_secs(30);
 /// The resolution of the pacing timer.
 const PACING_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
@@ -68,6 +72,10 @@ pub(super) struct Controller {
     /// The peer's RTT as of the last acknowledgement.
     pub(super) rtt: RoundTrip,
     delay: Delay,
+    /// Unlike the baseline of `delay`, this does not rise with the queue of other senders.
+    lowest_rtt: Duration,
+    lowest_rtt_at: Monotonic,
+    sampled_at: Monotonic,
     loss: Loss,
     policer: Policer,
     /// Whether a queue was ever seen. Bursts are then kept small: on a long and narrow path, a
@@ -104,6 +112,9 @@ impl Controller {
             filled_at: now,
             rtt: RoundTrip::default(),
             delay: Delay::default(),
+            lowest_rtt: LOWEST_RTT_LIFE,
+            lowest_rtt_at: now,
+            sampled_at: now,
             loss: Loss::default(),
             policer: Policer::default(),
             has_queued: false,
@@ -114,6 +125,18 @@ impl Controller {
 
     pub(super) fn window(&self) -> usize {
         self.window
+    }
+
+    /// Whether packets wait on the path or in a busy host. Slow start and random loss also close the window.
+    pub(super) fn has_queue(&self, now: Monotonic) -> bool {
+        now.since(self.sampled_at) < SAMPLE_LIFE
+            && self.delay.latest() + self.delay.host_wait
+                > self.lowest_rtt + self.delay.own_target() / 2
+    }
+
+    /// Whether several RTTs in a row exceed the target, even if only other senders' windows are closed.
+    pub(super) fn has_standing_queue(&self) -> bool {
+        self.delay.current().is_some_and(|rtt| rtt > self.lowest_rtt + self.delay.own_target())
     }
 
     /// Returns how many bytes of short messages are sent between timestamps.
@@ -143,8 +166,14 @@ impl Controller {
         rtt: RoundTrip,
     ) {
         self.rtt = rtt;
+        self.sampled_at = now;
         let window = (sent.at >= self.reduced_at).then_some(sent.window);
         self.delay.on_sample(now.since(sent.at), host_wait, window);
+        if self.delay.latest() <= self.lowest_rtt || now.since(self.lowest_rtt_at) > LOWEST_RTT_LIFE
+        {
+            self.lowest_rtt = self.delay.latest();
+            self.lowest_rtt_at = now;
+        }
         self.has_queued |= self.delay.latest() > self.delay.rtt_at(0.5);
         let Some(rtt) = self.delay.current() else { return };
         self.delay.test_saturation(self.was_filled_since(sent));

@@ -216,16 +216,16 @@ impl Delay {
 
     /// Returns the queueing delay to aim for.
     fn target(&self) -> Duration {
+        self.own_target() + if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO }
+    }
+
+    /// The target without competition.
+    pub(super) fn own_target(&self) -> Duration {
         let base = self.base.unwrap_or_default();
         let base_target = (base / 2).clamp(TARGET_MIN, TARGET_MAX);
         let base_target = base_target.max((base / LONG_PATH_DIVISOR).min(LONG_PATH_TARGET_MAX));
-        let competition_allowance =
-            if self.is_competing() { COMPETITION_ALLOWANCE } else { Duration::ZERO };
         let jitter = self.jitter.saturating_sub(TARGET_MIN);
-        base_target
-            + (jitter * 2).min(JITTER_ALLOWANCE_MAX)
-            + competition_allowance
-            + self.host_wait
+        base_target + (jitter * 2).min(JITTER_ALLOWANCE_MAX) + self.host_wait
     }
 }
 

@@ -200,7 +200,7 @@ impl Flight {
         }
     }
 
-    fn rtt(&self) -> Duration {
+    pub(super) fn rtt(&self) -> Duration {
         self.controller.rtt.smoothed().unwrap_or_default()
     }
 

@@ -182,6 +182,10 @@ impl<'a> Copier<'a> {
         CopyFlags { is_first, is_bare, is_awaited }: CopyFlags,
     ) -> bool {
         let Self { run, components: Components { transport, .. }, stats, .. } = self;
+        if is_awaited && transport.duplicates(to).is_some_and(|it| it.announces(fx.now, run[0].id))
+        {
+            return false;
+        }
         let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };
         let Some(form) = form else { return false };
         let frames = match form {

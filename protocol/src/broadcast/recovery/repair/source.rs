@@ -21,6 +21,8 @@ pub(crate) struct Source {
     pub(super) downloading: usize,
     /// Whether a probe of the peer has yet to be answered.
     pub(in crate::broadcast) is_owed_answer: bool,
+    /// Whether the peer has announced a message, which may have overtaken the payload from another.
+    pub(in crate::broadcast) announces: bool,
     /// The send time of the newest request that the peer has answered.
     pub(crate) answered: Monotonic,
     /// When its latest reply arrived.

@@ -1,0 +1,51 @@
+//! Finds out which of the flood's payloads a peer needs; see `transport::duplicates`.
+
+use super::Broadcast;
+use super::transmit::{ANNOUNCED_ABOVE_BYTES, LATE_AFTER};
+use crate::datagram::frame::{Frame, Rumor, Signal};
+use crate::effects::Effects;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId};
+
+/// One in this many duplicates gets a prune.
+const PRUNE_INTERVAL: u64 = 4;
+
+impl Broadcast {
+    /// Handles duplicates. If they have payloads, the peer sent them before it had this node's copies.
+    /// It learns the same from those, or from a prune if they carry no payloads.
+    pub(super) fn on_crossing(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>]) {
+        let Rumor { id, payload, repaired, .. } = run[0];
+        if payload.len() <= ANNOUNCED_ABOVE_BYTES || repaired || id.origin.node == from {
+            return;
+        }
+        let is_full = self.on_redundant(fx, from, id);
+        if (is_full || (!fx.is_relaying && self.recovery.acks.are_implicit))
+            && run.iter().any(|it| it.id.sequence.is_multiple_of(PRUNE_INTERVAL))
+        {
+            fx.send(from, &Frame::Signal { signal: Signal::Prune, about: vec![id.into()] });
+        }
+    }
+
+    /// Notes that a peer has another supplier. Returns whether the path to it is full.
+    pub(super) fn on_redundant(&mut self, fx: &Effects, peer: NodeId, id: MessageId) -> bool {
+        let is_flood_relay = self.recovery.acks.are_implicit && id.origin.node != fx.config.node;
+        self.transport.duplicates(peer).filter(|_| is_flood_relay).is_some_and(|duplicates| {
+            duplicates.on_redundant(fx.now, id);
+            duplicates.is_full(fx.now)
+        })
+    }
+
+    /// Handles a request. A peer that asks for late messages is catching up, and has no room for new ones.
+    pub(super) fn on_needed(&mut self, fx: &Effects, peer: NodeId, ranges: &[IdRange]) {
+        let Some(duplicates) = self.transport.duplicates(peer) else { return };
+        for ids in ranges {
+            if self
+                .store
+                .get(ids.first_id())
+                .is_some_and(|it| fx.now.since(it.arrived) < LATE_AFTER)
+            {
+                duplicates.on_request(fx.now, *ids);
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Decides when a relay of the flood announces a message, instead of sending its payload.
+//!
+//! It does so while the path to the peer is *full*, and only for senders whose payloads have proved
+//! *redundant* there. Say B and C both relay A's stream to D, and D's copies cross B's. Once B's
+//! copies wait for the window, B only announces. If D then requests several in a row, B resumes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::ids::set::{IdRange, mix};
+use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
+
+/// Only duplicates can show that there is room for them again, so they return after this time. It
+/// doubles whenever they fill the path at once.
+const PAUSE_MIN: Duration = Duration::from_secs(4);
+const PAUSE_MAX: Duration = Duration::from_secs(64);
+/// A peer that requests this many messages in a row has no other supplier. Fewer may just be lost.
+const NEEDED_FROM: u64 = 4;
+/// Payloads then flow until they have been redundant for one to three times this long, without such
+/// a break. The time varies, so that two suppliers do not stop together.
+const NEEDED_FOR: Duration = Duration::from_secs(1);
+/// Beyond this many senders, all have to prove redundant again.
+const SENDERS_MAX: usize = 1_024;
+
+#[derive(Debug, Default)]
+pub(in crate::broadcast) struct Duplicates {
+    full_until: Monotonic,
+    pause: Duration,
+    senders: BTreeMap<NodeId, Supply>,
+}
+
+#[derive(Debug)]
+enum Supply {
+    /// The peer's latest requests were for `count` messages in a row, before `next`.
+    Redundant {
+        next: u64,
+        count: u64,
+    },
+    Needed {
+        redundant_at: Monotonic,
+        until: Monotonic,
+    },
+}
+
+impl Duplicates {
+    pub(in crate::broadcast) fn is_full(&self, now: Monotonic) -> bool {
+        now < self.full_until
+    }
+
+    pub(in crate::broadcast) fn announces(&self, now: Monotonic, id: MessageId) -> bool {
+        self.is_full(now)
+            && matches!(self.senders.get(&id.origin.node), Some(Supply::Redundant { .. }))
+    }
+
+    /// Whether duplicates have only just returned.
+    pub(super) fn is_on_trial(&self, now: Monotonic) -> bool {
+        !self.is_full(now) && now.since(self.full_until) < self.pause.min(PAUSE_MIN)
+    }
+
+    pub(super) fn on_full(&mut self, now: Monotonic) {
+        if self.is_on_trial(now) {
+            self.pause = PAUSE_MAX.min(self.pause * 2);
+        } else if !self.is_full(now) {
+            self.pause = PAUSE_MIN;
+        }
+        self.full_until = now + self.pause;
+    }
+
+    /// Notes that the peer had a message before this node's copy arrived.
+    pub(in crate::broadcast) fn on_redundant(&mut self, now: Monotonic, id: MessageId) {
+        const REDUNDANT: Supply = Supply::Redundant { next: 0, count: 0 };
+        if self.senders.len() > SENDERS_MAX {
+            self.senders.clear();
+        }
+        let supply = self.senders.entry(id.origin.node).or_insert(REDUNDANT);
+        let Supply::Needed { redundant_at, until } = supply else { return };
+        if now.since(std::mem::replace(redundant_at, now)) > NEEDED_FOR {
+            *until = now + NEEDED_FOR * (100 + mix(now.0) % 200) as u32 / 100;
+        } else if *until <= now {
+            *supply = REDUNDANT;
+        }
+    }
+
+    /// Notes a request for recent messages.
+    pub(in crate::broadcast) fn on_request(&mut self, now: Monotonic, ids: IdRange) {
+        let Some(supply) = self.senders.get_mut(&ids.origin.node) else { return };
+        let (Supply::Redundant { next, count }, Some(last)) = (&mut *supply, ids.last()) else {
+            return;
+        };
+        *count = ids.more.saturating_add(if *next == ids.first { *count + 1 } else { 1 });
+        *next = last.saturating_add(1);
+        if *count >= NEEDED_FROM {
+            *supply = Supply::Needed { redundant_at: Monotonic(0), until: now + NEEDED_FOR };
+        }
+    }
+}
