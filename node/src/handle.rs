@@ -16,7 +16,7 @@ use gossip_protocol::{
 use crate::catch_up_goal::Goal;
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
-use crate::runtime::admission::{Submission, WaitPolicy};
+use crate::runtime::admission::{RELAYS, Submission, WaitPolicy};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
@@ -37,8 +37,6 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The message limit of the first request of [`Handle::send_all`]. Later requests adapt their
 /// limit, but never below this.
 const BATCH_MESSAGES_MIN: usize = BATCH_MESSAGES / 16;
-/// The copies that a node may send per link. One is enough for delivery.
-const RELAYS: u8 = 1;
 
 /// Why a call on a [`Handle`] failed.
 #[derive(Debug, thiserror::Error)]
@@ -280,6 +278,30 @@ impl Handle {
             }
         }
         Ok(())
+    }
+
+    /// Queues a message, without waiting for its id. Use it for a stream of single messages.
+    ///
+    /// Blocks while 1,024 messages or 1 MiB are queued. They are sent in order, but the other send
+    /// methods can overtake them. None is dropped: [`Handle::shutdown`] hands over or reports all.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::send`], but a disk error only if the queue is full. This message is
+    /// then not queued.
+    pub fn enqueue(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.0.queue.block(|it| it.enqueue(&self.0.queue, topic, payload.as_ref()))
+    }
+
+    /// Waits until the node has accepted all messages that were [queued](Handle::enqueue) before this
+    /// call, and has synced them if it has a data directory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node has stopped, or the disk is full or hangs. [`StorageFailure::ids`] then has only
+    /// the last message that was relayed. The later ones stay queued, so flush again instead of resending.
+    pub fn flush(&self) -> Result<(), Error> {
+        self.0.queue.block(|it| it.flush(&self.0.queue))
     }
 
     /// Like [`Handle::send`], and makes the payload the retained value of its topic. Every node

@@ -50,6 +50,7 @@ pub(crate) mod caller;
 pub(crate) mod catch_up;
 pub mod clock;
 mod cluster;
+mod coalescing;
 pub(crate) mod command_queue;
 #[cfg(feature = "control")]
 mod control_port;
@@ -66,6 +67,7 @@ pub(crate) mod readers;
 pub(crate) mod replicas;
 mod security;
 mod send_errors;
+pub(crate) mod send_queue;
 pub(crate) mod shutdown;
 mod socket;
 mod sources;
@@ -175,6 +177,7 @@ pub struct Runtime {
     catch_up_waits: CatchUpWaits,
     /// Messages waiting for the send window.
     admission: Admission,
+    streak: coalescing::Streak,
     /// Replies to send after the next flush.
     after_flush: Vec<Box<dyn FnOnce() + Send>>,
     /// The running surveys (queries to all members), and where their results go.
@@ -267,7 +270,8 @@ impl Runtime {
         let socket = Socket::bind(options.listen, options.config.timing.suspect_after)
             .map_err(|error| bind_error(error, options.listen))?;
         let wake = socket.try_clone().map_err(|error| Error::Io("clone the socket", error))?;
-        let (queue, commands) = CommandQueue::new(wake, reachable(socket.local_addr()));
+        let (queue, commands) =
+            CommandQueue::new(wake, reachable(socket.local_addr()), &options.config.limits);
         let now = clock.now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
@@ -284,6 +288,7 @@ impl Runtime {
             commands,
             subscribers: Subscribers::default(),
             admission: Admission::new(&options.config.limits),
+            streak: coalescing::Streak::default(),
             after_flush: Vec::new(),
             clock,
             sleep: SleepDetector::new(now, options.config.timing.suspect_after),
@@ -458,6 +463,8 @@ impl Runtime {
                 now = self.clock.now();
             }
             self.admission.admit_waiting(now, &mut self.node);
+            now = self.coalesce_sends(now);
+            self.queue.sends().serve(now, &mut self.node, &mut self.admission);
             self.replica_waits.serve(now, &mut self.node);
             self.check_handover(now);
             self.expire_former_peers(now);
@@ -526,10 +533,7 @@ impl Runtime {
             }
             journal.serve(now.monotonic, &mut self.node, &mut self.admission);
         }
-        for (reply, admitted) in self.admission.done.drain(..) {
-            // The client may have hung up.
-            let _ = reply.try_send(admitted);
-        }
+        self.reply_to_senders();
         self.after_flush.drain(..).for_each(|reply| reply());
     }
 
@@ -562,8 +566,11 @@ impl Runtime {
             _ => None,
         };
         let (admission, replicas) = (self.admission.deadline(), self.replica_waits.deadline());
-        let waits =
-            Monotonic::earliest([self.member_waits.deadline(), self.catch_up_waits.deadline()]);
+        let waits = Monotonic::earliest([
+            self.member_waits.deadline(),
+            self.catch_up_waits.deadline(),
+            self.queue.sends().deadline(),
+        ]);
         let due = Monotonic::earliest([self.confirm_by, admission, replicas, waits, handover]);
         #[cfg(feature = "async")]
         let due = Monotonic::earliest([due, self.calls.deadline()]);

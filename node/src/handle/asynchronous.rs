@@ -114,6 +114,16 @@ impl AsyncHandle {
         self.caller().send_confirmed(topic, payload.as_ref(), replicas, timeout).await
     }
 
+    /// See [`Handle::enqueue`]. If the future is dropped before it completes, nothing is queued.
+    pub async fn enqueue(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.caller().enqueue(&self.0.handle.0.queue, topic, payload.as_ref()).await
+    }
+
+    /// See [`Handle::flush`].
+    pub async fn flush(&self) -> Result<(), Error> {
+        self.caller().flush(&self.0.handle.0.queue).await
+    }
+
     /// See [`Handle::send_retained`].
     pub async fn send_retained(
         &self,

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use gossip_protocol::{MessageId, Monotonic, NodeOptions, Refused, RetainError, Topic};
 
-use super::{Error, RELAYS};
+use super::Error;
 use crate::catch_up_goal::{Goal, Outcome, UNORDERED_WRITE};
-use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, RELAYS, SEND_TIMEOUT, Submission, WaitPolicy};
 use crate::runtime::caller::Caller;
 use crate::runtime::catch_up;
+use crate::runtime::command_queue::CommandQueue;
+use crate::runtime::send_queue::Wait;
 use crate::runtime::{clock, replicas};
 
 impl Caller<'_> {
@@ -26,6 +28,42 @@ impl Caller<'_> {
     ) -> Result<MessageId, Error> {
         let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), false);
         self.submit(topic.parse()?, Arc::new(payload.to_vec()), retains, until).await
+    }
+
+    pub(super) async fn enqueue(
+        self,
+        queue: &CommandQueue,
+        topic: &str,
+        payload: &[u8],
+    ) -> Result<(), Error> {
+        let topic = topic.parse()?;
+        while !queue.is_stopped() {
+            let pushed = queue.sends().push(&topic, payload);
+            if pushed != Err(Refused::Full) {
+                if pushed? {
+                    queue.wake();
+                }
+                return Ok(());
+            }
+            let room = queue.sends().room();
+            self.wait_for_queue(room).await?;
+        }
+        Err(Error::Stopped)
+    }
+
+    pub(super) async fn flush(self, queue: &CommandQueue) -> Result<(), Error> {
+        let all = queue.sends().flush();
+        while !self.wait_for_queue(all).await? {}
+        Ok(())
+    }
+
+    /// Returns whether the wait is over.
+    async fn wait_for_queue(self, wait: Wait) -> Result<bool, Error> {
+        let reply = self.ask(SEND_TIMEOUT, move |runtime, reply| {
+            runtime.queue.sends().add_waiter(clock::monotonic(), wait, reply);
+        });
+        let (_, refused) = reply.await??;
+        Ok(refused.is_none())
     }
 
     /// Sets a retained value, or clears it with `None`.

@@ -40,9 +40,11 @@ pub(crate) const SEND_TIMEOUT: Duration =
 pub(crate) const TEXTS_MAX: usize = 16_384;
 /// A node without storage takes at most 1/16 of its retention limits from one request, so that a
 /// request does not evict its own messages before the client can ask for their replicas.
-const RETENTION_DIVISOR: usize = 16;
+pub(super) const RETENTION_DIVISOR: usize = 16;
 /// About how many bytes a stored message needs beside its payload.
-const RECORD_BYTES: usize = 320;
+pub(super) const RECORD_BYTES: usize = 320;
+/// The copies of a handle's message that a node may send per link. One is enough for delivery.
+pub(crate) const RELAYS: u8 = 1;
 /// A partly accepted request stays queued for this long, so that several send windows of messages
 /// share one reply and, with storage, one sync.
 const LINGER_TIME: Duration = Duration::from_millis(100);

@@ -7,14 +7,15 @@
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use gossip_protocol::{Node, Query, Survey};
+use gossip_protocol::{Limits, Node, Query, Survey};
 use rustix::net::sendto;
 
 use super::Runtime;
+use super::send_queue::SendQueue;
 use super::socket::SEND_FLAGS;
 use crate::addresses::canonical;
 use crate::control::Unanswered;
@@ -40,6 +41,7 @@ pub(crate) struct CommandQueue {
     /// The same for async tasks, which must not block. Each of their futures has at most one entry.
     #[cfg(feature = "async")]
     calls: (Sender<Command>, Receiver<Command>),
+    sends: Mutex<SendQueue>,
     /// A clone of the node's socket, until the loop stops.
     socket: Weak<UdpSocket>,
     /// The socket loop's own address.
@@ -71,7 +73,11 @@ pub(super) struct Commands {
 impl CommandQueue {
     /// Creates both sides of the queue. `socket` is a clone of the node's socket, and `addr` is the
     /// address at which that socket reaches itself.
-    pub(super) fn new(socket: UdpSocket, addr: SocketAddr) -> (Arc<Self>, Commands) {
+    pub(super) fn new(
+        socket: UdpSocket,
+        addr: SocketAddr,
+        limits: &Limits,
+    ) -> (Arc<Self>, Commands) {
         let (commands, receiver) = bounded(COMMANDS_MAX);
         let socket = Arc::new(socket);
         let queue = Arc::new(Self {
@@ -79,6 +85,7 @@ impl CommandQueue {
             receiver,
             #[cfg(feature = "async")]
             calls: crossbeam_channel::unbounded(),
+            sends: Mutex::new(SendQueue::new(limits)),
             socket: Arc::downgrade(&socket),
             addr,
             waiting: AtomicBool::new(false),
@@ -86,6 +93,10 @@ impl CommandQueue {
             stopped_node: Mutex::new(None),
         });
         (Arc::clone(&queue), Commands { queue, _socket: socket })
+    }
+
+    pub(crate) fn sends(&self) -> MutexGuard<'_, SendQueue> {
+        lock(&self.sends)
     }
 
     /// Whether this is the socket loop's own address.
@@ -110,7 +121,7 @@ impl CommandQueue {
     }
 
     /// Makes the loop run one iteration.
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if !self.waiting.swap(true, Ordering::AcqRel) {
             self.send_wake_up();
         }
@@ -231,6 +242,18 @@ impl Commands {
         self.queue.calls.1.try_recv().ok()
     }
 
+    /// Waits for the command of a thread or a task.
+    pub(super) fn take_within(&self, timeout: Duration) -> Option<Command> {
+        #[cfg(feature = "async")]
+        crossbeam_channel::select! {
+            recv(self.queue.receiver) -> command => command.ok(),
+            recv(self.queue.calls.1) -> command => command.ok(),
+            default(timeout) => None,
+        }
+        #[cfg(not(feature = "async"))]
+        self.queue.receiver.recv_timeout(timeout).ok()
+    }
+
     /// Closes the queue, and leaves `node` to the subscriptions that have not finished reading.
     pub(super) fn close(self, node: Node) {
         *lock(&self.queue.stopped_node) = Some(Box::new(node));
@@ -266,7 +289,8 @@ mod tests {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(ANSWER_TIMEOUT)).unwrap();
         let addr = socket.local_addr().unwrap();
-        let (queue, _commands) = CommandQueue::new(socket.try_clone().unwrap(), addr);
+        let (queue, _commands) =
+            CommandQueue::new(socket.try_clone().unwrap(), addr, &Limits::default());
         let answer = queue.request::<()>(|_, _| {}).unwrap();
         assert!(matches!(queue.wait(&answer, Duration::from_millis(40)), Err(Unanswered::Busy)));
         // The first wake-up, and one for each retry interval.

@@ -117,6 +117,7 @@ impl Runtime {
             let now = self.clock.now();
             tracing::info!("leaving the network");
             self.admission.is_leaving = true;
+            self.queue.sends().close(now, &mut self.node);
             #[cfg(feature = "storage")]
             if let Some(journal) = &mut self.journal {
                 journal.update_identity(&self.node);

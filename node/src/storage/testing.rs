@@ -95,7 +95,7 @@ impl Disk {
 
     /// Lets this many more operations (writes, resizes and syncs) succeed. All later ones fail with
     /// `errno`.
-    pub(super) fn fail_after(&self, operations: u32, errno: Errno) {
+    pub(crate) fn fail_after(&self, operations: u32, errno: Errno) {
         self.0.operations_left.store(operations, Relaxed);
         self.0.errno.store(errno.raw_os_error(), Relaxed);
     }
@@ -107,7 +107,7 @@ impl Disk {
         sender
     }
 
-    pub(super) fn heal(&self) {
+    pub(crate) fn heal(&self) {
         self.0.errno.store(0, Relaxed);
     }
 

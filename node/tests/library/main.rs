@@ -9,6 +9,7 @@ mod key_file;
 mod members;
 mod options;
 mod retained;
+mod send_queue;
 mod sending;
 mod shutdown;
 mod strategies;

@@ -5,6 +5,7 @@ use gossip_protocol::{Config, Key, MessageId, NodeId, Now, Topic};
 
 use super::*;
 use crate::runtime::admission::{Submission, WaitPolicy};
+use crate::runtime::send_queue::SendQueue;
 use crate::storage::testing::{Disk, TempDir};
 
 struct Fixture {
@@ -122,6 +123,32 @@ fn stall_reports_relayed_ids_and_refuses_new_messages() {
     let saved = fixture.send(&["fig"]);
     fixture.serve_after_write();
     assert!(saved.try_recv().unwrap().is_ok());
+    assert_eq!(fixture.journal.saved, 0..3);
+}
+
+#[test]
+fn full_disk_fails_a_flush_and_keeps_the_queue() {
+    let (mut fixture, _) = Fixture::hanging();
+    let mut queue = SendQueue::new(&gossip_protocol::Limits::default());
+    let mut flush = |fixture: &mut Fixture, text: &str| {
+        let (reply, answer) = bounded(1);
+        queue.push(&Topic::default(), text.as_bytes()).unwrap();
+        queue.add_waiter(fixture.now.monotonic, queue.flush(), reply);
+        queue.serve(fixture.now, &mut fixture.node, &mut fixture.admission);
+        fixture.serve();
+        if answer.is_empty() {
+            fixture.serve_after_write();
+        }
+        answer.try_recv().unwrap()
+    };
+    fixture.disk.fail_after(0, rustix::io::Errno::NOSPC);
+    for text in ["relayed", "queued"] {
+        assert_eq!(flush(&mut fixture, text).unwrap_err().ids, [MessageId::new(1, 1, 1)]);
+    }
+    fixture.disk.heal();
+    fixture.serve_at_deadline();
+    fixture.serve_after_write();
+    assert_eq!(flush(&mut fixture, "last"), Ok((vec![MessageId::new(1, 1, 3)], None)));
     assert_eq!(fixture.journal.saved, 0..3);
 }
 
