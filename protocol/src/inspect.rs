@@ -124,21 +124,33 @@ pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     }
 }
 
-/// Returns the messages that a datagram requests, as repairs or in chunks. Not a stable API.
+/// The messages that a datagram requests, as repairs or in chunks, and the ranges that it declines to
+/// send. Not a stable API.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    pub made: Vec<MessageId>,
+    pub declined: Vec<std::ops::RangeInclusive<MessageId>>,
+}
+
+/// Not a stable API.
 #[doc(hidden)]
 #[must_use]
-pub fn requests(bytes: &[u8]) -> Vec<MessageId> {
-    let Some((header, frames)) = parse(bytes) else { return Vec::new() };
-    let mut ids = Vec::new();
+pub fn requests(bytes: &[u8]) -> Requests {
+    let Some((header, frames)) = parse(bytes) else { return Requests::default() };
+    let Requests { mut made, mut declined } = Requests::default();
     for frame in &frames {
         match (frame, transfer_in(&header, frame)) {
-            (Frame::Want(ranges), _) => ids.extend(ranges.iter().flat_map(|range| range.ids())),
-            (_, Some(TransferFrame::FetchRun(range))) => ids.extend(range.ids()),
-            (_, Some(TransferFrame::Fetch { id, chunks })) if !chunks.is_empty() => ids.push(id),
+            (Frame::Want(ranges), _) => made.extend(ranges.iter().flat_map(|range| range.ids())),
+            (Frame::Lacks(ranges), _) => {
+                declined.extend(ranges.iter().filter_map(|it| Some(it.first_id()..=it.last_id()?)));
+            }
+            (_, Some(TransferFrame::FetchRun(range))) => made.extend(range.ids()),
+            (_, Some(TransferFrame::Fetch { id, chunks })) if !chunks.is_empty() => made.push(id),
             _ => {}
         }
     }
-    ids
+    Requests { made, declined }
 }
 
 /// Decodes `frame` as a transfer frame, if it is one.

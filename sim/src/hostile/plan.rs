@@ -176,7 +176,7 @@ impl Plan {
         if held_up > WINDOW_CLOSED_MAX + allowance && !simulation.may_have_slow_peer() {
             return Err(format!("a sender was held up for {held_up:?}").into());
         }
-        let within = DELIVERY_TIMEOUT + allowance + batching;
+        let within = DELIVERY_TIMEOUT + allowance + batching + hosts::fetch_time(self);
         if self.applications.iter().any(|application| application.load_bytes.is_some()) {
             Self::check_under_load(simulation, within)?;
         }

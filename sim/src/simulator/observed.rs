@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
+use gossip_protocol::inspect::Requests;
 use gossip_protocol::{
     Event, Gap, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, PeerState, Which,
 };
@@ -57,8 +58,9 @@ struct Storage {
     next: u64,
     /// The messages that it has reported as gaps, in any start, and when it last did.
     given_up: BTreeMap<MessageId, u64>,
-    /// When it first requested each message since its latest start.
-    requested: BTreeMap<MessageId, u64>,
+    /// When it first requested each message since its latest start, and whom it asked last, unless that
+    /// peer has declined.
+    requested: BTreeMap<MessageId, (u64, NodeId)>,
     /// The number of gaps since its latest start.
     gaps: u64,
     started_at: u64,
@@ -121,9 +123,14 @@ impl Observed {
         }
     }
 
-    pub(super) fn on_requests(&mut self, at: u64, member: NodeId, ids: &[MessageId]) {
-        for id in ids {
-            self.members.entry(member).or_default().requested.entry(*id).or_insert(at);
+    pub(super) fn on_requests(&mut self, at: u64, from: NodeId, to: NodeId, requests: &Requests) {
+        for id in &requests.made {
+            self.members.entry(from).or_default().requested.entry(*id).or_insert((at, to)).1 = to;
+        }
+        if !requests.declined.is_empty() {
+            self.members.entry(to).or_default().requested.retain(|id, (_, asked)| {
+                *asked != from || !requests.declined.iter().any(|ids| ids.contains(id))
+            });
         }
     }
 
@@ -131,13 +138,14 @@ impl Observed {
     /// to that one, behind an earlier one that it had requested before and that was yet to come.
     pub(super) fn fetched_ahead(&self, member: &Member, id: MessageId) -> Vec<MessageId> {
         let requested = &self.members[&member.id].requested;
-        let Some((requested_at, stored_at)) = requested.get(&id).zip(self.stored_at(member, id))
+        let Some(((requested_at, _), stored_at)) =
+            requested.get(&id).zip(self.stored_at(member, id))
         else {
             return Vec::new();
         };
         let mut earlier = requested.range(MessageId { sequence: 0, ..id }..=id);
-        earlier.find(|(hole, at)| {
-            *at <= requested_at
+        earlier.find(|(hole, (at, _))| {
+            at <= requested_at
                 && self.stored_at(member, **hole) > Some(stored_at)
                 && self.given_up_at(member, **hole).is_none()
         });

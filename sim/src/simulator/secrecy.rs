@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use gossip_protocol::inspect::{self, RumorSeen};
-use gossip_protocol::{Encryption, MessageId, Node, NodeId, Outputs, TAG_BYTES};
+use gossip_protocol::{Encryption, Node, NodeId, Outputs, TAG_BYTES};
 
 use super::virtual_network::node_at;
 
@@ -14,7 +14,7 @@ use super::virtual_network::node_at;
 pub(super) struct Contents {
     /// The copies of broadcast messages in it.
     pub(super) rumors: Vec<RumorSeen>,
-    pub(super) requests: Vec<MessageId>,
+    pub(super) requests: inspect::Requests,
     /// Whether it contains a reply of any kind: see [`inspect::answers`].
     pub(super) answers: bool,
 }

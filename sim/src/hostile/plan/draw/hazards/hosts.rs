@@ -92,7 +92,6 @@ pub(super) fn degree(options: &Options) -> usize {
 /// slowest link, and for a message to be fetched hop by hop over the longest path.
 pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     let Some(hosts) = &plan.hosts else { return Duration::ZERO };
-    let all_hosts = || hosts.exceptions.values().chain([&hosts.host]);
     let bytes = plan.actions.iter().map(|(_, action)| match action {
         Action::Send { text, relays, .. } => {
             text.len() + MESSAGE_OVERHEAD_BYTES * usize::from(*relays)
@@ -106,11 +105,25 @@ pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     // A host sends a message once to each neighbour.
     let bits = bytes.sum::<usize>() * degree(&plan.options) * 8;
     let slowest_rate = slowest_rate(Some(hosts));
-    let delay =
-        all_hosts().map(|host| host.delay + host.jitter + host.wander).max().unwrap_or_default();
-    // Each direction has the network's latency and the delays of both hosts.
-    let rtt = (plan.options.latency + delay * 2) * 2;
     // No path has more hops than there are nodes.
     let hops_max = plan.options.neighbours.len() as u32;
-    Duration::from_secs_f64(bits as f64 / slowest_rate as f64) + rtt * (SETTLING_RTTS + hops_max)
+    Duration::from_secs_f64(bits as f64 / slowest_rate as f64)
+        + longest_rtt(plan) * (SETTLING_RTTS + hops_max)
+}
+
+/// The least time to fetch a plan's bursts, at one receive window per RTT.
+pub(in crate::hostile) fn fetch_time(plan: &Plan) -> Duration {
+    let messages = plan.actions.iter().map(|(_, action)| match action {
+        Action::Feed { texts, .. } => *texts as usize,
+        _ => 0,
+    });
+    let window = 1 + plan.options.limits.messages_max / 16;
+    longest_rtt(plan) * (messages.sum::<usize>() / window) as u32
+}
+
+fn longest_rtt(plan: &Plan) -> Duration {
+    let hosts = plan.hosts.iter().flat_map(|hosts| hosts.exceptions.values().chain([&hosts.host]));
+    let delay = hosts.map(|host| host.delay + host.jitter + host.wander).max();
+    // Each direction has the network's latency and the delays of both hosts.
+    delay.map_or(Duration::ZERO, |delay| (plan.options.latency + delay * 2) * 2)
 }
