@@ -56,7 +56,7 @@ const SOURCES_TRIED_MAX: usize = 4;
 const REFRESH_AFTER: Duration = Duration::from_secs(4);
 /// A download is abandoned after this time without a chunk from its source.
 const ABANDON_AFTER: Duration = Duration::from_secs(30);
-/// Replaces `ABANDON_AFTER` if other downloads wait for memory and no source is complete.
+/// Replaces `ABANDON_AFTER` if other downloads wait for this one, and no source is complete.
 const DISPLACED_AFTER: Duration = Duration::from_secs(2);
 /// The origin serves its neighbours one by one, so its push may trail a relay's announcement. It gets
 /// this long for each chunk, up to a limit, plus a quarter of its RTT.
@@ -305,7 +305,6 @@ impl Downloads {
         {
             return None;
         }
-        let bytes_max = reassembly_bytes_max(&fx.config.limits);
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let mut blocked_senders: Vec<Origin> = Vec::new();
@@ -327,10 +326,7 @@ impl Downloads {
             if blocked_owners.contains(owner) {
                 return false;
             }
-            let (owner_usage, length) = (self.peers[owner].used, manifest.length as usize);
-            let fits = owner_usage.active < ACTIVE_MAX / 2
-                && owner_usage.bytes + length <= bytes_max / 2
-                && self.used.bytes + length <= bytes_max;
+            let (fits, length) = (self.has_memory(fx, download), manifest.length as usize);
             if !fits {
                 blocked_owners.push(*owner);
             } else if !is_pushed && !self.is_in_window(fx, window, *id, length) {
@@ -362,6 +358,15 @@ impl Downloads {
         source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
         self.timer.at(fx.now + PERIOD_MIN);
         Some((id, manifest, source.filter(|_| pusher.is_none())))
+    }
+
+    fn has_memory(&self, fx: &Effects, Download { owner, manifest, .. }: &Download) -> bool {
+        let bytes_max = reassembly_bytes_max(&fx.config.limits);
+        let (owner_usage, length) = (self.peers[owner].used, manifest.length as usize);
+        self.used.active < ACTIVE_MAX
+            && owner_usage.active < ACTIVE_MAX / 2
+            && owner_usage.bytes + length <= bytes_max / 2
+            && self.used.bytes + length <= bytes_max
     }
 
     /// Returns whether the store has room for a message and, if repair has requested it, the link too.
@@ -630,13 +635,19 @@ impl Downloads {
     /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
     /// repeats the request.
     fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
-        let lacks_memory = |id| self.by_id[id].push_due.is_none_or(|due| due + PERIOD_MIN < fx.now);
-        let others_lack_memory = self.waiting.iter().any(lacks_memory);
+        let waits_for_it = |other: &MessageId| {
+            let download = &self.by_id[other];
+            let is_behind =
+                other.origin == id.origin && *other > id && download.has_complete_source();
+            (is_behind || !self.has_memory(fx, download))
+                && download.push_due.is_none_or(|due| due + PERIOD_MIN < fx.now)
+        };
+        let blocks_others = self.by_id.get(&id).is_some_and(|it| !it.has_complete_source())
+            && self.waiting.iter().any(waits_for_it);
         let Some(download) = self.by_id.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
-        let blocks_others = others_lack_memory && !download.has_complete_source();
         let stall_timeout = if blocks_others { DISPLACED_AFTER } else { ABANDON_AFTER };
         if fx.now.since(alive_at) > stall_timeout {
             return self.abandon(fx, id);

@@ -43,18 +43,19 @@ impl Losses {
 
     fn is_loss(&self, now: Now, store: &Store, Gap { first, last, .. }: Gap) -> bool {
         let was_here = store.known().contains(first);
+        // A retained value outlives the history after it.
+        let previous = store.get(MessageId { sequence: first.sequence.saturating_sub(1), ..first });
+        let follows_value = previous.is_some_and(|it| it.first_copy().retained().is_some());
         match (self.since, store.ledger.entry(first.origin)) {
             (Since::New, _) => false,
             (Since::Start, _) | (_, None) => true,
             // A new consumer that resumes for each batch gets the history of a node that has just
             // joined in a later batch. That gap begins at 1, and is older than what it has read.
             (Since::Stamp(stamp), Some(sender)) => {
-                first.sequence > 1 || was_here || sender.date.sent_at.0 >= stamp
+                ((first.sequence > 1 || was_here) && !follows_value)
+                    || sender.date.sent_at.0 >= stamp
             }
             (Since::FirstBatch(began, version), Some(sender)) => {
-                // A retained value outlives the history after it.
-                let previous = store.get(MessageId { sequence: first.sequence - 1, ..first });
-                let follows_value = previous.is_some_and(|it| it.first_copy().retained().is_some());
                 let is_new = store.last_sent_before(began, now, last).is_none();
                 sender.version > version && (is_new || (was_here && !follows_value))
             }

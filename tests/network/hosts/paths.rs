@@ -128,6 +128,23 @@ fn message_larger_than_queue_arrives() {
     });
 }
 
+/// Four neighbours share the link to host 5, and the burst needs several seconds on it.
+#[test]
+#[ignore = "needs namespaces"]
+fn shared_narrow_link_carries_a_burst_about_once() {
+    with_hosts(|net| {
+        let hosts = net.add_routed(5, MTU);
+        shape_downlink(net, 5, "1mbit", 30_000);
+        let mut mesh = Mesh::start(net, &hosts, "");
+        mesh.send_texts(Texts { count: 1_000, bytes_each: 1_000 });
+        mesh.until_delivered(5, 1_000);
+        let received = hosts[4].bytes_received();
+        assert!(received <= 2_000_000, "{received} bytes");
+        mesh.until_texts(5);
+        mesh.assert_nothing_given_up();
+    });
+}
+
 /// The message takes over 7 s to cross the link, and heartbeats may queue behind it. Neither node
 /// may declare the other dead.
 #[test]

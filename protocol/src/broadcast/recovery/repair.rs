@@ -249,9 +249,13 @@ impl Repair {
         let busy = self.sources.iter().filter(|(_, peer)| is_busy(peer));
         let busy = Vec::from_iter(busy.map(|(node, _)| *node));
         for &node in &busy {
-            let count = self.room_at(&fx.config.limits, downloads, node, busy.len());
+            let count = match self.room_at(&fx.config.limits, downloads, node, busy.len()) {
+                0 => self.make_room_for_head(store, node).map_or(0, |()| 1),
+                count => count,
+            };
             let ids = self.take_requests(fx, (store, links, downloads), node, count);
             let peer = self.sources.entry(node).or_default();
+            peer.announces &= !peer.offers.is_empty();
             if std::mem::take(&mut peer.is_owed_answer) && ids.is_empty() {
                 // An empty answer shows that the link still works.
                 fx.send(node, &Frame::Got(Vec::new()));
@@ -285,6 +289,22 @@ impl Repair {
         let total_max = limits.wanted_per_peer_max.saturating_mul(limits.neighbours_max);
         // Request in batches, instead of once for each reply.
         if room * 4 < window { 0 } else { room.min(total_max.saturating_sub(self.wanted.len())) }
+    }
+
+    /// A peer's requests may all have become downloads, which wait for an older message that it has
+    /// offered since. One of them then goes on without its request.
+    fn make_room_for_head(&mut self, store: &Store, node: NodeId) -> Option<()> {
+        let peer = self.sources.get_mut(&node).filter(|peer| peer.asked == peer.downloading)?;
+        let offers = peer.offers.ids().iter().flat_map(|ids| store.known().missing_in(ids));
+        let head = offers.take(SKIPPED_MAX).map(|ids| ids.first_id()).find(|id| {
+            let first = self.wanted.range(MessageId { sequence: 0, ..*id }..).next();
+            first.is_some_and(|(first, _)| first.origin == id.origin && first > id)
+                && !store.is_arriving(*id)
+        })?;
+        peer.begin_turn(head.origin);
+        let (&last, _) = self.wanted.iter().rfind(|(_, wanted)| wanted.asked == node)?;
+        self.cancel(last);
+        Some(())
     }
 
     /// Turns up to `count` of a peer's offers into requests.
@@ -680,6 +700,24 @@ mod tests {
             network.run(SECOND);
             assert_eq!((network.stored_count(1), network.node(1).status().missing), (100, 0));
         }
+    }
+
+    /// Node 2 learns of the first message only when all its requests have become downloads.
+    #[test]
+    fn late_offer_of_the_head_finds_room() {
+        let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+            config.limits_mut().wanted_per_peer_max = 16;
+        });
+        network.run(SECOND);
+        let ids = IdRange { first: 9, more: 15, ..IdRange::one(MessageId::new(9, 1, 1)) };
+        network.filter = Box::new(|_, _, _| false);
+        network.feed(2, 1, &[Frame::Have(vec![ids])]);
+        let node = network.node(2);
+        ids.ids().for_each(|id| node.broadcast.recovery.repair.on_download(&node.fx, id));
+        let head = MessageId::new(9, 1, 1);
+        network.feed(2, 1, &[Frame::Have(vec![IdRange::one(head)])]);
+        let wanted = &network.node(2).broadcast.recovery.repair.wanted;
+        assert!(wanted.contains_key(&head) && wanted.len() == 16);
     }
 
     #[test]

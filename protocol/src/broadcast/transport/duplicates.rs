@@ -88,7 +88,9 @@ impl Duplicates {
         let (Supply::Redundant { next, count }, Some(last)) = (&mut *supply, ids.last()) else {
             return;
         };
-        *count = ids.more.saturating_add(if *next == ids.first { *count + 1 } else { 1 });
+        // Tiny payloads in between are never announced.
+        let is_in_a_row = ids.first.checked_sub(*next).is_some_and(|skipped| skipped < NEEDED_FROM);
+        *count = ids.more.saturating_add(if is_in_a_row { *count + 1 } else { 1 });
         *next = last.saturating_add(1);
         if *count >= NEEDED_FROM {
             *supply = Supply::Needed { redundant_at: Monotonic(0), until: now + NEEDED_FOR };

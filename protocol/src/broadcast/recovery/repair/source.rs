@@ -55,6 +55,10 @@ impl Source {
         self.offers.remove(id);
     }
 
+    pub(super) fn begin_turn(&mut self, origin: Origin) {
+        self.turn = Some((origin, 0));
+    }
+
     pub(super) fn end_turn(&mut self, origin: Origin) {
         self.turn = Some((origin, TURN_MESSAGES));
     }
