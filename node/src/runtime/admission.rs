@@ -215,6 +215,8 @@ pub(super) struct Admission {
     pub(super) storage_error: Option<String>,
     /// Whether the shutdown has begun. All requests are then refused.
     pub(super) is_leaving: bool,
+    /// Whether a request waits for the window, and none may overtake it.
+    pub(super) is_blocked: bool,
 }
 
 impl std::fmt::Debug for Admission {
@@ -233,6 +235,7 @@ impl Admission {
             is_durable: false,
             storage_error: None,
             is_leaving: false,
+            is_blocked: false,
         }
     }
 
@@ -336,6 +339,7 @@ impl Admission {
                 self.done.push((reply, admitted));
             }
         }
+        self.is_blocked = is_blocked;
         self.waiting.iter_mut().for_each(|request| request.has_waited = true);
     }
 }

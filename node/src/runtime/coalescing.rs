@@ -69,6 +69,8 @@ impl Runtime {
             has_gained |= self.has_single_sends();
         }
         self.streak.on_waited(has_gained || self.admission.deadline().is_some());
+        // Datagrams have piled up meanwhile.
+        self.blocking_receives = 0;
         self.clock.now()
     }
 

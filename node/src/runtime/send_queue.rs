@@ -98,7 +98,7 @@ impl SendQueue {
 
     /// Passes messages to the node as its window allows, and leaves the replies with `admission`.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node, admission: &mut Admission) {
-        if admission.storage_error.is_none() {
+        if admission.storage_error.is_none() && !admission.is_blocked {
             self.accept(now, node);
         }
         self.waiters.retain(|(wait, until, reply)| {
@@ -116,9 +116,12 @@ impl SendQueue {
     }
 
     /// Refuses new messages, and has the node accept the others, so that its handover covers them.
-    pub(super) fn close(&mut self, now: Now, node: &mut Node) {
+    /// Returns whether there were any.
+    pub(super) fn close(&mut self, now: Now, node: &mut Node) -> bool {
+        let has_any = self.accepted < self.queued;
         self.is_closed = true;
         self.accept(now, node);
+        has_any
     }
 
     fn accept(&mut self, now: Now, node: &mut Node) {

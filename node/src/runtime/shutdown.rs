@@ -147,6 +147,12 @@ impl Runtime {
 
     /// Saves what is left, and reports the messages that may be lost.
     pub(super) fn finish(&mut self) -> io::Result<()> {
+        // Messages are still queued only if there was no handover.
+        let now = self.clock.now();
+        if self.queue.sends().close(now, &mut self.node) {
+            self.node.hand_over(now);
+            self.unshared = Unshared::of(&self.node);
+        }
         // This is `None` if the node has no data directory.
         let saved = self.close_storage();
         let unshared = std::mem::take(&mut self.unshared);
