@@ -63,6 +63,8 @@ const DETOUR_TIME_MAX: Duration = Duration::from_secs(30);
 const COLLECTED_MAX: usize = 1 << 17;
 /// A message that the strategy expects from one peer is fetched from any after this long.
 const DEFERRED_MAX: Duration = Duration::from_secs(4);
+/// The most holes that are requested from one such range.
+const HOLES_MAX: usize = 64;
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -176,9 +178,17 @@ impl Context<'_> {
     }
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
-        let mut ranges = self.relevant(from, ranges);
-        ranges.retain(|range| !self.defer_offer(from, range));
-        self.repair.add_offers(self.fx, self.store, from, &ranges)
+        let mut offers = Vec::new();
+        for range in self.relevant(from, ranges) {
+            if !self.defer_offer(from, &range) {
+                offers.push(range);
+                continue;
+            }
+            // A new parent sends the end of the range, but not the holes before that.
+            let holes = Vec::from_iter(self.store.known().missing_in(range).take(HOLES_MAX));
+            offers.extend(holes.into_iter().filter(|hole| !self.defer_offer(from, hole)));
+        }
+        self.repair.add_offers(self.fx, self.store, from, &offers)
     }
 }
 

@@ -15,11 +15,12 @@ impl Broadcast {
     /// It learns the same from those, or from a prune if they carry no payloads.
     pub(super) fn on_crossing(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>]) {
         let Rumor { id, payload, repaired, .. } = run[0];
-        if payload.len() <= ANNOUNCED_ABOVE_BYTES || repaired || id.origin.node == from {
+        if payload.len() <= ANNOUNCED_ABOVE_BYTES || repaired {
             return;
         }
         let is_full = self.on_redundant(fx, from, id);
         if (is_full || (!fx.is_relaying && self.recovery.acks.are_implicit))
+            && id.origin.node != from
             && run.iter().any(|it| it.id.sequence.is_multiple_of(PRUNE_INTERVAL))
         {
             fx.send(from, &Frame::Signal { signal: Signal::Prune, about: vec![id.into()] });

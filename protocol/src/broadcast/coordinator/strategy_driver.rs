@@ -62,6 +62,7 @@ pub(super) fn context<'a>(
     let mut cx =
         Context::new((fx.config.node, fx.now()), (links, store), &mut fx.rng, subject, output);
     cx.rtt = fx.sessions.overall_rtt();
+    cx.sessions = Some(&fx.sessions);
     cx.repairs = fx.config.spreading.repair;
     cx
 }

@@ -145,9 +145,9 @@ impl Broadcast {
             Some(form) => form,
         };
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
-        // differ between messages, so such a copy cannot be part of a run.
-        let may_start_run =
-            !is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_));
+        // differ between messages, so such a copy cannot be part of a run. An announcement has no age.
+        let may_start_run = (form == Form::Bare && is_announced)
+            || (!is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_)));
         let unacked =
             || self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize);
         let is_pushed = form == Form::Manifest
@@ -159,7 +159,7 @@ impl Broadcast {
         }
         let mut run = Run::new();
         if may_start_run && self.strategy.takes_runs {
-            self.gather_queued(fx, channel, (slot, &on_link), &mut run);
+            self.gather_queued(fx, channel, (slot, &on_link), form, &mut run);
         }
         // Encode the run, or else the single copy, and send it.
         let (count, mut lengths) = (run.len().max(1), SmallVec::<[usize; RUN_MAX]>::new());
@@ -204,6 +204,7 @@ impl Broadcast {
         fx: &Effects,
         channel: &Channel,
         (slot, on_link): (Slot, &LinkCopies),
+        form: Form,
         run: &mut Run<'a>,
     ) {
         let (first, mut room) = (channel.queue[0], channel.run_bytes_max(fx));
@@ -218,7 +219,7 @@ impl Broadcast {
             if room == 0 || !continues_run {
                 break;
             }
-            room = room.saturating_sub(next.frame_bytes_max());
+            room = room.saturating_sub(form.of(&next).frame_bytes_max());
             run.push(next);
         }
     }

@@ -486,9 +486,13 @@ impl Repair {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         let mut given_up = Vec::new();
         let mut sender = None;
+        // The source and time of a request that was probably lost as a whole.
+        let mut lost = None;
         for (id, wanted) in &mut self.wanted {
             let is_senders_first = sender.replace(id.origin) != Some(id.origin);
-            if wanted.retry_at <= fx.now && store.is_arriving(*id) {
+            if lost == Some((wanted.asked, wanted.last_requested)) && !store.is_arriving(*id) {
+                wanted.retry_at = fx.now;
+            } else if wanted.retry_at <= fx.now && store.is_arriving(*id) {
                 // The message is being downloaded in chunks, so only check on it later.
                 wanted.retry_at = fx.now + WANT_WAIT_MAX;
             } else if wanted.retry_at <= fx.now
@@ -504,6 +508,9 @@ impl Repair {
                 } else {
                     wanted.last_requested.max(peer.replied_at) + wait * peer.timeout_factor()
                 };
+                if due <= fx.now && fx.now.since(peer.replied_at) >= wait {
+                    lost = Some((wanted.asked, wanted.last_requested));
+                }
                 // By then, this may be the one.
                 wanted.retry_at = due.min(fx.now + wait);
             }

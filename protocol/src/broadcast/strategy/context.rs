@@ -12,6 +12,7 @@ use super::signal::{Kind, SignalKind};
 use crate::broadcast::copies::Copies;
 use crate::datagram::extension::SIGNAL_DATA_BYTES_MAX;
 use crate::datagram::frame::{ABOUT_MAX, About};
+use crate::datagram::sessions::Sessions;
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Now;
@@ -30,6 +31,7 @@ pub struct Context<'a> {
     now: Now,
     /// The RTT to the node's peers.
     pub(crate) rtt: RoundTrip,
+    pub(crate) sessions: Option<&'a Sessions>,
     /// Whether repair is on.
     pub(crate) repairs: bool,
     peers: &'a dyn Peers,
@@ -53,6 +55,7 @@ impl<'a> Context<'a> {
             node,
             now,
             rtt: RoundTrip::default(),
+            sessions: None,
             repairs: false,
             peers,
             messages,

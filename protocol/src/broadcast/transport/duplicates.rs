@@ -13,7 +13,7 @@ use crate::time::Monotonic;
 
 /// Only duplicates can show that there is room for them again, so they return after this time. It
 /// doubles whenever they fill the path at once.
-const PAUSE_MIN: Duration = Duration::from_secs(4);
+const PAUSE_MIN: Duration = Duration::from_secs(8);
 const PAUSE_MAX: Duration = Duration::from_secs(64);
 /// A peer that requests this many messages in a row has no other supplier. Fewer may just be lost.
 const NEEDED_FROM: u64 = 4;

@@ -56,6 +56,7 @@ struct Peer {
     /// When it last delivered a copy as a parent, and when it was last told that it is one.
     heard_at: Option<Monotonic>,
     told_at: Option<Monotonic>,
+    announced_at: Monotonic,
     /// Whether it has said the same or pruned the link, which a node that still floods never does.
     has_one_parent: bool,
 }
@@ -70,6 +71,8 @@ struct Tree {
     filled_at: Option<Monotonic>,
     /// The links whose other ends have pruned them.
     lazy: BTreeSet<LinkId>,
+    /// Those of them that have yet to get the latest announcement.
+    uninformed: Vec<LinkId>,
     /// The copies on each other link since it was last pruned.
     surplus: BTreeMap<LinkId, u32>,
     /// The highest message that has arrived, its hop count, and the highest that was announced.
@@ -152,18 +155,35 @@ impl SenderTrees {
     }
 
     fn announce(&mut self, cx: &mut Context<'_>) {
-        self.announce_at = cx.now().monotonic + self.timeouts.first() / ANNOUNCEMENTS;
+        let now = cx.now().monotonic;
+        self.announce_at = now + self.timeouts.first() / ANNOUNCEMENTS;
         for origin in std::mem::take(&mut self.unannounced) {
             let Some(tree) = self.trees.get_mut(&origin) else { continue };
             // The handlers see only the first message of a run.
             tree.latest +=
                 ids_after(origin, tree.latest).take_while(|id| cx.is_stored(*id)).count() as u64;
             if std::mem::replace(&mut tree.announced, tree.latest) < tree.latest {
-                let about =
-                    About { id: MessageId { origin, sequence: tree.latest }, value: tree.hops };
                 tree.lazy.retain(|link| cx.has_link(*link));
-                tree.lazy.iter().for_each(|link| cx.signal(*link, SignalKind::ANNOUNCE, about));
+                tree.uninformed = tree.lazy.iter().copied().collect();
             }
+            let about = About { id: MessageId { origin, sequence: tree.latest }, value: tree.hops };
+            tree.uninformed.retain(|link| {
+                let Some(peer) = self.peers.get_mut(link).filter(|_| tree.lazy.contains(link))
+                else {
+                    return false;
+                };
+                // On a link with a queue, more than two per RTT would only lengthen it.
+                let rtt =
+                    cx.sessions.zip(cx.peer(*link)).and_then(|(all, to)| all.rtt(to).smoothed());
+                let pause = now.since(peer.announced_at);
+                let is_due = pause.is_zero() || pause >= rtt.unwrap_or_default() / 2;
+                if is_due {
+                    peer.announced_at = now;
+                    cx.signal(*link, SignalKind::ANNOUNCE, about);
+                }
+                !is_due
+            });
+            self.unannounced.extend((!tree.uninformed.is_empty()).then_some(origin));
         }
     }
 
