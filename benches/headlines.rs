@@ -22,6 +22,7 @@ const TABLES: &[Table] = &[
         ("sites/twelve/bbr", "The same on 12 hosts (BBR)"),
         ("sites/wander/cubic", "The same on 4 hosts, while the delay drifts by up to 20 ms (CUBIC)"),
         ("sites/jitter/bbr", "Those sites with 20 ms of jitter, 50 messages of 8 kB a second (BBR)"),
+        ("sites/narrow/bbr", "1 of 5 hosts behind 3.5 Mbit/s down, 1.5 up and 40 ms of RTT, 100 messages of 1 kB a second (BBR)"),
     ] },
     Table { title: "One publisher to a subscriber on every host", reference: "NATS", rows: &[
         ("hosts/stream/3/default", "100 B on 3 hosts"),

@@ -39,6 +39,7 @@ mod parts {
     pub(super) mod hosts;
     pub(super) mod import;
     pub(super) mod latency;
+    pub(super) mod libraries;
     pub(super) mod lossy;
     pub(super) mod members;
     pub(super) mod page;
@@ -60,8 +61,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    api, cluster, costs, datagrams, durable, encryption, hosts, import, latency, lossy, members,
-    page, paths, retention, serf, simulator, sites, stream, throughput,
+    api, cluster, costs, datagrams, durable, encryption, hosts, import, latency, libraries, lossy,
+    members, page, paths, retention, serf, simulator, sites, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -91,6 +92,7 @@ fn run(mut options: Options) -> Outcome<()> {
         let measure = match part.as_str() {
             "api" => api::measure,
             "hosts" => hosts::measure,
+            "libraries" => libraries::measure,
             "loss" => lossy::measure,
             "paths" => paths::measure,
             "serf" => serf::measure,
@@ -123,6 +125,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     throughput::measure(site, report)?;
     hosts::measure(site, report)?;
     sites::measure(site, report)?;
+    libraries::measure(site, report)?;
     api::measure(site, report)?;
     stream::measure(site, report)?;
     encryption::measure(site, report)?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 21] = [
+const PARTS: [&str; 22] = [
     "latency",
     "throughput",
     "stream",
@@ -27,6 +27,7 @@ const PARTS: [&str; 21] = [
     "hosts",
     "api",
     "sites",
+    "libraries",
 ];
 
 /// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.
@@ -45,7 +46,7 @@ pub(crate) struct Options {
     /// Use fewer sizes and rounds (about three minutes)
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Measure the results in the manual, and print them as Markdown (about 20 minutes)
+    /// Measure the results in the manual, and print them as Markdown (about 35 minutes)
     #[arg(long)]
     pub(crate) headlines: bool,
     /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000

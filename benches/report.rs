@@ -78,6 +78,31 @@ impl Report {
         self.figures.push(Figure { name, unit: unit.into(), ours, bare, notes: BTreeMap::new() });
     }
 
+    /// Calls `measure`, which adds the same figures each time, and joins their rounds. A note is the
+    /// mean of its rounds.
+    pub(crate) fn add_rounds(
+        &mut self,
+        rounds: u32,
+        mut measure: impl FnMut(&mut Self) -> Outcome<()>,
+    ) -> Outcome<()> {
+        let first = self.figures.len();
+        measure(self)?;
+        let end = self.figures.len();
+        for round in 2..=rounds {
+            measure(self)?;
+            let added = self.figures.split_off(end);
+            for (figure, added) in self.figures[first..].iter_mut().zip(added) {
+                figure.ours.extend(added.ours);
+                figure.bare.extend(added.bare);
+                for (name, value) in added.notes {
+                    let mean = figure.notes.entry(name).or_insert(value);
+                    *mean += (value - *mean) / f64::from(round);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Notes a number beside the figure that was added last; none if it is none: JSON has no word
     /// for that.
     pub(crate) fn note(&mut self, name: &str, value: f64) {

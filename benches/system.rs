@@ -8,6 +8,8 @@ use socket2::{Domain, Socket};
 
 /// The unit of the times in `/proc/PID/stat`, which is the same on all Linux machines.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// The buffer of a socket that captures or sends the packets of many hosts.
+const BUFFER_BYTES: usize = 16 << 20;
 
 /// Processes that end when this is dropped.
 #[derive(Default)]
@@ -116,7 +118,6 @@ pub(crate) fn set_udp_buffers(_: u32, _: usize) -> io::Result<()> {
 #[cfg(target_os = "linux")]
 pub(crate) fn capture_socket() -> io::Result<Socket> {
     use rustix::net::{AddressFamily, SocketFlags, SocketType, eth, socket_with, sockopt};
-    const BUFFER_BYTES: usize = 16 << 20;
     let socket =
         socket_with(AddressFamily::PACKET, SocketType::DGRAM, SocketFlags::CLOEXEC, Some(eth::IP))?;
     // Only root may exceed `net.core.rmem_max`.
@@ -134,5 +135,11 @@ pub(crate) fn capture_socket() -> io::Result<Socket> {
 pub(crate) fn raw_socket() -> io::Result<Socket> {
     const IPPROTO_RAW: i32 = 255;
     let raw = rustix::net::SocketType::RAW.as_raw().cast_signed();
-    Socket::new(Domain::IPV4, raw.into(), Some(IPPROTO_RAW.into()))
+    let socket = Socket::new(Domain::IPV4, raw.into(), Some(IPPROTO_RAW.into()))?;
+    // Packets in the queue of a shaped link count against this buffer. Only root may exceed
+    // `net.core.wmem_max`.
+    socket.set_send_buffer_size(BUFFER_BYTES)?;
+    #[cfg(target_os = "linux")]
+    let _ = rustix::net::sockopt::set_socket_send_buffer_size_force(&socket, BUFFER_BYTES);
+    Ok(socket)
 }

@@ -114,6 +114,13 @@ impl Testbed {
         Ok(&self.routers[0])
     }
 
+    /// Drops all packets from and to a bridged host `during` a call. Its interface stays up.
+    pub(crate) fn cut_off(&self, host: u8, during: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
+        self.routers[0].shell(&format!("ip link set port{host} nomaster"))?;
+        during()?;
+        self.routers[0].shell(&format!("ip link set port{host} master bridge0"))
+    }
+
     /// Selects the congestion control of new TCP connections between hosts.
     pub(crate) fn set_tcp_congestion(&self, algorithm: &str) -> Outcome<()> {
         let script = format!("ip route | sed 's/.*/route change & congctl {algorithm}/' | ip -b -");

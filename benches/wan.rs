@@ -39,15 +39,15 @@ pub(crate) struct Wan {
 }
 
 impl Wan {
-    /// Calls `measure` with a testbed that has the second half of its hosts behind the link.
+    /// Calls `measure` with a testbed that has the hosts after `last_near` behind the link.
     pub(crate) fn run<T>(
         self,
         hosts: u8,
+        last_near: u8,
         measure: impl FnOnce(&Testbed) -> Outcome<T>,
     ) -> Outcome<T> {
         let path = Path { loss_percent: self.loss_percent, ..Path::CLEAN };
         let testbed = Testbed::star(hosts, path)?;
-        let last_near = hosts / 2;
         let router = testbed.partition(last_near)?;
         let capture = router.enter(system::capture_socket)?;
         let raw = router.enter(system::raw_socket)?;

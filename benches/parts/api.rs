@@ -58,7 +58,9 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         report.add(name.into(), unit, http, command);
     }
     if site.options.wants_slow("api/memory") {
-        memory(&Nodes::join(site, &testbed, &options)?, &testbed, report)?;
+        report.add_rounds(site.options.rounds_or(3, 1), |report| {
+            memory(&Nodes::join(site, &testbed, &options)?, &testbed, report)
+        })?;
     }
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(crate) fn memory(site: &Site, report: &mut Report) -> Outcome<()> {
         let mean = |pids: &[u32], of: fn(u32) -> Option<f64>| -> f64 {
             pids.iter().filter_map(|pid| of(*pid)).sum::<f64>() / f64::from(nodes)
         };
-        for _ in 0..site.options.rounds_or(2, 1) {
+        for _ in 0..site.options.rounds_or(3, 1) {
             let network = Ours::start(site, RANDOM, nodes)?;
             let pids = network.pids();
             site.sleep(rest)?;

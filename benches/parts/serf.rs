@@ -53,7 +53,8 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         }
         if site.options.inside.is_some() {
             eprintln!("{name}");
-            compare(site, &name, percent, report)?;
+            let rounds = site.options.rounds_or(3, 1);
+            report.add_rounds(rounds, |report| compare(site, &name, percent, report))?;
         } else if Command::new("serf").arg("version").output().is_ok() {
             return namespace::run_inside("serf", "nft list ruleset", report);
         } else {

@@ -30,12 +30,23 @@ const STEADY: Wan = Wan {
     wander: Duration::ZERO,
     loss_percent: 0,
 };
-const LOSS: Wan = Wan { loss_percent: 2, ..STEADY };
+pub(super) const LOSS: Wan = Wan { loss_percent: 2, ..STEADY };
 const JITTER: Wan = Wan { jitter: Duration::from_millis(20), ..STEADY };
 const WANDER: Wan = Wan { wander: Duration::from_millis(20), ..STEADY };
+const NEARBY: Wan = Wan { delay: Duration::from_millis(20), ..STEADY };
+/// The two directions of a narrow link. Their queues are deep, as in a mobile network.
+const NARROW_DOWN: &str = "tbf rate 3500kbit burst 3000 limit 1000000";
+const NARROW_UP: &str = "tbf rate 1500kbit burst 3000 limit 1000000";
 
-const BASE: Case =
-    Case { hosts: 4, bytes: 2_000, rate: 100, wan: Some(STEADY), tcp: "bbr", options: "" };
+const BASE: Case = Case {
+    hosts: 4,
+    bytes: 2_000,
+    rate: 100,
+    wan: Some(STEADY),
+    is_narrow: false,
+    tcp: "bbr",
+    options: "",
+};
 const TREE: Case = Case { options: "--strategy tree:roots=separate", ..BASE };
 const CASES: &[(&str, Case)] = &[
     ("lan", Case { bytes: 200, rate: 200, wan: None, ..BASE }),
@@ -50,6 +61,7 @@ const CASES: &[(&str, Case)] = &[
     ("jitter-tree", Case { hosts: 2, bytes: 8_000, rate: 50, wan: Some(JITTER), ..TREE }),
     ("loss", Case { wan: Some(LOSS), ..BASE }),
     ("twelve", Case { hosts: 12, ..BASE }),
+    ("narrow", Case { hosts: 5, bytes: 1_000, wan: Some(NEARBY), is_narrow: true, ..BASE }),
 ];
 
 #[derive(Clone, Copy)]
@@ -60,6 +72,8 @@ struct Case {
     rate: u32,
     /// `None` puts all hosts on one bridge.
     wan: Option<Wan>,
+    /// Whether the far site is one host behind a narrow link, instead of half of the hosts.
+    is_narrow: bool,
     /// The congestion control between NATS servers.
     tcp: &'static str,
     /// Options of `run-node`.
@@ -112,9 +126,19 @@ impl Case {
         (STREAM_SECONDS * self.rate) as usize
     }
 
+    fn near_hosts(self) -> u8 {
+        if self.is_narrow { self.hosts - 1 } else { self.hosts / 2 }
+    }
+
     fn run(self, measure: impl FnOnce(&Testbed) -> Outcome<Round>) -> Outcome<Round> {
         match self.wan {
-            Some(wan) => wan.run(self.hosts, measure),
+            Some(wan) => wan.run(self.hosts, self.near_hosts(), |testbed| {
+                if self.is_narrow {
+                    testbed.shape_downlink(self.hosts, NARROW_DOWN)?;
+                    testbed.shape_uplink(self.hosts, NARROW_UP)?;
+                }
+                measure(testbed)
+            }),
             None => measure(&Testbed::bridged(self.hosts)?),
         }
     }
@@ -124,7 +148,7 @@ impl Case {
         let mut send = nodes.command(1, "send-message local - -q")?;
         let mut sender = Children(vec![send.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
         let mut stdin = sender.0[0].stdin.take().ok_or("no pipe")?;
-        let far = nodes.hosts().skip(usize::from(self.hosts / 2));
+        let far = nodes.hosts().skip(usize::from(self.near_hosts()));
         let commands = far.map(|host| nodes.command(host, "follow-messages local --json"));
         let mut followers = stream::follow(commands, self.messages(), Stdio::piped)?;
         let outputs = followers.0.iter_mut().filter_map(|child| child.stdout.take()).collect();
@@ -136,7 +160,7 @@ impl Case {
         testbed.set_tcp_congestion(self.tcp)?;
         let NatsCluster { servers, mut publishers, mut subscribers, .. } =
             NatsCluster::form(site, self.hosts.into(), 1, Some(testbed))?;
-        subscribers.drain(..usize::from(self.hosts / 2));
+        subscribers.drain(..usize::from(self.near_hosts()));
         subscribers.iter().try_for_each(|subscriber| subscriber.set_read_timeout(None))?;
         publishers[0].set_nodelay(true)?;
         let publish = |text: &str| {
