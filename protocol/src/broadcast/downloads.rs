@@ -21,8 +21,7 @@ use download::{Body, PendingCopy, Request, SOURCES_MAX};
 use early::Early;
 
 use super::links::Links;
-use super::receive_window::{Pace, ReceiveWindow};
-use super::recovery::repair::Repair;
+use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers};
 use super::store::Store;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
@@ -116,19 +115,15 @@ struct Supplier {
     rate: Option<u64>,
 }
 
+impl Transfers for Downloads {
+    fn iter_from(&self, first: MessageId) -> impl Iterator<Item = (MessageId, usize)> {
+        self.by_id.range(first..).map(|(id, download)| (*id, download.manifest.length as usize))
+    }
+}
+
 impl Downloads {
     pub(super) fn ids(&self) -> impl Iterator<Item = MessageId> {
         self.by_id.keys().copied()
-    }
-
-    pub(super) fn first_from(&self, first: MessageId) -> Option<MessageId> {
-        self.by_id.range(first..).next().map(|(id, _)| *id)
-    }
-
-    /// Returns the payload length of each download in a valid `range`.
-    pub(super) fn lengths(&self, range: IdRange) -> impl Iterator<Item = usize> {
-        let last = MessageId { origin: range.origin, sequence: range.first + range.more };
-        self.by_id.range(range.first_id()..=last).map(|(_, it)| it.manifest.length as usize)
     }
 
     pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
@@ -297,7 +292,7 @@ impl Downloads {
     pub(super) fn start_next(
         &mut self,
         fx: &Effects,
-        (store, links, repair): (&Store, &Links, &Repair),
+        (store, links, repair): (&Store, &Links, &dyn Requests),
         pushed: Option<(MessageId, NodeId)>,
     ) -> Option<(MessageId, Manifest, Option<NodeId>)> {
         if !(std::mem::take(&mut self.may_start) || pushed.is_some())
@@ -329,7 +324,7 @@ impl Downloads {
             let (fits, length) = (self.has_memory(fx, download), manifest.length as usize);
             if !fits {
                 blocked_owners.push(*owner);
-            } else if !is_pushed && !self.is_in_window(fx, window, *id, length) {
+            } else if !is_pushed && !self.is_in_window(fx, &window, *id, length) {
                 blocked_senders.push(id.origin);
                 timer.at(fx.now + PERIOD_MIN);
                 return false;
@@ -373,11 +368,11 @@ impl Downloads {
     fn is_in_window(
         &self,
         fx: &Effects,
-        window: ReceiveWindow<'_>,
+        window: &ReceiveWindow<'_, Self>,
         id: MessageId,
         bytes: usize,
     ) -> bool {
-        let is_due = if window.repair.wanted.contains_key(&id) {
+        let is_due = if window.repair.first_from(id) == Some(id) {
             let earlier = self.by_id.range(MessageId { sequence: 0, ..id }..id);
             let requested =
                 earlier.filter(|(_, it)| it.request.is_some() && it.has_complete_source());

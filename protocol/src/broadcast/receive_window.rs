@@ -10,8 +10,6 @@
 
 use std::time::Duration;
 
-use super::downloads::Downloads;
-use super::recovery::repair::Repair;
 use super::store::{Store, Usage, held_back_share};
 use crate::config::Limits;
 use crate::ids::MessageId;
@@ -23,16 +21,33 @@ const SENDERS_MAX: usize = 64;
 /// A busy host answers in bursts, so a shorter round trip would show too little of its rate.
 const ROUND_MIN: Duration = Duration::from_millis(5);
 
-/// The store's bound. It has no state of its own.
-#[derive(Clone, Copy)]
-pub(super) struct ReceiveWindow<'a> {
-    pub(super) limits: &'a Limits,
-    pub(super) store: &'a Store,
-    pub(super) repair: &'a Repair,
-    pub(super) downloads: Option<&'a Downloads>,
+/// What repair is fetching.
+pub(super) trait Requests {
+    /// Returns the first message from `first` on that has a request.
+    fn first_from(&self, first: MessageId) -> Option<MessageId>;
+
+    /// Returns the first missing message in `range` that is on offer.
+    fn first_unrequested(&self, store: &Store, range: IdRange) -> Option<MessageId>;
+
+    /// Estimates up to `limit` messages in a valid `range` that are on offer or await their reply.
+    fn expected(&self, limits: &Limits, range: IdRange, limit: u64) -> Usage;
 }
 
-impl ReceiveWindow<'_> {
+/// What is being downloaded.
+pub(super) trait Transfers {
+    /// Iterates over the messages from `first` on, with the lengths of their payloads.
+    fn iter_from(&self, first: MessageId) -> impl Iterator<Item = (MessageId, usize)>;
+}
+
+/// The store's bound. It has no state of its own.
+pub(super) struct ReceiveWindow<'a, T> {
+    pub(super) limits: &'a Limits,
+    pub(super) store: &'a Store,
+    pub(super) repair: &'a dyn Requests,
+    pub(super) downloads: Option<&'a T>,
+}
+
+impl<T: Transfers> ReceiveWindow<'_, T> {
     /// Returns how many messages of `bytes` each may be requested, from `id` on.
     pub(super) fn room(&self, id: MessageId, bytes: usize) -> u64 {
         match self.head_before(id) {
@@ -46,8 +61,11 @@ impl ReceiveWindow<'_> {
         let part = self.part();
         let Some(between) = IdRange::between(head.sequence, id) else { return part.holds(bytes) };
         let stored = self.store.held().known_in(between).filter_map(|id| self.store.get(id));
-        let downloads = self.downloads.into_iter().flat_map(|all| all.lengths(between));
-        let known = stored.map(Usage::of).chain(downloads.map(|bytes| Usage::estimate(1, bytes)));
+        let downloads =
+            self.downloads.into_iter().flat_map(|all| all.iter_from(between.first_id()));
+        let downloads = downloads.take_while(|(other, _)| *other < id);
+        let known =
+            stored.map(Usage::of).chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
         let mut used = Usage::default();
         for usage in known {
             used = used + usage;
@@ -56,8 +74,8 @@ impl ReceiveWindow<'_> {
             }
         }
         let others = (between.more + 1).saturating_sub(used.messages);
-        let expected = self.repair.count_expected(between, others.min(part.messages));
-        (part - used - Usage::estimate(expected, self.repair.reply_bytes(self.limits))).holds(bytes)
+        let expected = self.repair.expected(self.limits, between, others.min(part.messages));
+        (part - used - expected).holds(bytes)
     }
 
     /// Returns the head of `id`'s sender, if it precedes `id`. No subscription waits for a message
@@ -66,17 +84,13 @@ impl ReceiveWindow<'_> {
         let given_up = self.store.ledger.entry(id.origin).map_or(0, |entry| entry.given_up);
         let earlier = IdRange::between(given_up, id)?;
         let started = self.first_started(earlier.first_id()).filter(|first| *first < id);
-        let offered = self.repair.sources.values().filter_map(|source| {
-            let offers = source.offers.ids().common_with(earlier);
-            offers.flat_map(|ids| self.store.known().missing_in(ids)).next()
-        });
-        offered.map(|ids| ids.first_id()).chain(started).min()
+        self.repair.first_unrequested(self.store, earlier).into_iter().chain(started).min()
     }
 
     /// Returns the first message from `first` on that has a request or a download.
     fn first_started(&self, first: MessageId) -> Option<MessageId> {
-        let wanted = self.repair.wanted.range(first..).next().map(|(id, _)| *id);
-        wanted.into_iter().chain(self.downloads.and_then(|all| all.first_from(first))).min()
+        let download = self.downloads.and_then(|all| all.iter_from(first).next());
+        self.repair.first_from(first).into_iter().chain(download.map(|(id, _)| id)).min()
     }
 
     /// Returns one sender's part of the sixteenth.

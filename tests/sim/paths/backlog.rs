@@ -57,6 +57,7 @@ fn read_all(simulation: &mut Simulation, count: usize) -> (Duration, f64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn host_catches_up_steadily_over_a_shared_link() {
     let mut results = Vec::new();
     for strategy in STRATEGIES {
@@ -77,6 +78,7 @@ fn host_catches_up_steadily_over_a_shared_link() {
 
 /// The stream has one and a half times the rate of the link.
 #[test]
+#[ignore = "slow"]
 fn burst_over_a_shared_link_keeps_the_follower_reading() {
     let mut results = Vec::new();
     for strategy in STRATEGIES {

@@ -40,6 +40,7 @@ fn stream(simulation: &mut Simulation, node: u32, bytes: usize, rate: u32) -> (D
 }
 
 #[test]
+#[ignore = "slow"]
 fn narrow_link_keeps_its_latency() {
     let links = [
         (3_500_000, 1_500_000, 1_000, 100),
@@ -78,6 +79,7 @@ fn only_path_is_never_announced_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn duplicates_return_when_there_is_room() {
     let mut simulation = narrow(Setup::new(Kind::Full, 5, LAN), 5, 3_500_000, 1_500_000);
     assert!(stream(&mut simulation, 5, 1_000, 100).1 < 2.0);

@@ -699,6 +699,7 @@ mod tests {
             annotation: &[],
         };
         network.feed(2, 1, &[Frame::Rumor(rumor)]);
+        network.flush_all();
         assert_eq!((network.stored_count(2), network.node(2).status().counters.wants_sent), (0, 1));
     }
 

@@ -17,8 +17,8 @@ use source::Source;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::downloads::{self, Downloads};
 use crate::broadcast::links::Links;
-use crate::broadcast::receive_window::ReceiveWindow;
-use crate::broadcast::store::Store;
+use crate::broadcast::receive_window::{ReceiveWindow, Requests};
+use crate::broadcast::store::{Store, Usage};
 use crate::config::Limits;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::effects::Effects;
@@ -119,6 +119,33 @@ impl Wanted {
     }
 }
 
+impl Requests for Repair {
+    fn first_from(&self, first: MessageId) -> Option<MessageId> {
+        self.wanted.range(first..).next().map(|(id, _)| *id)
+    }
+
+    fn first_unrequested(&self, store: &Store, range: IdRange) -> Option<MessageId> {
+        let offered = self.sources.values().filter_map(|source| {
+            let offers = source.offers.ids().common_with(range);
+            offers.flat_map(|ids| store.known().missing_in(ids)).next()
+        });
+        offered.map(|ids| ids.first_id()).min()
+    }
+
+    fn expected(&self, limits: &Limits, range: IdRange, limit: u64) -> Usage {
+        let offered = self.sources.values().map(|peer| {
+            let offers = peer.offers.ids().common_with(range).take(limit as usize);
+            offers.map(|ids| ids.more + 1).sum::<u64>()
+        });
+        let offered = offered.max().unwrap_or(0).min(limit);
+        let wanted = self.wanted.range(range.first_id()..);
+        let wanted = wanted.take_while(|(id, _)| Some(**id) <= range.last_id());
+        let unanswered = wanted.filter(|(_, wanted)| wanted.reserved_bytes.is_some());
+        let count = offered + unanswered.take((limit - offered) as usize).count() as u64;
+        Usage::estimate(count, self.reply_bytes(limits))
+    }
+}
+
 impl Repair {
     /// Returns how many messages are known to exist but have not arrived.
     pub(crate) fn missing(&self) -> u64 {
@@ -150,21 +177,8 @@ impl Repair {
         offered.chain(wanted.map(|(id, _)| IdRange::one(*id))).min_by_key(|ids| ids.first)
     }
 
-    /// Counts the ids in a valid `range` that are on offer or await their reply, up to `limit`.
-    pub(in crate::broadcast) fn count_expected(&self, range: IdRange, limit: u64) -> u64 {
-        let offered = self.sources.values().map(|peer| {
-            let offers = peer.offers.ids().common_with(range).take(limit as usize);
-            offers.map(|ids| ids.more + 1).sum::<u64>()
-        });
-        let offered = offered.max().unwrap_or(0).min(limit);
-        let wanted = self.wanted.range(range.first_id()..);
-        let wanted = wanted.take_while(|(id, _)| Some(**id) <= range.last_id());
-        let unanswered = wanted.filter(|(_, wanted)| wanted.reserved_bytes.is_some());
-        offered + unanswered.take((limit - offered) as usize).count() as u64
-    }
-
     /// Returns the payload that a reply is presumed to have.
-    pub(in crate::broadcast) fn reply_bytes(&self, limits: &Limits) -> usize {
+    fn reply_bytes(&self, limits: &Limits) -> usize {
         if self.reply_bytes == 0 { limits.short_text_bytes_max } else { self.reply_bytes as usize }
     }
 
@@ -719,10 +733,12 @@ mod tests {
         let ids = IdRange { first: 9, more: 15, ..IdRange::one(MessageId::new(9, 1, 1)) };
         network.filter = Box::new(|_, _, _| false);
         network.feed(2, 1, &[Frame::Have(vec![ids])]);
+        network.flush_all();
         let node = network.node(2);
         ids.ids().for_each(|id| node.broadcast.recovery.repair.on_download(&node.fx, id));
         let head = MessageId::new(9, 1, 1);
         network.feed(2, 1, &[Frame::Have(vec![IdRange::one(head)])]);
+        network.flush_all();
         let wanted = &network.node(2).broadcast.recovery.repair.wanted;
         assert!(wanted.contains_key(&head) && wanted.len() == 16);
     }

@@ -184,7 +184,7 @@ fn forgotten_offer_is_fetched_once_the_peer_is_a_neighbour() {
     assert_eq!(wanted(fixture.receive(2, offer(ids(1..=1)))), [(2, 1)]);
 }
 
-/// Three separate messages are offered, and the node has room for two offers.
+/// Three separate messages are offered, and the node has room for two offers, and one request.
 #[test]
 fn listing_waits_for_room_for_its_offers() {
     let mut fixture = Fixture::with(&[2], |config| {
@@ -192,12 +192,13 @@ fn listing_waits_for_room_for_its_offers() {
     });
     assert!(sends_listing(&mut fixture, summary_of(1)));
     let offer = offer([ids(1..=1), ids(3..=3), ids(5..=5)].concat());
-    assert_eq!(wanted(fixture.receive(2, offer)), [(2, 1), (2, 3)]);
+    assert_eq!(wanted(fixture.receive(2, offer)), [(2, 1)]);
     assert_eq!(fixture.counters().limit_ranges_refused, 1);
     for number in [1, 3] {
         assert!(!sends_listing(&mut fixture, summary_of(9)));
         fixture.receive_repair(2, number, "banana");
     }
+    assert_eq!(fixture.counters().repairs_received, 2);
     assert_eq!(listed_from(&mut fixture, summary_of(9)), Some(id(5)));
 }
 
