@@ -35,7 +35,8 @@ impl LastingLoss {
         rtt: Duration,
     ) {
         let is_complete = |began| {
-            self.sent_bytes >= SAMPLE_BYTES
+            // A peer that gets nothing requests little, so do not wait once the result is certain.
+            self.sent_bytes.max(self.lost_bytes * HEAVY_ONE_IN) >= SAMPLE_BYTES
                 && now.since(began) >= SAMPLE_TIME.max(rtt * SAMPLE_RTTS)
         };
         if self.began.is_none_or(is_complete) {
