@@ -137,7 +137,7 @@ impl Broadcast {
                 self.transport.on_peer_gone(node);
                 if let Some(downloads) = &mut self.downloads {
                     downloads.on_peer_gone(now, node);
-                    self.release_orphans();
+                    self.release_orphans(fx.now);
                 }
             }
         }
@@ -174,7 +174,7 @@ impl Broadcast {
         self.transport.tick(fx.now);
         if let Some(downloads) = &mut self.downloads {
             downloads.tick(fx, &self.links);
-            self.release_orphans();
+            self.release_orphans(fx.now);
         }
         self.tick_gaps(fx);
         if membership_ticked {
@@ -341,6 +341,10 @@ impl Broadcast {
 
     /// Handles a peer's notice that it cannot supply these messages.
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
+        if let Some(downloads) = &mut self.downloads {
+            ids.iter().for_each(|range| downloads.on_lacks(from.node, *range));
+        }
+        self.release_orphans(fx.now);
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);
         self.anti_entropy_with(fx).1.on_evicted(from.node, ids);
     }

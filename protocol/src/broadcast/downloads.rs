@@ -259,6 +259,16 @@ impl Downloads {
         }
     }
 
+    /// Removes a peer as a source of waiting downloads. An active one gets a refusal of its own.
+    pub(super) fn on_lacks(&mut self, from: NodeId, range: IdRange) {
+        let Some(last) = range.last_id() else { return };
+        let downloads = self.by_id.range(range.first_id()..=last);
+        let stale = downloads.filter(|(_, it)| it.body.is_none() && it.has_source(from));
+        for id in Vec::from_iter(stale.map(|(id, _)| *id)) {
+            self.remove_source(id, from);
+        }
+    }
+
     /// Returns whether a download waits to be started, and `node` has the whole message.
     pub(super) fn is_waiting_for(&self, id: MessageId, node: NodeId) -> bool {
         self.by_id.get(&id).is_some_and(|download| {
@@ -307,7 +317,8 @@ impl Downloads {
         let window =
             ReceiveWindow { limits: &fx.config.limits, store, repair, downloads: Some(self) };
         let index = self.waiting.iter().position(|id| {
-            let is_pushed = pushed.is_some_and(|(pushed, _)| pushed == *id);
+            let is_pushed = pushed.is_some_and(|(pushed, _)| pushed == *id)
+                && repair.first_from(*id) != Some(*id);
             if blocked_senders.contains(&id.origin) && !is_pushed {
                 return false;
             }
@@ -632,9 +643,7 @@ impl Downloads {
     fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let waits_for_it = |other: &MessageId| {
             let download = &self.by_id[other];
-            let is_behind =
-                other.origin == id.origin && *other > id && download.has_complete_source();
-            (is_behind || !self.has_memory(fx, download))
+            !self.has_memory(fx, download)
                 && download.push_due.is_none_or(|due| due + PERIOD_MIN < fx.now)
         };
         let blocks_others = self.by_id.get(&id).is_some_and(|it| !it.has_complete_source())

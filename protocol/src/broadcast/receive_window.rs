@@ -87,10 +87,10 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
         self.repair.first_unrequested(self.store, earlier).into_iter().chain(started).min()
     }
 
-    /// Returns the first message from `first` on that has a request or a download.
+    /// Returns the first message from `first` on that has a request, or a download with a holder.
     fn first_started(&self, first: MessageId) -> Option<MessageId> {
-        let download = self.downloads.and_then(|all| all.iter_from(first).next());
-        self.repair.first_from(first).into_iter().chain(download.map(|(id, _)| id)).min()
+        let download = self.store.arriving().and_then(|all| all.ids().between(first, None).next());
+        self.repair.first_from(first).into_iter().chain(download.map(|ids| ids.first_id())).min()
     }
 
     /// Returns one sender's part of the sixteenth.

@@ -57,11 +57,6 @@ impl Numbers {
         }
     }
 
-    /// Removes one number.
-    pub(crate) fn remove(&mut self, number: u64) {
-        self.remove_range(number, number);
-    }
-
     /// Removes the numbers from `first` to `last`. Does nothing unless the set has all of them.
     pub(crate) fn remove_range(&mut self, first: u64, last: u64) {
         let index = self.0.partition_point(|range| range.1 < last);

@@ -185,22 +185,21 @@ impl IdSet {
 
     /// Removes one id.
     pub(crate) fn remove(&mut self, id: MessageId) {
-        if !self.ids().contains(id) {
-            return;
-        }
-        let is_origin_empty = self.change(id.origin, |numbers| numbers.remove(id.sequence));
-        if is_origin_empty {
-            self.origins.remove(id.origin);
+        if self.ids().contains(id) {
+            self.remove_range(IdRange::one(id));
         }
     }
 
     /// Removes the leading ranges for which `is_removed` is true.
     pub(crate) fn remove_while(&mut self, is_removed: impl Fn(IdRange) -> bool) {
         let ranges: Vec<_> = self.ids().iter().take_while(|ids| is_removed(*ids)).collect();
-        for IdRange { origin, first, more } in ranges.into_iter().rev() {
-            if self.change(origin, |numbers| numbers.remove_range(first, first + more)) {
-                self.origins.remove(origin);
-            }
+        ranges.into_iter().rev().for_each(|range| self.remove_range(range));
+    }
+
+    /// Removes a range, if the set has all of it.
+    pub(crate) fn remove_range(&mut self, IdRange { origin, first, more }: IdRange) {
+        if self.change(origin, |numbers| numbers.remove_range(first, first + more)) {
+            self.origins.remove(origin);
         }
     }
 

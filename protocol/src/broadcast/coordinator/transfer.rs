@@ -12,12 +12,13 @@
 
 use super::Broadcast;
 use crate::broadcast::downloads::Downloads;
+use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::broadcast::transport::{Available, Payloads};
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::{CHUNKS, SEARCHES};
-use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, FETCH_RUN_MAX, Manifest, TransferFrame,
 };
@@ -25,6 +26,7 @@ use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
+use crate::time::Monotonic;
 
 /// With more incomplete messages than this, a node is fetching a stream.
 const STREAM_ABOVE: usize = 8;
@@ -105,7 +107,7 @@ impl Broadcast {
             }
             TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
-        self.release_orphans();
+        self.release_orphans(fx.now);
     }
 
     /// Handles a manifest that came with a `copy`, or alone as an announcement.
@@ -151,7 +153,7 @@ impl Broadcast {
         }
         if is_accepted && copy.is_some() {
             repair.on_download(fx, id);
-            self.release_orphans();
+            self.release_orphans(fx.now);
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
@@ -180,7 +182,7 @@ impl Broadcast {
         let total = available.map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
         if total.is_none() && self.store.knows(id) {
             // A refusal ends only the download, and not the peer's repair request that led to it.
-            fx.send(from.node, &Frame::Lacks(vec![IdRange::one(id)]));
+            send_lacks(fx, &self.store, from.node, [IdRange::one(id)]);
         }
         // `None` if the request is refused, and otherwise whether it is new.
         let outcome = total.and_then(|total| {
@@ -287,11 +289,12 @@ impl Broadcast {
     }
 
     /// Ends the downloads that have no source left, so that repair and anti-entropy find new ones.
-    pub(super) fn release_orphans(&mut self) {
+    pub(super) fn release_orphans(&mut self, now: Monotonic) {
         let Some(downloads) = &mut self.downloads else { return };
         for id in std::mem::take(&mut downloads.orphaned) {
             self.store.set_arriving(id, false);
             self.transport.on_payload_changed(id);
+            self.recovery.repair.on_orphaned(now, id);
             self.anti_entropy.forget_agreements();
         }
     }

@@ -99,7 +99,7 @@ pub(crate) struct Wanted {
     /// When the request times out and is retried.
     retry_at: Monotonic,
     attempts: u8,
-    /// Whether the peer has answered a later request, which shows that this one was lost.
+    /// Whether it has failed: the peer has answered a later request, or the download has no source.
     is_overtaken: bool,
     /// The payload for which the window had room; `None` once the reply has begun a download.
     pub(in crate::broadcast) reserved_bytes: Option<usize>,
@@ -249,6 +249,18 @@ impl Repair {
         offers.extend(has_room.then_some(ids));
         self.may_request = true;
         has_room
+    }
+
+    fn withdraw_offers(&mut self, limits: &Limits, from: NodeId, range: IdRange) {
+        let Some(Source { offers, .. }) = self.sources.get_mut(&from) else { return };
+        // Removing ids may split a range.
+        if offers.ranges() < limits.ledger_max() {
+            for ids in Vec::from_iter(offers.ids().common_with(range)).into_iter().rev() {
+                offers.remove_range(ids);
+                self.abandoned.push(ids);
+                self.may_request = true;
+            }
+        }
     }
 
     /// Requests what the window allows from each source, and answers their probes.
@@ -417,6 +429,15 @@ impl Repair {
             peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(wanted.asked).smoothed(), 1);
             self.may_request = true;
         }
+    }
+
+    /// Notes that a download has lost its last source, so that its request closes no window for long.
+    pub(in crate::broadcast) fn on_orphaned(&mut self, now: Monotonic, id: MessageId) {
+        if let Some(wanted) = self.wanted.get_mut(&id) {
+            (wanted.retry_at, wanted.is_overtaken) = (now, true);
+            self.timer.at(now);
+        }
+        self.may_request = true;
     }
 
     /// Completes the request for a message that has arrived, if there was one.
@@ -600,22 +621,22 @@ impl Repair {
         from: NodeId,
         ranges: &[IdRange],
     ) {
-        let mut refused = 0;
+        let mut is_refused = false;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
+            self.withdraw_offers(&fx.config.limits, from, *range);
             for (_, wanted) in self.wanted.range_mut(range.first_id()..=last).take(scan_budget) {
                 scan_budget -= 1;
+                wanted.other_sources.retain(|node| *node != from);
                 if wanted.asked == from {
                     wanted.release(&mut self.sources);
                     (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
-                    refused += 1;
+                    is_refused = true;
                 }
             }
         }
-        if let Some(peer) = self.sources.get_mut(&from).filter(|_| refused > 0) {
-            // Otherwise a peer that evicts under a stream could stay ahead of the requests.
-            peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), refused);
+        if is_refused {
             self.retry(fx, store, links);
         }
     }
@@ -721,6 +742,21 @@ mod tests {
             network.run(SECOND);
             assert_eq!((network.stored_count(1), network.node(1).status().missing), (100, 0));
         }
+    }
+
+    /// The window takes two messages, and node 2 has evicted all but 16 of those that it offered.
+    #[test]
+    fn one_refusal_withdraws_all_evicted_offers() {
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 16);
+        network.run(SECOND);
+        let ids = IdRange { more: 999, ..IdRange::one(MessageId::new(9, 1, 1)) };
+        network.preload(2, ids);
+        let crate::Node { broadcast, fx, .. } = network.node(2);
+        broadcast.flow.evict(fx, &mut broadcast.store, &mut broadcast.links);
+        network.feed(1, 2, &[Frame::Have(vec![ids])]);
+        network.run(SECOND / 20);
+        assert_eq!((network.stored_count(1), network.node(1).status().missing), (16, 0));
     }
 
     /// Node 2 learns of the first message only when all its requests have become downloads.

@@ -20,7 +20,7 @@ use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
-use crate::ids::set::{self, IdRange};
+use crate::ids::set::{self, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
@@ -79,8 +79,7 @@ impl Replies {
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
         // An honest peer requests no more than this at a time.
-        let lacks: Vec<IdRange> = lacks.take(fx.config.limits.wanted_per_peer_max).collect();
-        fx.send_ids(from.node, Frame::Lacks, lacks);
+        send_lacks(fx, store, from.node, lacks.take(fx.config.limits.wanted_per_peer_max));
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let (mut lost, mut in_transit) = (0, Vec::new());
         let is_needed = |id: &MessageId| {
@@ -204,6 +203,22 @@ impl Replies {
         });
         failures
     }
+}
+
+/// Reports messages that are not held, each with the evicted ones that directly follow it. The peer
+/// would otherwise request those too, one window per round trip.
+pub(in crate::broadcast) fn send_lacks(
+    fx: &mut Effects,
+    store: &Store,
+    to: NodeId,
+    lacks: impl IntoIterator<Item = IdRange>,
+) {
+    let evicted_from = |id| {
+        let known = store.known().common_with(IdRange::starting_at(id)).next()?;
+        store.held().missing_in(known).next().filter(|ids| ids.first_id() == id)
+    };
+    let lacks = lacks.into_iter().flat_map(|ids| [Some(ids), ids.last_id().and_then(evicted_from)]);
+    fx.send_ids(to, Frame::Lacks, IdSet::from_iter(lacks.flatten()).ids().iter().collect());
 }
 
 /// What became of a copy whose receiver now requests the message.
