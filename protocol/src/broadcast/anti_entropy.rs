@@ -65,6 +65,8 @@ const COLLECTED_MAX: usize = 1 << 17;
 const DEFERRED_MAX: Duration = Duration::from_secs(4);
 /// The most holes that are requested from one such range.
 const HOLES_MAX: usize = 64;
+/// The fewest messages that count as a backlog.
+const BACKLOG_MIN: usize = 32;
 /// Where the first page begins.
 const START: MessageId =
     MessageId { origin: crate::ids::Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
@@ -175,6 +177,13 @@ impl Context<'_> {
             ledger.on_supplied(*range);
         }
         is_deferred
+    }
+
+    /// Returns whether many messages are known to be on their way to or from a peer. A difference is
+    /// no news then, and faster heartbeats would only take bandwidth from them.
+    fn has_backlog(&self, peer: NodeId) -> bool {
+        self.links.to(peer).is_some_and(|link| link.in_flight.messages as usize >= BACKLOG_MIN)
+            || self.repair.sources.get(&peer).is_some_and(|it| it.offers_at_least(BACKLOG_MIN))
     }
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
@@ -378,6 +387,7 @@ impl AntiEntropy {
 
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
+        let had_backlog = cx.has_backlog(from);
         // First, record what the peer holds and this node lacks. An earlier release lists again for
         // as long as this node is `wanting`, so ids that may have been forgotten do not count.
         let wanting = cx.add_offers(from, &theirs.held).has_missed_any;
@@ -406,7 +416,7 @@ impl AntiEntropy {
         let gone = not_listed_by_peer.flat_map(|range| cx.store.held().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::count_fitting(&gone, list_bytes_max));
-        if wanting || !held.is_empty() {
+        if (wanting || !held.is_empty()) && !had_backlog {
             self.on_difference(cx, from, wanting);
         }
         let summary = self.summary(cx, from, list_bytes_max);
@@ -428,8 +438,9 @@ impl AntiEntropy {
         offer: &Offer,
     ) -> Option<(Monotonic, IdSet)> {
         let mut result = None;
+        let had_backlog = cx.has_backlog(from);
         let Offered { lacks_any, has_missed_any, postponed } = cx.add_offers(from, &offer.held);
-        if lacks_any || offer.wanting {
+        if (lacks_any || offer.wanting) && !had_backlog {
             self.on_difference(cx, from, has_missed_any);
         }
         let first_difference = (offer.page.first == START).then(|| {
