@@ -54,6 +54,7 @@ mod coalescing;
 pub(crate) mod command_queue;
 #[cfg(feature = "control")]
 mod control_port;
+mod debug_log;
 mod event_log;
 #[cfg(feature = "metrics")]
 mod exporter;
@@ -454,6 +455,7 @@ impl Runtime {
         let mut buffer = vec![0; DATAGRAM_BUFFER_BYTES];
         let mut out = Outputs::default();
         let (mut now, mut ended) = (self.clock.now(), Ok(()));
+        let mut debug_log = debug_log::DebugLog::default();
         self.node.start_running(now);
         while self.state != State::Ended {
             // Message events copy their payloads, so enable them only if there is a subscriber.
@@ -486,6 +488,7 @@ impl Runtime {
                 }
             }
             self.log.on_events(&self.node, &out.events);
+            debug_log.poll(now.monotonic, &self.node, self.admission.is_blocked);
             while let Some(notice) = self.node.next_notice() {
                 tracing::warn!("the node {notice}");
                 on_notice(now.wall, notice);

@@ -12,6 +12,7 @@ mod commands;
 mod confirmed_sends;
 mod consistency;
 mod cursors;
+mod debug_log;
 mod durability;
 mod faults;
 mod files;

@@ -215,7 +215,7 @@ pub(super) struct Admission {
     pub(super) storage_error: Option<String>,
     /// Whether the shutdown has begun. All requests are then refused.
     pub(super) is_leaving: bool,
-    /// Whether a request waits for the window, and none may overtake it.
+    /// Whether a request or the send queue waits for the window in this turn of the loop.
     pub(super) is_blocked: bool,
 }
 

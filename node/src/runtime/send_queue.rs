@@ -100,6 +100,7 @@ impl SendQueue {
     pub(super) fn serve(&mut self, now: Now, node: &mut Node, admission: &mut Admission) {
         if admission.storage_error.is_none() && !admission.is_blocked {
             self.accept(now, node);
+            admission.is_blocked = self.accepted < self.queued;
         }
         self.waiters.retain(|(wait, until, reply)| {
             // A reply with an id waits for the disk.

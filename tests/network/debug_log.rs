@@ -1,0 +1,47 @@
+//! `--log-level debug` explains a node that does not catch up, and a sender that is held up.
+
+use rustix::process::Signal;
+
+use crate::files::binary_file;
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
+
+#[test]
+#[ignore = "slow"]
+fn names_the_silent_seed_and_the_slow_peer() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let addr = |node| format!("127.0.0.1:{}", lab.ports_origin() + node);
+    let run = |node, level| {
+        let line = format!(
+            "run-node {node} --listen {} --join {} --key-file my.key --events off --log-level {level} \
+             --limit retained-bytes-max=3000000 --timing suspect-after=10min",
+            addr(node),
+            addr(2)
+        );
+        lab.command(&line).spawn().unwrap()
+    };
+    let mut sender = run(1, "debug");
+    let mut log = Lines::of(sender.stderr.take().unwrap());
+    let mut expect = |subject: &str, detail: &str| {
+        log.until(subject, |line| {
+            assert!(!line.contains("apple"), "{line}");
+            line.contains(subject) && line.contains(detail)
+        })
+    };
+    expect("not caught up", &addr(2));
+    lab.ok("send-message 1 apple");
+
+    let peer = run(2, "off");
+    expect("caught up", "stored=1");
+    expect("repairs_sent", "=+");
+
+    signal(peer.id().try_into().unwrap(), Signal::STOP);
+    binary_file(&lab, "sent", 180_000);
+    wait_for("a refusal", || lab.run("send-message 1 --file sent --timeout 3s").code != Some(0));
+    expect("held", &addr(2));
+    expect("unacknowledged", &addr(2));
+    for node in [sender, peer] {
+        signal(node.id().try_into().unwrap(), Signal::KILL);
+        finish(node);
+    }
+}
