@@ -20,8 +20,15 @@ fn assert_units_start(directory: &Path, program: &str) {
     }
 }
 
+/// Checks that the manual below `directory` has its search, and no broken link or picture.
+fn assert_manual_is_complete(lab: &Lab, directory: &Path) {
+    let mut script = lab.tool(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/manual"));
+    script.arg("--check").arg(directory.join("share/doc/gossip-network/manual"));
+    finish(script.spawn().unwrap()).ok("scripts/manual --check");
+}
+
 #[test]
-#[ignore = "needs Linux and dpkg"]
+#[ignore = "needs Linux, dpkg, Python, and mdbook or micromamba"]
 fn packages_install_run_and_uninstall() {
     let lab = Lab::new();
     let run = |words: &str| {
@@ -29,6 +36,8 @@ fn packages_install_run_and_uninstall() {
         finish(lab.tool(program).args(rest.split(' ')).spawn().unwrap()).ok(words)
     };
     let mut script = lab.tool(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/package"));
+    // mdBook is installed once, in the user's cache and with the user's settings for micromamba.
+    script.envs(std::env::vars_os());
     let packages = lab.directory().join("made");
     let playground = lab.directory().join("page.html");
     fs::write(&playground, "<!doctype html>").unwrap();
@@ -61,6 +70,7 @@ fn packages_install_run_and_uninstall() {
         assert!(installed.iter().any(|path| path.ends_with(file)), "{file}: {installed:?}");
     }
     assert_units_start(&root.join("usr"), "/usr/bin/gossip");
+    assert_manual_is_complete(&lab, &root.join("usr"));
     let program = format!("{}/usr/bin/gossip", root.display());
     run(&format!("{program} start-network -n 3 --ports-origin {}", lab.ports_origin()));
     run(&format!("{program} stop-network"));
@@ -72,6 +82,7 @@ fn packages_install_run_and_uninstall() {
     fs::create_dir(&unpacked).unwrap();
     run(&format!("tar -C {} -xzf {}", unpacked.display(), package(".tar.gz").display()));
     assert_units_start(&unpacked, "/usr/local/bin/gossip");
+    assert_manual_is_complete(&lab, &unpacked);
     assert!(unpacked.join("share/gossip-network/playground.html").exists());
     let program = unpacked.join("bin/gossip");
     assert!(run(&format!("{} simulate -n 100", program.display())).contains("coverage"));
