@@ -92,7 +92,8 @@ impl<'a> Layout<'a> {
         Some(Self { comparison, axis, pattern, numbers, line_axis, panels })
     }
 
-    /// Returns `None` if the metric is constant, or is here for a model that gives no line.
+    /// Returns `None` if the metric is constant, is known at one axis value only, or is here for a
+    /// model that gives no line.
     fn plot(
         &self,
         (with, members): &Panel,
@@ -136,9 +137,10 @@ impl<'a> Layout<'a> {
         if !PLOTTED.contains(&figure.name) && predicted.iter().all(|it| it.points.len() < 2) {
             return None;
         }
-        let mut heights = measured.iter().flat_map(|line| &line.points).map(|point| point.y.mean);
-        let first = heights.next()?;
-        heights.find(|height| *height != first)?;
+        let points = || measured.iter().flat_map(|line| &line.points);
+        let first = points().next()?;
+        points().find(|point| point.x.mean != first.x.mean)?;
+        points().find(|point| point.y.mean != first.y.mean)?;
         let by = self.line_axis.map_or(String::new(), |at| format!(", one line per {}", axes[at]));
         let x_name = match self.pattern.trim_start_matches('…') {
             "" => axes[self.axis].clone(),

@@ -47,3 +47,14 @@ fn reports_mention_early_die_outs() {
     write(&lab, "b.toml", &text.replace("20%", "0%"));
     assert!(!lab.ok("run-experiment b.toml").contains("die-outs"));
 }
+
+/// Only the cases without loss have a time to 100 %.
+#[test]
+fn metric_at_one_axis_value_has_no_chart() {
+    let lab = Lab::new();
+    let text = "topology = ['line', 'star']\nnum-nodes = 30\nloss = ['0%', '40%', '50%']";
+    write(&lab, "a.toml", &format!("{text}\nrepair = 'off'\nseeds = 2"));
+    lab.ok("run-experiment a.toml --out out");
+    let page = read(&lab, "out/report.html");
+    assert!(page.contains("Coverage by loss") && !page.contains("100 % by loss"));
+}
