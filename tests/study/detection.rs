@@ -82,3 +82,13 @@ fn comparison_without_a_crash_has_the_metrics_but_no_table() {
     assert!(lab.json(line)["cases"][1]["figures"]["false_suspicions"]["mean"].as_f64() > Some(0.0));
     assert!(!lab.ok(line).contains("false suspicions"));
 }
+
+#[test]
+fn false_accusations_are_shown_without_a_crash() {
+    for sweep in ["timing.probes = [11, 12]", "timing.probes = 1\nrelays = [1, 2]"] {
+        let lab = Lab::new();
+        let text = format!("num-nodes = 20\nloss = '30%'\nmessages = 2\ninterval = '20s'\n{sweep}");
+        fs::write(lab.directory().join("study.toml"), text).unwrap();
+        assert!(lab.ok("run-experiment study.toml --seeds 1").contains("false deaths"), "{sweep}");
+    }
+}

@@ -33,7 +33,8 @@ pub(crate) const SECTIONS: [Section; 5] = [
 /// The table that is shown only if a message missed a node, or a queue dropped a datagram.
 pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
 
-/// The table that is shown only if a node crashed.
+/// The table that is shown only if a node crashed or was declared dead, or was suspected in a sweep
+/// of timings.
 pub(crate) const DETECTION: Section = Section { title: "Failure detection", columns: ACCUSATIONS };
 
 const ACCUSATIONS: &[Column] = &[

@@ -77,14 +77,13 @@ impl Comparison<'_> {
             let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));
             means.any(|summary| summary.estimate.mean > 0.0)
         };
-        // False accusations alone would mislead: they are totals, and the runs differ in length.
-        let shows_crash =
-            |column: &&Column| !["false_suspicions", "false_deaths"].contains(&column.metric);
+        // Any loss causes false suspicions, whose totals grow with the length of a run. On their
+        // own, they matter only to a study of the timings.
+        let varies_timing = self.axes.iter().any(|axis| axis.starts_with("timing"));
+        let matters = move |column: &&Column| varies_timing || column.metric != "false_suspicions";
         SECTIONS.iter().filter(move |section| match section.title {
             title if title == MISSES.title => section.columns.iter().any(occurs),
-            title if title == DETECTION.title => {
-                section.columns.iter().filter(shows_crash).any(occurs)
-            }
+            title if title == DETECTION.title => section.columns.iter().filter(matters).any(occurs),
             _ => true,
         })
     }
