@@ -59,18 +59,30 @@ impl Batch {
         file.check_memory(Shard::ALL)?;
         // All shards are read first, so that an unusable one leaves `out` untouched.
         let (mut runs, mut notices) = (Vec::new(), file.take_notices());
-        let mut is_taken = vec![false; file.run_count()];
-        let mut is_new =
-            |run: &Run| !std::mem::replace(&mut is_taken[run.planned.number as usize], true);
+        // The index of each run in `runs`, by number.
+        let mut indices = vec![None; file.run_count()];
+        let mut add = |folder: &Path, found: Vec<Run>| {
+            let mut conflicts = Vec::new();
+            for run in found {
+                let index = *indices[run.planned.number as usize].get_or_insert(runs.len());
+                match runs.get(index) {
+                    None => runs.push(run),
+                    Some(kept) if disagree(kept, &run) => conflicts.push(run.planned.number),
+                    Some(_) => {}
+                }
+            }
+            let first = *conflicts.first()?;
+            Some(Notice::ConflictingRuns { folder: folder.into(), runs: conflicts.len(), first })
+        };
         let mut has_unverified_runs = false;
         for shard in shards {
             let stored = Stored::read(shard, &file)?;
             has_unverified_runs |= stored.has_unverified_runs;
-            runs.extend(stored.runs.into_iter().filter(&mut is_new));
+            notices.extend(add(shard, stored.runs));
             notices.extend(stored.notices);
         }
         let mut batch = Self::open_for(file, out, has_unverified_runs)?;
-        runs.extend(batch.runs.drain(..).filter(is_new));
+        notices.extend(add(out, std::mem::take(&mut batch.runs)));
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;
         stored_conditions::restore(&mut batch.file.cases, &runs);
@@ -147,4 +159,10 @@ impl Batch {
         }
         self.record(&simulated, runner)
     }
+}
+
+/// Whether two results of one run differ in a metric that both have.
+fn disagree(a: &Run, b: &Run) -> bool {
+    let mut pairs = a.metrics.values().zip(b.metrics.values());
+    pairs.any(|pair| matches!(pair, (Some(a), Some(b)) if a != b))
 }

@@ -26,6 +26,9 @@ pub(crate) enum Notice {
     MissingColumns { path: PathBuf, columns: Vec<String> },
     /// Some runs in the folder have a truncated row or lack messages, and count as not done.
     IncompleteRuns { folder: PathBuf, runs: usize },
+    /// A merge drops some of the folder's runs, for which an earlier folder has other results.
+    /// `first` is the lowest of their numbers.
+    ConflictingRuns { folder: PathBuf, runs: usize, first: u64 },
     /// A table held more than usable results, so it was copied before it was rewritten.
     Preserved { path: PathBuf, copy: PathBuf },
 }

@@ -65,6 +65,12 @@ fn text(notice: &Notice) -> String {
             folder.display(),
             count(*runs as u64, "run")
         ),
+        Notice::ConflictingRuns { folder, runs, first } => format!(
+            "{} has different results for {}, such as run {first}; the merge keeps those of the \
+             folder that was given first",
+            folder.display(),
+            count(*runs as u64, "run")
+        ),
         Notice::Preserved { path, copy } => format!(
             "{} is rewritten with only the results that are used; the original is kept as {}",
             path.display(),

@@ -188,3 +188,20 @@ fn measured_hop_times_survive_a_spreadsheet() {
     assert_mentions(&lab.run(&resume).stderr, &["error", "hop_times.csv"]);
     lab.until_empty();
 }
+
+#[test]
+fn merge_warns_of_different_results_for_one_run() {
+    let lab = Lab::new();
+    write(&lab, "a.toml", "topology = 'line'\nnum-nodes = 4\nfrom = 1\nseeds = 2");
+    lab.ok("run-experiment a.toml --out one");
+    lab.ok("run-experiment a.toml --out two");
+    assert!(!lab.run("merge-results one two --out same").stderr.contains("warning"));
+    let runs = read(&lab, "one/runs.csv");
+    write(&lab, "two/runs.csv", &runs.replacen(",3000,", ",3001,", 1));
+    for (folders, out) in [("one two", "both"), ("one", "two")] {
+        let run = lab.run(&format!("merge-results {folders} --out {out}"));
+        assert_mentions(&run.stderr, &["warning: two", "1 run,", "run 0"]);
+        run.ok(folders);
+        assert_eq!(read(&lab, &format!("{out}/runs.csv")), runs);
+    }
+}
