@@ -7,7 +7,7 @@ use gossip_sim::analysis::run_metrics::RunMetrics;
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::topology::BuiltTopology;
-use super::workload::Bandwidths;
+use super::workload::{Bandwidths, PUSHED_BYTES_MAX};
 
 /// Approximate sizes of a node, of one end of a link, and of one message at one node.
 const NODE_BYTES: u64 = 1_200;
@@ -131,8 +131,32 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
         _ => nodes * idle_partners(scenario).min(nodes) * SESSION_BYTES,
     };
     sessions
+        + pushed_bytes(scenario, topology)
         + nodes_bytes(scenario, topology.nodes())
         + links_bytes(topology.graph.edge_count() as u64)
+}
+
+/// The memory of the datagrams in flight, if each carries a whole large payload. At the peak, about
+/// half of a message's copies are in flight.
+fn pushed_bytes(Scenario { strategy, workload, .. }: &Scenario, topology: &BuiltTopology) -> u64 {
+    let size = workload.size.unwrap_or(0);
+    let is_short = size <= workload.limits.short_text_bytes_max
+        && workload.bandwidth_source(topology).is_none();
+    let is_whole = is_short || (size <= PUSHED_BYTES_MAX && strategy.pushes_payloads());
+    if !workload.is_large() || !is_whole {
+        return 0;
+    }
+    let nodes = u64::from(topology.nodes());
+    let link_ends = match topology.partners {
+        PartnerChoice::Neighbours => 2 * topology.graph.edge_count() as u64,
+        PartnerChoice::Everybody => nodes * nodes,
+    };
+    let parameters = format!("{strategy:#}");
+    let fanout = parameters.split([':', ',']).find_map(|parameter| {
+        parameter.strip_prefix("degree=").or(parameter.strip_prefix("fanout="))?.parse::<u64>().ok()
+    });
+    let fanout = fanout.or(strategy.round().map(|_| 1)).unwrap_or(nodes);
+    link_ends.min(nodes * fanout) / 2 * size as u64
 }
 
 /// Roughly how many nodes each node contacts, or is contacted by, even without messages.

@@ -25,6 +25,9 @@ pub(crate) mod syntax;
 pub(crate) use classes::{Class, Classes};
 pub(crate) use latency_matrix::{LatencyMatrix, TableOptions};
 
+/// The longest payload that a strategy can push whole.
+pub(crate) const PUSHED_BYTES_MAX: usize = 60_000;
+
 /// The keys of a workload, which are also the names of its flags.
 pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()

@@ -73,6 +73,8 @@ fn experiments_exceeding_memory_are_rejected() {
         "run-experiment nodes.toml --out out",
         "compare-strategies -n 4 --messages 1000 --runs 100000",
         "simulate random 36 -n 1000000 --seed 1",
+        "simulate random 8 -n 20000 --size 50kB --strategy mesh:large=push",
+        "simulate random 8 -n 20000 --size 50kB --limit short-text-bytes-max=60000",
         "compare-strategies random 36 -n 500000",
         "run-experiment links.toml --out out",
     ] {
