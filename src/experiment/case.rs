@@ -41,6 +41,9 @@ pub(crate) struct Case {
     /// Whether its runs sample measured hop times. A resumed or merged experiment may not have
     /// loaded `hop_times`.
     pub(crate) samples_hop_times: bool,
+    /// Whether some of its runs are from another version, whose nodes and simulator may have
+    /// behaved differently under the same options.
+    pub(crate) has_other_versions: bool,
     pub(crate) first_seed: u64,
 }
 
@@ -155,6 +158,7 @@ impl Case {
             hop_times: Arc::default(),
             is_delayed,
             samples_hop_times: false,
+            has_other_versions: false,
             first_seed: seed,
         })
     }

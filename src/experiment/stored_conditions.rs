@@ -15,6 +15,7 @@ use super::workload::{LatencyMatrix, RegionSource, TableOptions};
 pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
     let mut releases = vec![BTreeSet::new(); cases.len()];
     for run in runs {
+        cases[run.planned.case].has_other_versions |= run.version != Run::THIS_VERSION;
         releases[run.planned.case].insert(Release::of(run.version.as_deref()));
     }
     // Thousands of cases may share one table, which its address identifies.

@@ -284,3 +284,46 @@ fn default_partners_are_named_if_they_matter() {
         }
     }
 }
+
+#[test]
+fn stated_transfer_matches_the_number_of_trips() {
+    let lab = Lab::new();
+    let line = "simulate line -n 4 --from 1 --size 2kB --delay 40ms --warm-up 2 --seed 1";
+    for strategy in ["flood", "tree", "tree:roots=separate", "mesh", "mesh:large=push"] {
+        let text = lab.ok(&format!("{line} --strategy {strategy}"));
+        let takes_three_trips =
+            text.lines().any(|row| row.contains("120.0 ms") && row.contains("100 %"));
+        assert_eq!(text.contains("fetches"), !takes_three_trips, "{text}");
+    }
+    assert_described(&lab.json(&format!("{line} --set-strategy mesh")), &["until", "pushed"], &[]);
+}
+
+#[test]
+fn runs_of_other_versions_are_described_by_their_options_only() {
+    let lab = Lab::new();
+    let text = "num-nodes = 6\nstrategy = ['flood', 'tree:roots=separate']\nsize = '2kB'";
+    write(&lab, "a.toml", &format!("{text}\nwarm-up = 1\nseeds = 1"));
+    let new = description(&lab.json("run-experiment a.toml --out a"));
+    write(
+        &lab,
+        "a/runs.csv",
+        &read(&lab, "a/runs.csv").replace(env!("CARGO_PKG_VERSION"), "0.1.4"),
+    );
+    assert!(new.len() > 1, "{new:?}");
+    for line in ["merge-results a --out b", "run-experiment a.toml --out a"] {
+        assert_eq!(description(&lab.json(line)), new[..1]);
+    }
+}
+
+#[test]
+fn head_start_of_pulling_is_stated() {
+    for (other, phase, is_stated) in [
+        ("mongering", "aligned", true),
+        ("mongering", "random", false),
+        ("push-pull", "aligned", false),
+    ] {
+        let options = format!("--strategies {other},mongering:mode=pull --round-phase {phase}");
+        let text = Lab::new().ok(&format!("compare-strategies -n 4 --runs 1 --seed 1 {options}"));
+        assert_eq!(text.contains("sooner"), is_stated, "{text}");
+    }
+}

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
-use gossip_protocol::{Effect, PartnerChoice, Spreading, StrategyChoice};
+use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading, StrategyChoice};
+use gossip_sim::simulator::experiment::script::Operation;
 use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Seeds, Until};
 use gossip_sim::topology::Kind;
 use gossip_sim::topology::file::link_traits::LinkTraits;
@@ -22,19 +23,19 @@ use crate::cli::render::time::{exact, unrounded};
 use crate::experiment::overrides::changed;
 use crate::experiment::spreading::{FULL_WATCHED_MAX, SpreadingSpec};
 use crate::experiment::topology::TopologySpec;
-use crate::experiment::workload::{WorkloadSpec, with_added};
+use crate::experiment::workload::{PUSHED_BYTES_MAX, WorkloadSpec, with_added};
 use crate::experiment::{Backend, Case, Scenario};
 
 /// The size of a message without `--size`.
 const TEXT_BYTES: usize = "message 1".len();
 /// The payload that fits one packet between hosts: 1,070 bytes, less about 10 for the path.
 const PACKET_PAYLOAD_BYTES: usize = 1_060;
-/// The longest payload that a strategy can push whole.
-const PUSHED_BYTES_MAX: usize = 60_000;
 
 const CRASHED: &str = "crashed nodes keep being chosen";
 const HANDSHAKES: &str = "unlike simulated nodes, processes need a handshake with a random partner \
     after their first 10 s, or 8 s without contact; it takes an RTT, and its loss loses the copy";
+const HEAD_START: &str = "for a message sent as a round begins, strategies that pull start one round sooner; times \
+     include this";
 
 /// One condition.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +64,15 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
     let strategies = || cases.iter().map(|case| case.scenario.strategy);
     let rounds = range(strategies().filter_map(|it| it.round()), exact);
     let has_default = |partners| cases.iter().any(|case| default_partners(case) == Some(partners));
+    let has_aligned = |pulls| {
+        cases.iter().any(|Case { scenario: Scenario { strategy, spreading, .. }, .. }| {
+            spreading.round_phase == RoundPhase::Aligned
+                && strategy.round().is_some()
+                && strategy.calls_at_rest() == pulls
+        })
+    };
     let study = Study {
+        has_head_start: has_aligned(true) && has_aligned(false),
         mixes_partners: has_default(PartnerChoice::Neighbours)
             && has_default(PartnerChoice::Everybody),
         runs,
@@ -101,6 +110,8 @@ struct Study {
     floods: bool,
     /// Whether the cases have different [`default_partners`].
     mixes_partners: bool,
+    /// Whether only some of the strategies with aligned rounds pull.
+    has_head_start: bool,
     /// The lengths of rounds, if the strategies have some and differ.
     rounds: Option<String>,
 }
@@ -157,6 +168,7 @@ impl Writer<'_> {
         self.switches(spreading);
         self.partners_by_default()?;
         self.add(Place::Settings, "", study.rounds.as_ref().map(|it| format!("rounds of {it}")));
+        self.add(Place::Line, "", study.has_head_start.then(|| HEAD_START.into()));
         let relays = (study.floods || *relays > 1).then(|| format!("relays limit {relays}"));
         self.add(Place::Settings, "relays", relays);
         let until = (*until == Until::Covered).then(|| "until covered".into());
@@ -195,7 +207,10 @@ impl Writer<'_> {
 
     fn warm_up(&mut self, messages: u32) {
         self.add(Place::Messages, "warm-up", (messages > 0).then(|| "after a warm-up".into()));
-        if self.experiment.warms_up_each_sender() {
+        if self.case.has_other_versions {
+            let text = (messages > 1).then(|| format!("the warm-up is set to {messages} messages"));
+            self.add(Place::Line, "warm-up", text);
+        } else if self.experiment.warms_up_each_sender() {
             let least = if messages > 1 {
                 format!(", and has at least {messages} messages")
             } else {
@@ -219,8 +234,9 @@ impl Writer<'_> {
         // The topology has resolved the partners.
         let SpreadingSpec { repair, healing, partners: _, round_phase: rounds } = *spec;
         let (partners, default) = (self.case.topology.partners, Spreading::default());
-        let has_handshakes =
-            self.case.backend == Backend::Processes && partners == PartnerChoice::Everybody;
+        let has_handshakes = self.case.backend == Backend::Processes
+            && partners == PartnerChoice::Everybody
+            && !self.case.has_other_versions;
         self.add(Place::Line, "", has_handshakes.then(|| HANDSHAKES.into()));
         // The reader of a table of means may not expect repair.
         let is_stated = repair && !self.study.is_single;
@@ -408,6 +424,7 @@ impl Writer<'_> {
         let Case { scenario: Scenario { strategy, workload, .. }, topology, .. } = self.case;
         let is_on_hosts = workload.bandwidth_source(topology).is_some();
         let subject = match bytes {
+            _ if self.case.has_other_versions => return,
             _ if bytes > short_bytes_max => format!("payloads above {short_bytes_max} B"),
             _ if bytes > PACKET_PAYLOAD_BYTES && is_on_hosts => {
                 "payloads that do not fit one packet".into()
@@ -419,9 +436,23 @@ impl Writer<'_> {
             true if strategy.name() == "flood" => {
                 "are pushed by their origin; relays announce them, and each node fetches them once"
             }
+            true if strategy.name() == "tree"
+                && strategy.to_string().contains("roots=separate") =>
+            {
+                "are pushed in chunks along their sender's tree, once it has formed"
+            }
+            // Its origin pushes them if it acknowledges as a flood does.
+            true if !strategy.is_built_in() => "travel in chunks",
             _ => "are announced, and each node fetches them once",
         };
-        self.add(Place::Line, "", format!("{subject} {how}"));
+        let mut events = self.experiment.incidents.iter();
+        let changes = events.any(|(_, event)| matches!(event, Incident::SetStrategy(_)))
+            || workload
+                .script
+                .iter()
+                .any(|step| matches!(step.operation, Operation::SetStrategy { .. }));
+        let scope = if changes { "until the strategy changes, " } else { "" };
+        self.add(Place::Line, "", format!("{scope}{subject} {how}"));
     }
 
     /// The events: as they happened in a single run, and otherwise as scheduled.
