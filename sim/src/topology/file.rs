@@ -127,7 +127,13 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
     if let Some(warning) = decoded.check_guess(builder.ids())? {
         builder.warn(warning);
     }
-    let dialect = Dialect { format, is_gzip: decoded.is_gzip, encoding: decoded.encoding, table };
+    let dialect = Dialect {
+        format,
+        is_gzip: decoded.is_gzip,
+        encoding: decoded.encoding,
+        table,
+        ignored: builder.ignored(),
+    };
     let built = builder.finish(options)?;
     let particulars = Particulars { file: name.into(), labels: built.labels, links: built.links };
     let (graph, changes, warnings) = (built.graph, built.changes, built.warnings);

@@ -280,3 +280,24 @@ mod reading {
         }
     }
 }
+
+#[test]
+fn ignored_link_attributes_are_named() {
+    let lab = Lab::new();
+    for text in [
+        r#"{"nodes":[{"id":1},{"id":2}],"links":[{"source":1,"target":2,"weight":7}]}"#,
+        "graph { 1 -- 2 [weight=7] }",
+        "graph [ node [ id 1 ] node [ id 2 ] edge [ source 1 target 2 weight 7 ] ]",
+        "<graphml><key id='d0' for='edge' attr.name='weight'/><graph edgedefault='undirected'>\
+         <edge source='1' target='2'><data key='d0'>7</data></edge></graph></graphml>",
+        "1 2 {'weight': 7}",
+        "source,target,weight\n1,2,7",
+    ] {
+        std::fs::write(lab.directory().join("net"), text).unwrap();
+        let run = lab.run("simulate file:net --seed 1");
+        assert!(
+            run.code == Some(0) && run.stderr.contains("ignoring `weight`)"),
+            "{text}: {run:?}"
+        );
+    }
+}

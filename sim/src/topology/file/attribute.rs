@@ -3,6 +3,7 @@
 //! An *attribute* is any named value in a file. A *link property* is an attribute that the network
 //! applies: latency, jitter, packet loss or bandwidth.
 
+use super::label::excerpt;
 use super::link_traits::{Properties, Property};
 
 /// Attributes with longer names are not recognised.
@@ -42,13 +43,14 @@ pub(super) enum Meaning {
     Type,
     /// A name that resembles a link property but is not supported, such as `delay`.
     Related(String),
-    Other,
+    /// Any other name, shortened if it is very long.
+    Other(String),
 }
 
 impl Meaning {
     pub(super) fn of(name: &str) -> Self {
         if name.len() > NAME_BYTES_MAX {
-            return Self::Other;
+            return Self::Other(excerpt(name));
         }
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
         let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
@@ -80,7 +82,7 @@ impl Meaning {
             _ if is_related() => {
                 Property::ALL.into_iter().find_map(property).unwrap_or(Self::Related(name.into()))
             }
-            _ => Self::Other,
+            _ => Self::Other(name.into()),
         }
     }
 
@@ -143,7 +145,7 @@ impl LinkAttributes {
                 "bidirectional",
             ]),
             Meaning::Type => is_any(&["directed"]),
-            Meaning::Related(_) | Meaning::Other => false,
+            Meaning::Related(_) | Meaning::Other(_) => false,
         };
         if is_directed && self.direction == Direction::Undirected {
             self.direction = Direction::Marked;
@@ -184,7 +186,7 @@ mod tests {
             assert_eq!(Meaning::of(name), Meaning::Related(name.into()));
         }
         for name in ["weight", "glossary", "mapping", "startTime", "Latitude"] {
-            assert_eq!(Meaning::of(name), Meaning::Other, "{name}");
+            assert_eq!(Meaning::of(name), Meaning::Other(name.into()));
         }
     }
 }

@@ -36,6 +36,8 @@ use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
 
 /// The maximum number of names in a warning.
 const EXAMPLES_MAX: usize = 5;
+/// The maximum number of ignored link attributes that are named.
+const IGNORED_MAX: usize = 32;
 /// The value of [`RawLink::properties_index`] for a link that has none. It is out of range, so
 /// looking it up gives `None`, and it sorts after every real index.
 const NO_PROPERTIES: u32 = u32::MAX;
@@ -62,6 +64,8 @@ pub(super) struct Builder {
     directed_by_mark: usize,
     /// Descriptions of ignored attributes that resemble link properties, for a warning.
     unapplied: BTreeSet<String>,
+    /// The names of the other link attributes that have no effect.
+    ignored: BTreeSet<String>,
     changes: Vec<Notice>,
     warnings: Vec<Warning>,
 }
@@ -144,6 +148,19 @@ impl Builder {
         {
             self.unapplied(|| format!("`{}`", excerpt(name)));
         }
+        if let Meaning::Other(name) = meaning
+            && self.ignored.len() < IGNORED_MAX
+            && !self.ignored.contains(name)
+        {
+            self.ignored.insert(name.clone());
+        }
+    }
+
+    /// Lists the link attributes that were ignored without a warning, if there are any.
+    pub(super) fn ignored(&self) -> Option<String> {
+        let names: Vec<_> =
+            self.ignored.iter().map(|name| format!("`{}`", excerpt(name))).collect();
+        (!names.is_empty()).then(|| names.join(", "))
     }
 
     /// Records an attribute of something other than a link, if its name looks like a link property.

@@ -202,7 +202,7 @@ impl<'r> Reader<'r> {
         };
         let is_second_arrow = self.layout.arrow.is_some() && line::arrow_direction(cell).is_some();
         match self.meanings.get(column) {
-            Some(meaning) if *meaning != Meaning::Other => {
+            Some(meaning) if !matches!(meaning, Meaning::Other(_)) => {
                 self.builder.attribute(link, meaning, cell)
             }
             _ if line::has_attributes(cell) => self.on_attributes(cell, link),
@@ -317,7 +317,7 @@ impl<'r> Reader<'r> {
     /// Describes how the file was read, for the user.
     fn table(&self, separator: Separator, sample: &[Row<'_>]) -> Table {
         let is_ignored = |column: &usize| {
-            matches!(self.meanings[*column], Meaning::Related(_) | Meaning::Other)
+            matches!(self.meanings[*column], Meaning::Related(_) | Meaning::Other(_))
                 && !self.layout.ends.contains(column)
                 && !self.layout.names[*column].is_empty()
                 && !sample.iter().any(|row| line::has_attributes(row.cell(*column)))

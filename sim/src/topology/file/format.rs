@@ -83,6 +83,8 @@ pub struct Dialect {
     pub encoding: Option<&'static str>,
     /// The layout of an edge list.
     pub table: Option<Table>,
+    /// The list of the link attributes that have no effect, apart from the columns of `table`.
+    pub(super) ignored: Option<String>,
 }
 
 impl Dialect {
@@ -106,8 +108,8 @@ impl Dialect {
         }
         let properties = self.table.iter().flat_map(|table| &table.properties);
         details.extend(properties.map(|(property, column)| format!("{property} from {column}")));
-        let ignored = self.table.iter().flat_map(|table| &table.ignored);
-        details.extend(ignored.map(|columns| format!("ignoring {columns}")));
+        let ignored = self.table.iter().flat_map(|table| &table.ignored).chain(&self.ignored);
+        details.extend(ignored.map(|names| format!("ignoring {names}")));
         details
     }
 }

@@ -211,7 +211,7 @@ impl<'a> Reader<'a, '_> {
                         (meaning, None) => {
                             self.builder.attribute(&mut self.item.link, &meaning, &text);
                         }
-                        (Meaning::Other, Some(last)) => {
+                        (Meaning::Other(_), Some(last)) => {
                             self.builder.attribute(&mut self.item.link, &Meaning::of(last), &text);
                         }
                         (_, Some(_)) => self.builder.foreign_attribute("list or object", name),

@@ -138,7 +138,8 @@ pub(super) fn is_row_number(name: &str) -> bool {
 pub(super) fn is_attribute(name: &str) -> bool {
     let is_value = name.contains(['=', '{']);
     !is_value
-        && (ATTRIBUTES.contains(&normalise(name).as_str()) || Meaning::of(name) != Meaning::Other)
+        && (ATTRIBUTES.contains(&normalise(name).as_str())
+            || !matches!(Meaning::of(name), Meaning::Other(_)))
 }
 
 /// A name in lower case and without punctuation.
