@@ -99,6 +99,9 @@ pub struct UnknownValues {
     pub arriving: BTreeSet<Topic>,
     /// Whether the node has caught up, and the subscription has read all other values.
     pub has_all_others: bool,
+    /// The first of `topics` whose value exceeds the node's limits. Releases before 0.1.6 name none.
+    #[serde(default)]
+    pub refused: Option<Topic>,
 }
 
 impl Batch {
@@ -305,7 +308,9 @@ impl Subscription {
         let topics: BTreeSet<_> = topics.map(Topic::from_checked).collect();
         let is_arriving = |topic: &&Topic| broadcast.store.is_value_arriving(topic.as_str());
         let arriving = topics.iter().filter(is_arriving).cloned().collect();
-        let unknown = UnknownValues { topics, arriving, has_all_others };
+        let is_refused = |topic: &&Topic| broadcast.store.is_value_refused(topic.as_str());
+        let refused = topics.iter().find(is_refused).cloned();
+        let unknown = UnknownValues { topics, arriving, has_all_others, refused };
         let before = std::mem::replace(&mut self.reported_unknown, unknown);
         (before != self.reported_unknown).then(|| self.reported_unknown.clone())
     }

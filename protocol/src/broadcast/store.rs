@@ -353,7 +353,7 @@ impl Store {
         self.ledger.refuse(now, id, rumor.stamp());
         self.ledger.set_date(id.origin, Date::new(id.sequence, rumor.sent_at, now, rumor.age()));
         if let Some((topic, _)) = rumor.retained().filter(|_| self.is_new_value(rumor)) {
-            self.set_unknown(topic, values::stamp_of(rumor));
+            self.refuse_value(topic, values::stamp_of(rumor));
         }
     }
 

@@ -166,10 +166,16 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
     let mut has_waited = false;
     check(Lacking::wait(timeout, || {
         if std::mem::replace(&mut has_waited, true) && request.client().has_left() {
-            return Err(Error::NotCaughtUp);
+            return Err(Refusal::from(Error::NotCaughtUp));
         }
         let is_cut_off = api.node.wait_caught_up(Duration::ZERO).is_err();
-        Ok(Lacking { is_cut_off, unknown: unknown()? })
+        let mut unknown = unknown()?;
+        // Waiting cannot bring a refused value, but catching up may bring one that replaces it.
+        if !is_cut_off && let Some(topic) = unknown.refused.take() {
+            unknown.topics = [topic].into();
+            check(Lacking { is_cut_off, unknown: unknown.clone() })?;
+        }
+        Ok(Lacking { is_cut_off, unknown })
     })?)?;
     let empty = api::RetainedList {
         node,

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{NodeProcess, addr, command_line, lab, start, texts};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal, wait_for};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.
@@ -347,4 +347,65 @@ fn listing_waits_for_a_value_in_transit() {
     lab.ok("heal-network");
     let (status, listed) = answer(waiting);
     assert!(status == 200 && listed["retained_values"][0]["text"] == value, "{status}");
+}
+
+/// The node hears of the first value when it joins, and gets a copy of the second.
+#[test]
+#[ignore = "slow"]
+fn listing_does_not_wait_for_a_refused_value() {
+    let lab = lab();
+    let _writer = start(&lab, 2, "2");
+    let set = |topic| lab.ok(&format!("send-message 2 turquoise --topic {topic} --retain"));
+    let assert_refused = |topic| {
+        // The connection's read timeout is shorter.
+        let line = format!("GET /v1/retained?timeout=5min&topic-prefix={topic}");
+        wait_for("the refusal", || ask_with(&lab, &line, AUTHORIZED, "").0 == 503);
+    };
+    set("a");
+    let _node = serve(&lab, &format!("--limit text-bytes-max=5 --peer 2@{}", addr(&lab, 2)));
+    assert_refused("a");
+    set("b");
+    assert_refused("b");
+    lab.ok("send-message 2 red --topic a --retain --replicas 1");
+    let listed = ask(&lab, "GET /v1/retained?topic-prefix=a", "", 200);
+    assert_eq!(listed["retained_values"][0]["text"], "red");
+}
+
+#[test]
+fn reads_have_no_wildcards_and_no_clearings() {
+    let lab = lab();
+    let _node = serve(&lab, "");
+    for topic in ["a/b", "a/%23", "a/*"] {
+        ask(&lab, &format!("POST /v1/messages?topic={topic}&retain=true&timeout=1ms"), topic, 200);
+    }
+    ask(&lab, "DELETE /v1/retained?topic=a/b&timeout=1ms", "", 200);
+    for (query, count) in [("topic=a/b", 1), ("topic=a/%23", 1), ("topic=a/*", 1), ("", 3)] {
+        let read = ask(&lab, &format!("POST /v1/reads?{query}"), "", 200);
+        let items = read["items"].as_array().unwrap();
+        assert!(
+            items.len() == count && items.iter().all(|item| item["event"] == "delivered"),
+            "{read}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn documented_consumer_resumes_from_its_cursor() {
+    let page = include_str!("../../../docs/embed/http-api.md");
+    let script = page.split("```python\n").nth(1).unwrap().split("```").next().unwrap();
+    let lab = lab();
+    let script = script.replace("127.0.0.1:7080", &addr(&lab, API));
+    let _node = serve(&lab, "");
+    fs::write(lab.directory().join("api.token"), "0123456789abcdef\n").unwrap();
+    let cursor = || fs::read(lab.directory().join("cursor.json")).ok();
+    for text in ["apple", "banana"] {
+        ask(&lab, "POST /v1/messages?topic=cache", text, 200);
+        let before = cursor();
+        let mut consumer = lab.tool("python3").args(["-c", &script]).spawn().unwrap();
+        wait_for("a saved cursor", || cursor() != before);
+        consumer.kill().unwrap();
+        let printed = finish(consumer).stdout;
+        assert!(printed.lines().count() == 1 && printed.contains(text), "{printed}");
+    }
 }

@@ -155,7 +155,9 @@ impl Heads {
             let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout)
                 || cx.store.is_overdue(topic);
             let is_gone = cx.store.ledger.known().contains(stamp.id);
-            if !can_fetch || is_gone {
+            if !can_fetch && head.bytes.is_some() {
+                cx.store.refuse_value(topic, *stamp);
+            } else if !can_fetch || is_gone {
                 cx.store.set_unknown(topic, *stamp);
             } else if is_overdue {
                 overdue.push(head.clone());

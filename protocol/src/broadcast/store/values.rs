@@ -59,6 +59,8 @@ pub(super) struct Values {
     /// Their heads that were dropped for their size. A log must not have a message twice, so these
     /// are not fetched again.
     dropped: BTreeSet<MessageId>,
+    /// The heads of `unknown` whose value exceeds this node's limits.
+    refused: BTreeSet<MessageId>,
     /// The slots of the values in `by_topic`. Slots follow arrival order, and so the order of the
     /// changes.
     slots: BTreeSet<u64>,
@@ -150,7 +152,9 @@ impl Store {
 
     /// Makes the store accept the head of an unknown topic, although its id is gone.
     pub(crate) fn accept_again(&mut self, id: MessageId) {
-        self.values.get_or_insert_default().accepted_again.insert(id);
+        let values = self.values.get_or_insert_default();
+        values.refused.remove(&id);
+        values.accepted_again.insert(id);
     }
 
     pub(crate) fn accepts_again(&self, id: MessageId) -> bool {
@@ -170,6 +174,20 @@ impl Store {
         if old.is_none_or(|old| (old.stamp, old.slot) != (stamp, None)) {
             self.set_value(topic, stamp, None, 0);
         }
+    }
+
+    /// Like [`Self::set_unknown`], for a value that exceeds this node's limits.
+    pub(crate) fn refuse_value(&mut self, topic: &str, stamp: Stamp) {
+        self.set_unknown(topic, stamp);
+        self.values.get_or_insert_default().refused.insert(stamp.id);
+    }
+
+    /// Returns whether this node's limits keep it from having the value of an unknown topic.
+    pub(crate) fn is_value_refused(&self, topic: &str) -> bool {
+        self.values.as_ref().is_some_and(|values| match values.by_topic.get(topic) {
+            Some(head) => values.refused.contains(&head.stamp.id),
+            None => values.is_full,
+        }) && !self.is_value_arriving(topic)
     }
 
     /// Records that the value of `head` is overdue, and returns whether that is news: the node lacks
@@ -249,6 +267,7 @@ impl Store {
         values.by_stamp.remove(&(old.stamp, topic));
         values.by_version.remove(&old.version);
         values.dropped.remove(&old.stamp.id);
+        values.refused.remove(&old.stamp.id);
         values.accepted_again.remove(&old.stamp.id);
         values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
         values.bytes -= old.bytes;
@@ -273,7 +292,7 @@ impl Store {
             } else if values.bytes > OVERDRAFT * BYTES_MAX
                 && let Some((stamp, topic)) = oldest.find(|(_, it)| values.by_topic[it].bytes > 0)
             {
-                self.set_unknown(&topic, stamp);
+                self.refuse_value(&topic, stamp);
                 self.values.get_or_insert_default().dropped.insert(stamp.id);
             } else {
                 return;
