@@ -155,3 +155,26 @@ fn hints_appear_only_on_a_terminal() {
     assert!(!lab.run("get-messages 1 unread").stderr.is_empty());
     assert!(lab.run("get-messages 1 unread -q").stderr.is_empty());
 }
+
+#[test]
+fn misplaced_words_lead_to_the_right_form() {
+    let lab = Lab::new();
+    for (line, advice) in [
+        ("compare-strategies flood push", "--strategies flood,push`"),
+        ("compare-strategies flood,push", "--strategies flood,push`"),
+        ("compare-strategies tree push:fanout=2", "--strategies tree,push:fanout=2`"),
+        ("compare-strategies random 4 flood push mesh", "--strategies flood,push,mesh`"),
+        ("compare-strategies --strategy push", "--strategies?"),
+        ("compare-strategies --seeds 3", "--runs?"),
+        ("simulate push", "`--strategy push`"),
+        ("simulate --runs 3", "--seeds?"),
+        ("run-experiment a.toml --runs=3", "--seeds?"),
+        ("simulate --topology random 5 -n 8", "`gossip simulate random 5`"),
+        ("simulate --topology=random 5", "`gossip simulate random 5`"),
+        ("simulate --topology -n 8", "`gossip simulate circular`"),
+    ] {
+        let error = lab.run(line).fails_usage(line);
+        assert!(error.contains(advice), "{line}: {error}");
+    }
+    assert!(!lab.run("simulate tree:0").fails_usage("no children").contains("--strateg"));
+}

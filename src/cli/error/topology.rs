@@ -3,11 +3,12 @@
 
 use gossip_sim::topology::Error as E;
 use gossip_sim::topology::file::{Ambiguity, FileFormat, ImportError, Limit, Unread};
-use gossip_sim::topology::kind::{ALL, KindError};
+use gossip_sim::topology::kind::{ALL, Entry, KindError};
 use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 
 use super::super::render::count;
 use super::{Error, Kind};
+use crate::cli::args::strategy_options;
 use crate::experiment::error::FileReading;
 
 impl Error {
@@ -36,9 +37,29 @@ impl Error {
                 )
             }
         };
+        let next = match strategy_advice(words.split(' ')) {
+            Some(advice) => format!("{advice}; for a topology, {next}"),
+            None => next,
+        };
         let what = format!("cannot {verb} a network with topology `{words}`");
         Self::usage(what, error.to_string(), next)
     }
+}
+
+/// Says where strategies go, if some of `words`, which stand in place of a topology, name them.
+pub(super) fn strategy_advice<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
+    let names = strategy_options::names();
+    let is_strategy =
+        |word: &&str| names.split(',').any(|name| word.split([':', ',']).next() == Some(name));
+    let strategies: Vec<&str> = words.filter(is_strategy).collect();
+    // `tree` is also a topology.
+    strategies.iter().find(|word| word.split(':').next().and_then(Entry::named).is_none())?;
+    let list = strategies.join(",");
+    let compare = format!("`gossip compare-strategies --strategies {list}`");
+    Some(match strategy_options::strategy(&list) {
+        Ok(_) => format!("for a strategy, use `--strategy {list}` or {compare}"),
+        Err(_) => format!("for strategies, use {compare}"),
+    })
 }
 
 /// How many leading letters a mistyped name must share with a topology for it to be suggested.

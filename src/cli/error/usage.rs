@@ -11,7 +11,11 @@ use clap::{Arg, Command};
 use gossip_sim::simulator::experiment::script::command_line;
 
 use super::Error;
+use super::topology::strategy_advice;
 use crate::cli::help;
+
+/// Pairs of options that different commands have for the same purpose.
+const SYNONYMS: [[&str; 2]; 2] = [["runs", "seeds"], ["strategy", "strategies"]];
 
 impl Error {
     /// Converts a clap error. Returns `None` if clap only wants to print help or the version.
@@ -119,11 +123,15 @@ impl Rejected<'_> {
             // Clap also suggests hidden options and aliases.
             let similar = self.context(ContextKind::SuggestedArg);
             let options = self.command.unwrap_or(root).get_arguments();
-            let mut listed =
-                options.filter(|option| !option.is_hide_set()).filter_map(Arg::get_long);
-            let next = match listed.find(|long| similar.strip_prefix("--") == Some(long)) {
+            let listed: Vec<&str> =
+                options.filter(|option| !option.is_hide_set()).filter_map(Arg::get_long).collect();
+            let bare = rest.trim_start_matches('-');
+            let synonyms = SYNONYMS.iter().find(|pair| pair.contains(&bare));
+            let synonym = synonyms.and_then(|pair| listed.iter().find(|long| pair.contains(long)));
+            let similar = listed.iter().find(|long| similar.strip_prefix("--") == Some(long));
+            let next = match synonym.or(similar.filter(|long| resembles(bare, long))) {
                 _ if typed == "--topology" && self.takes_topology() => self.topology_form(),
-                Some(long) if resembles(rest.trim_start_matches('-'), long) => {
+                Some(long) => {
                     format!("did you mean --{long}? {}", self.help())
                 }
                 _ => self.help(),
@@ -145,9 +153,15 @@ impl Rejected<'_> {
             (_, [_]) if name.ends_with("-network") && !has_positionals(self.command) => {
                 format!("select a network with --network: `gossip {name} --network {typed}`")
             }
-            _ => self.help(),
+            _ => self.surplus_advice(),
         };
         Error::usage(what, format!("too many arguments for {name}"), next)
+    }
+
+    /// What to do about a word too many, which may be a strategy.
+    fn surplus_advice(&self) -> String {
+        let words = self.words.iter().map(String::as_str).take_while(|word| !word.starts_with('-'));
+        strategy_advice(words).filter(|_| self.takes_topology()).unwrap_or_else(|| self.help())
     }
 
     fn takes_topology(&self) -> bool {
@@ -159,8 +173,10 @@ impl Rejected<'_> {
     fn topology_form(&self) -> String {
         let mut from_option = self.words.iter().skip_while(|word| !word.starts_with("--topology"));
         let joined = from_option.next().and_then(|word| word.strip_prefix("--topology="));
-        let topology = joined.or(from_option.next().map(String::as_str)).unwrap_or("circular");
-        let words = [self.name(), topology].map(str::to_owned);
+        let values = from_option.map(String::as_str).take_while(|word| !word.starts_with('-'));
+        let mut topology = joined.into_iter().chain(values);
+        let start = [self.name(), topology.next().unwrap_or("circular")];
+        let words: Vec<String> = start.into_iter().chain(topology).map(str::to_owned).collect();
         format!("the topology needs no option: `{}`", command_line(&words))
     }
 
@@ -187,7 +203,7 @@ impl Rejected<'_> {
     fn unexpected_value(&self) -> Error {
         let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
         let what = format!("unexpected value '{value}' for '{argument}'");
-        Error::usage(what, "it was given more values than it takes", self.help())
+        Error::usage(what, "it was given more values than it takes", self.surplus_advice())
     }
 
     fn missing_argument(&self) -> Error {
