@@ -48,6 +48,9 @@ Examples:
   gossip open-playground
   gossip simulate random 5 -n 10000";
 
+/// Where packages put the manual, relative to their prefix.
+const MANUAL: &str = "share/doc/gossip-network/manual/index.html";
+
 /// Options that only `--help` shows, so that `-h` fits on a screen.
 const RARE: [&str; 21] = [
     "undirected",
@@ -215,10 +218,21 @@ fn long(all: &Command, width: usize) -> String {
         .iter()
         .map(|page| row(&format!("help {}", page.name), Some(&page.about.into())))
         .collect();
+    let manual = manual();
     format!(
         "{groups}Help topics:\n{pages}\nGlobal options:\n{options}\n{EXAMPLES}\n\n\
+         Manual:\n  {manual}\n\n\
          Results go to stdout, everything else to stderr. Exit codes: 0 success, 1 failure, 2 usage error."
     )
+}
+
+/// Where the manual is. A package installs it with this program, which is `PREFIX/bin/gossip`.
+fn manual() -> String {
+    let program = std::env::current_exe().unwrap_or_default();
+    match program.ancestors().nth(2).map(|prefix| prefix.join(MANUAL)) {
+        Some(path) if path.is_file() => path.display().to_string(),
+        _ => "docs/README.md in the source".into(),
+    }
 }
 
 /// The indent of a line that describes the line above it. Lines with a smaller indent are literal.

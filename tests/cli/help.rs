@@ -1,6 +1,6 @@
 //! The content and size of the help.
 
-use crate::harness::Lab;
+use crate::harness::{Lab, finish};
 
 /// The names of all commands.
 pub(crate) fn commands(lab: &Lab) -> Vec<String> {
@@ -95,4 +95,25 @@ fn unused_global_options_are_hidden() {
     assert!(!lab.ok("help completions").contains("--json"));
     // A hidden option is still accepted.
     lab.ok("list-networks --network ring");
+}
+
+#[test]
+fn help_says_where_the_manual_is() {
+    let lab = Lab::new();
+    assert!(lab.ok("--help").contains("docs/README.md"));
+    let manual = "prefix/share/doc/gossip-network/manual";
+    let script = format!(
+        "mkdir -p prefix/bin {manual} && touch {manual}/index.html && \
+         (ln \"$0\" prefix/bin || cp \"$0\" prefix/bin) && prefix/bin/gossip --help"
+    );
+    let shell = lab.tool("sh").args(["-c", &script, env!("CARGO_BIN_EXE_gossip")]).spawn();
+    assert!(finish(shell.unwrap()).ok(&script).contains(&format!("/{manual}/index.html")));
+}
+
+#[test]
+fn playground_help_names_its_own_default() {
+    let topology = gossip_sim::playground::Run::introductory().topology.replace(':', " ");
+    let help = Lab::new().ok("open-playground -h");
+    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(help.contains(&format!("[default: {topology}")), "{help}");
 }

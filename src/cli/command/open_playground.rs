@@ -31,7 +31,11 @@ Without a topology or --num-nodes, the network is `random 5 -n 32`, on which str
 
 The page is served on loopback until Ctrl-C. `gossip open-network` shows real processes instead.";
 
+const TOPOLOGY_HELP: &str = "Network topology, such as circular, tree:3 or file:PATH (see `gossip \
+    help topologies`) [default: random 5; with --num-nodes, random 3]";
+
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("topology", |arg| arg.help(TOPOLOGY_HELP)))]
 pub(crate) struct Args {
     #[command(flatten)]
     topology: TopologyWords,

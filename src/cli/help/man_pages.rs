@@ -57,6 +57,9 @@ fn page(command: &Command, man: &Man) -> io::Result<Vec<u8>> {
     man.render_synopsis_section(&mut text)?;
     man.render_options_section(&mut text)?;
     let explained = command.get_after_long_help().map(ToString::to_string).unwrap_or_default();
+    // Pages are generated before they are installed, so their prefix is unknown.
+    let manual = format!("{} in /usr or /usr/local", super::MANUAL);
+    let explained = explained.replace(&super::manual(), &manual);
     explanation(&explained).to_writer(&mut text)?;
     Ok(text)
 }
