@@ -1,7 +1,7 @@
 //! The kinds of topology and their syntax, `NAME[:PARAMETERS]`.
 //!
-//! To add one, add a [`Kind`] variant, an entry in [`ALL`], and a case in [`build`](super::build).
-//! Every command then accepts it and lists it in its help.
+//! [`Kind`] is exhaustive and the length of [`ALL`] is part of its type, so neither can grow without
+//! breaking released programs. Any other graph is read from a [file](super::file).
 
 use std::fmt;
 use std::str::FromStr;
