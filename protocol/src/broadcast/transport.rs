@@ -280,10 +280,13 @@ impl Transport {
     /// timestamp have left the network.
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         if let Some(channel) = self.get_mut(from) {
+            let in_flight = channel.flight.bytes();
             channel.flight.on_echo(fx, from, stamp);
             let controller = &channel.flight.controller;
             if controller.has_queue(fx.now)
-                && (controller.has_standing_queue() || channel.duplicates.is_on_trial(fx.now))
+                && (controller.has_standing_queue()
+                    || controller.is_cpu_bound(in_flight)
+                    || channel.duplicates.is_on_trial(fx.now))
             {
                 channel.duplicates.on_full(fx.now);
             }

@@ -139,6 +139,11 @@ impl Controller {
         self.delay.current().is_some_and(|rtt| rtt > self.lowest_rtt + self.delay.own_target())
     }
 
+    /// Whether a stream waits longer in its hosts than it travels. That closes no window.
+    pub(super) fn is_cpu_bound(&self, in_flight: usize) -> bool {
+        in_flight > BURST_BYTES && self.delay.host_wait > self.lowest_rtt
+    }
+
     /// Returns how many bytes of short messages are sent between timestamps.
     pub(super) fn batch_bytes(&self) -> usize {
         (self.window / 4).max(self.datagram_bytes.min(self.window) / 2)
