@@ -182,7 +182,12 @@ impl Broadcast {
         let mut needs_ack = is_awaited && is_explicit && has_payload();
         let count = match self.store.find(rumor.id) {
             Lookup::Held(slot) => {
-                let count = self.on_duplicates(fx, run, slot, link);
+                // What a catch-up has not relayed stays so when the flood's late copies arrive.
+                let is_withheld = self.recovery.acks.are_implicit
+                    && self.recovery.repair.is_catching_up()
+                    && self.store.at(slot).is_some_and(|record| record.copies_sent == 0);
+                needs_ack |= is_awaited && is_withheld;
+                let count = self.on_duplicates(fx, run, slot, link, is_withheld);
                 fx.counters.rumors_duplicate += count as u64;
                 if is_awaited {
                     self.on_crossing(fx, from.node, &run[..count]);
@@ -429,6 +434,7 @@ impl Broadcast {
         run: &[Rumor<'_>],
         slot: Slot,
         from: LinkId,
+        is_withheld: bool,
     ) -> usize {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let (rumor, Some(record)) = (&run[0], store.at(slot)) else { return 1 };
@@ -468,7 +474,7 @@ impl Broadcast {
         let mut copies = copies.unwrap_or_default();
         // The links that get their first copy of these messages.
         let mut first_links = SmallVec::<[LinkId; 4]>::new();
-        let stats = if output.subject.is_empty() {
+        let stats = if output.subject.is_empty() || is_withheld {
             SendStats::none(run.len())
         } else {
             // Rebuild the run with the stored payloads. It ends early if they are too large for a
