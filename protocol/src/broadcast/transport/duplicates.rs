@@ -17,6 +17,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(8);
 const PAUSE_MAX: Duration = Duration::from_secs(64);
 /// A peer that requests this many messages in a row has no other supplier. Fewer may just be lost.
 const NEEDED_FROM: u64 = 4;
+/// The requests must also span this time, or the other supplier may just be waiting for a CPU.
+const NEEDED_AFTER: Duration = Duration::from_millis(20);
 /// Payloads then flow until they have been redundant for one to three times this long, without such
 /// a break. The time varies, so that two suppliers do not stop together.
 const NEEDED_FOR: Duration = Duration::from_secs(1);
@@ -32,10 +34,11 @@ pub(in crate::broadcast) struct Duplicates {
 
 #[derive(Debug)]
 enum Supply {
-    /// The peer's latest requests were for `count` messages in a row, before `next`.
+    /// The peer's latest requests, from `since` on, were for `count` messages in a row, before `next`.
     Redundant {
         next: u64,
         count: u64,
+        since: Monotonic,
     },
     Needed {
         redundant_at: Monotonic,
@@ -69,7 +72,7 @@ impl Duplicates {
 
     /// Notes that the peer had a message before this node's copy arrived.
     pub(in crate::broadcast) fn on_redundant(&mut self, now: Monotonic, id: MessageId) {
-        const REDUNDANT: Supply = Supply::Redundant { next: 0, count: 0 };
+        const REDUNDANT: Supply = Supply::Redundant { next: 0, count: 0, since: Monotonic(0) };
         if self.senders.len() > SENDERS_MAX {
             self.senders.clear();
         }
@@ -85,15 +88,37 @@ impl Duplicates {
     /// Notes a request for recent messages.
     pub(in crate::broadcast) fn on_request(&mut self, now: Monotonic, ids: IdRange) {
         let Some(supply) = self.senders.get_mut(&ids.origin.node) else { return };
-        let (Supply::Redundant { next, count }, Some(last)) = (&mut *supply, ids.last()) else {
+        let (Supply::Redundant { next, count, since }, Some(last)) = (&mut *supply, ids.last())
+        else {
             return;
         };
         // Tiny payloads in between are never announced.
         let is_in_a_row = ids.first.checked_sub(*next).is_some_and(|skipped| skipped < NEEDED_FROM);
-        *count = ids.more.saturating_add(if is_in_a_row { *count + 1 } else { 1 });
+        if !is_in_a_row || *count == 0 {
+            (*count, *since) = (0, now);
+        }
+        *count = count.saturating_add(ids.more).saturating_add(1);
         *next = last.saturating_add(1);
-        if *count >= NEEDED_FROM {
+        if *count >= NEEDED_FROM && now.since(*since) >= NEEDED_AFTER {
             *supply = Supply::Needed { redundant_at: Monotonic(0), until: now + NEEDED_FOR };
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lasting_requests_bring_payloads_back() {
+        let (mut duplicates, id) = (Duplicates::default(), MessageId::new(1, 1, 1));
+        duplicates.on_full(Monotonic(0));
+        duplicates.on_redundant(Monotonic(0), id);
+        let announces = [(100, 1), (101, 17), (200, 500), (230, 516)].map(|(millis, first)| {
+            let now = Monotonic(0) + Duration::from_millis(millis);
+            duplicates.on_request(now, IdRange { origin: id.origin, first, more: 15 });
+            duplicates.announces(now, id)
+        });
+        assert_eq!(announces, [true, true, true, false]);
     }
 }
