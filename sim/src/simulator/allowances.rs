@@ -40,11 +40,10 @@ allowances! {
     /// delivery.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// delivery.md, of a follower that keeps up: "it can lose messages to one burst that is larger
-    /// than a sixteenth of the retention".
+    /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB by default)
+    /// to hold any one burst".
     EvictedOnArrival,
-    /// delivery.md: "or if more than that waits behind missing messages while the retention turns
-    /// over."
+    /// delivery.md: "and all that is pushed while an earlier message is missing."
     ///
     /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
     HeldBackFull,
@@ -95,7 +94,7 @@ allowances! {
     /// nobody, until it lags by a quarter of their retention."
     SlowPeer,
     /// tests/README.md: "On hosts, deadlines grow by the time that all messages need on the slowest
-    /// link."
+    /// link".
     SlowPath,
 }
 
