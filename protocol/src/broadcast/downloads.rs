@@ -119,6 +119,14 @@ impl Transfers for Downloads {
     fn iter_from(&self, first: MessageId) -> impl Iterator<Item = (MessageId, usize)> {
         self.by_id.range(first..).map(|(id, download)| (*id, download.manifest.length as usize))
     }
+
+    fn first_under_way(&self, first: MessageId) -> Option<MessageId> {
+        let found = self.by_id.range(first..).find(|(_, it)| {
+            it.has_complete_source()
+                || (it.request.is_some() && it.missing() < it.manifest.chunks())
+        });
+        found.map(|(id, _)| *id)
+    }
 }
 
 impl Downloads {
@@ -643,7 +651,9 @@ impl Downloads {
     fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
         let waits_for_it = |other: &MessageId| {
             let download = &self.by_id[other];
-            !self.has_memory(fx, download)
+            let is_behind =
+                other.origin == id.origin && *other > id && download.has_complete_source();
+            (is_behind || !self.has_memory(fx, download))
                 && download.push_due.is_none_or(|due| due + PERIOD_MIN < fx.now)
         };
         let blocks_others = self.by_id.get(&id).is_some_and(|it| !it.has_complete_source())

@@ -37,6 +37,9 @@ pub(super) trait Requests {
 pub(super) trait Transfers {
     /// Iterates over the messages from `first` on, with the lengths of their payloads.
     fn iter_from(&self, first: MessageId) -> impl Iterator<Item = (MessageId, usize)>;
+
+    /// Returns the first message from `first` on that has a holder, or whose chunks are arriving.
+    fn first_under_way(&self, first: MessageId) -> Option<MessageId>;
 }
 
 /// The store's bound. It has no state of its own.
@@ -87,10 +90,10 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
         self.repair.first_unrequested(self.store, earlier).into_iter().chain(started).min()
     }
 
-    /// Returns the first message from `first` on that has a request, or a download with a holder.
+    /// Returns the first message from `first` on that has a request, or a download that is under way.
     fn first_started(&self, first: MessageId) -> Option<MessageId> {
-        let download = self.store.arriving().and_then(|all| all.ids().between(first, None).next());
-        self.repair.first_from(first).into_iter().chain(download.map(|ids| ids.first_id())).min()
+        let download = self.downloads.and_then(|all| all.first_under_way(first));
+        self.repair.first_from(first).into_iter().chain(download).min()
     }
 
     /// Returns one sender's part of the sixteenth.

@@ -38,6 +38,8 @@ const SKIPPED_MAX: usize = 64;
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// Backoff does not lengthen a request timeout beyond this.
 const WANT_WAIT_MAX: Duration = Duration::from_secs(2);
+/// A source's queue of replies lengthens a request timeout by at most this.
+const QUEUE_WAIT_MAX: Duration = Duration::from_secs(4);
 /// A source that is no neighbour is dropped if it leaves a request unanswered for this long. Failure
 /// detection does not watch it, and a request to it delays the report of a gap.
 const NON_NEIGHBOUR_SILENCE_MAX: Duration = Duration::from_secs(20);
@@ -541,7 +543,8 @@ impl Repair {
                 let due = if is_senders_first && later.next().is_some() {
                     wanted.last_requested + wait * peer.timeout_factor().min(2)
                 } else {
-                    wanted.last_requested.max(peer.replied_at) + wait * peer.timeout_factor()
+                    wanted.last_requested.max(peer.replied_at)
+                        + (wait * peer.timeout_factor()).min(wait + QUEUE_WAIT_MAX)
                 };
                 if due <= fx.now && fx.now.since(peer.replied_at) >= wait {
                     lost = Some((wanted.asked, wanted.last_requested));
