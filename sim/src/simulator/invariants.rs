@@ -439,7 +439,7 @@ impl Checker {
         let from = &members[from];
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let requests = encrypted.map_or_else(|| inspect::requests(bytes), |it| it.requests.clone());
-        self.observed.on_requests(at, from.id, to, &requests);
+        self.observed.on_requests(at, (from.id, to), members, &requests);
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {
             let Some(sent) = self.sent.get_mut(&rumor.id) else {

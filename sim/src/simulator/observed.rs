@@ -123,9 +123,21 @@ impl Observed {
         }
     }
 
-    pub(super) fn on_requests(&mut self, at: u64, from: NodeId, to: NodeId, requests: &Requests) {
+    /// A message whose source has lost it was a hole that nobody could fill, until the next request.
+    pub(super) fn on_requests(
+        &mut self,
+        at: u64,
+        (from, to): (NodeId, NodeId),
+        members: &[Member],
+        requests: &Requests,
+    ) {
         for id in &requests.made {
-            self.members.entry(from).or_default().requested.entry(*id).or_insert((at, to)).1 = to;
+            let requested = &mut self.members.entry(from).or_default().requested;
+            let (since, asked) = requested.entry(*id).or_insert((at, to));
+            if *asked != to && !members[asked.0 as usize - 1].holds(*id) {
+                *since = at;
+            }
+            *asked = to;
         }
         if !requests.declined.is_empty() {
             self.members.entry(to).or_default().requested.retain(|id, (_, asked)| {
