@@ -488,7 +488,9 @@ impl Runtime {
                 }
             }
             self.log.on_events(&self.node, &out.events);
-            debug_log.poll(now.monotonic, &self.node, self.admission.is_blocked);
+            let has_waiting_sends =
+                self.admission.is_blocked || self.admission.deadline().is_some();
+            debug_log.poll(now.monotonic, &self.node, has_waiting_sends);
             while let Some(notice) = self.node.next_notice() {
                 tracing::warn!("the node {notice}");
                 on_notice(now.wall, notice);

@@ -45,3 +45,21 @@ fn names_the_silent_seed_and_the_slow_peer() {
         finish(node);
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn counts_expired_messages() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let line = format!(
+        "run-node 1 --listen 127.0.0.1:{} --key-file my.key --log-level debug --retention-age 1s",
+        lab.ports_origin() + 1
+    );
+    let mut node = lab.command(&line).spawn().unwrap();
+    let mut log = Lines::of(node.stderr.take().unwrap());
+    wait_for("the node to accept a message", || lab.run("send-message 1 apple").code == Some(0));
+    let line = log.until("the eviction", |line| line.contains("evicted"));
+    assert!(line.contains("count=1 stored=0"), "{line}");
+    signal(node.id().try_into().unwrap(), Signal::KILL);
+    finish(node);
+}

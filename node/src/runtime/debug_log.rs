@@ -49,13 +49,13 @@ impl DebugLog {
 
     fn log_flow(&mut self, node: &Node, has_waiting_sends: bool) {
         let transport = node.transport_status();
-        let is_held = transport.senders_held || has_waiting_sends;
+        let is_held = has_waiting_sends || !transport.waiting_for.is_empty();
         if let Some(slow) = transport.waiting_for.first() {
             debug!(peer = slow.node.0, addr = %slow.addr, "senders are held for a slow neighbour");
-        } else if transport.senders_held {
+        } else if has_waiting_sends && transport.senders_held {
             debug!(
-                incomplete = transport.incomplete_messages,
-                "senders are held for another node's slow neighbour, or for incomplete large messages"
+                incomplete_messages = transport.incomplete_messages,
+                "senders are held by back-pressure; `gossip status` names any slow peer"
             );
         } else if has_waiting_sends {
             debug!("senders are held until neighbours acknowledge earlier messages");
@@ -69,7 +69,11 @@ impl DebugLog {
         for peer in peers.iter().take(PEERS_MAX).filter(|peer| peer.in_flight > 0) {
             let link = transport.links.iter().find(|link| link.node == peer.node);
             let queued = link.map_or(0, |link| link.queued_messages);
-            if is_held || queued > 0 || peer.in_flight >= BACKLOG_MIN {
+            if transport.waiting_for.iter().any(|slow| slow.node == peer.node)
+                || (is_held && !transport.senders_held)
+                || queued > 0
+                || peer.in_flight >= BACKLOG_MIN
+            {
                 debug!(
                     peer = peer.node.0,
                     addr = %peer.addr,
@@ -85,6 +89,16 @@ impl DebugLog {
 
     fn log_counters(&mut self, statistics: Statistics) {
         let before = self.statistics.take().unwrap_or_default();
+        let read = |all: &Statistics| {
+            ["delivered", "retained_messages"].map(|it| all.get(it).unwrap_or(0))
+        };
+        let ([delivered, stored], [delivered_before, stored_before]) =
+            (read(&statistics), read(&before));
+        // No counter covers expiry.
+        let count = (stored_before + delivered).saturating_sub(delivered_before + stored);
+        if count > 0 {
+            debug!(count, stored, "evicted messages");
+        }
         let logged = statistics.iter().map(|(statistic, value)| (statistic.name(), value));
         let logged = logged.filter(|(name, _)| COUNTERS.iter().any(|it| name.starts_with(it)));
         let changes = Vec::from_iter(logged.filter_map(|(name, value)| {
