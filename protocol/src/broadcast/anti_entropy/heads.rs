@@ -162,6 +162,9 @@ impl Heads {
             } else if is_overdue {
                 overdue.push(head.clone());
             }
+            if can_fetch {
+                cx.store.on_value_fits(stamp.id);
+            }
             if can_fetch && is_gone {
                 cx.store.accept_again(stamp.id);
             }

@@ -152,9 +152,12 @@ impl Store {
 
     /// Makes the store accept the head of an unknown topic, although its id is gone.
     pub(crate) fn accept_again(&mut self, id: MessageId) {
-        let values = self.values.get_or_insert_default();
-        values.refused.remove(&id);
-        values.accepted_again.insert(id);
+        self.values.get_or_insert_default().accepted_again.insert(id);
+    }
+
+    /// Notes that there is room for a value, which may have been refused earlier.
+    pub(crate) fn on_value_fits(&mut self, id: MessageId) {
+        self.values.iter_mut().for_each(|values| _ = values.refused.remove(&id));
     }
 
     pub(crate) fn accepts_again(&self, id: MessageId) -> bool {
