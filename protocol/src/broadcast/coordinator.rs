@@ -342,7 +342,7 @@ impl Broadcast {
     /// Handles a peer's notice that it cannot supply these messages.
     pub(crate) fn on_lacks(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         if let Some(downloads) = &mut self.downloads {
-            ids.iter().for_each(|range| downloads.on_lacks(from.node, *range));
+            downloads.on_lacks(from.node, &ids.iter().copied().collect());
         }
         self.release_orphans(fx.now);
         self.recovery.repair.on_lacks(fx, &self.store, &self.links, from.node, ids);

@@ -30,7 +30,7 @@ use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, Manifest, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::link::Sender;
-use crate::ids::set::IdRange;
+use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 use crate::time::timers::{Due, back_off};
@@ -268,11 +268,10 @@ impl Downloads {
     }
 
     /// Removes a peer as a source of waiting downloads. An active one gets a refusal of its own.
-    pub(super) fn on_lacks(&mut self, from: NodeId, range: IdRange) {
-        let Some(last) = range.last_id() else { return };
-        let downloads = self.by_id.range(range.first_id()..=last);
-        let stale = downloads.filter(|(_, it)| it.body.is_none() && it.has_source(from));
-        for id in Vec::from_iter(stale.map(|(id, _)| *id)) {
+    pub(super) fn on_lacks(&mut self, from: NodeId, lacked: &IdSet) {
+        let is_stale =
+            |id: &MessageId| lacked.ids().contains(*id) && self.by_id[id].has_source(from);
+        for id in Vec::from_iter(self.waiting.iter().copied().filter(is_stale)) {
             self.remove_source(id, from);
         }
     }

@@ -89,9 +89,12 @@ fn burst_over_a_shared_link_keeps_the_follower_reading() {
                 simulation.schedule(millis(10) * index, send);
             }
             results.push(read_all(&mut simulation, 1_200));
+            let counters = simulation.node(5).unwrap().status().counters;
+            // The fastest heartbeats would make 800 summaries, and relaying all 4,800 copies.
+            assert!(counters.summaries_sent < 300 && counters.rumors_sent < 1_600, "{counters:?}");
         }
     }
-    assert!(results.iter().all(|(wait, cost)| *wait <= secs(4) && *cost <= 1.4));
+    assert!(results.iter().all(|(wait, cost)| *wait <= secs(4) && *cost <= 1.3));
 }
 
 /// The backlog is older than a full retention, so it stays only for a quarter of one.

@@ -182,7 +182,7 @@ impl Broadcast {
         let mut needs_ack = is_awaited && is_explicit && has_payload();
         let count = match self.store.find(rumor.id) {
             Lookup::Held(slot) => {
-                // What a catch-up has not relayed stays so when the flood's late copies arrive.
+                // During a catch-up, the flood's late copies relay nothing that the first did not.
                 let is_withheld = self.recovery.acks.are_implicit
                     && self.recovery.repair.is_catching_up()
                     && self.store.at(slot).is_some_and(|record| record.copies_sent == 0);

@@ -624,7 +624,7 @@ impl Repair {
         from: NodeId,
         ranges: &[IdRange],
     ) {
-        let mut is_refused = false;
+        let mut refused = 0;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
@@ -635,11 +635,13 @@ impl Repair {
                 if wanted.asked == from {
                     wanted.release(&mut self.sources);
                     (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
-                    is_refused = true;
+                    refused += 1;
                 }
             }
         }
-        if is_refused {
+        if let Some(peer) = self.sources.get_mut(&from).filter(|_| refused > 0) {
+            // Otherwise a peer that evicts under a stream could stay ahead of the requests.
+            peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), refused);
             self.retry(fx, store, links);
         }
     }

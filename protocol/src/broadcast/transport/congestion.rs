@@ -427,6 +427,25 @@ mod tests {
     }
 
     #[test]
+    fn only_a_stream_between_near_hosts_is_cpu_bound() {
+        for (rtt, in_flight, expected) in
+            [(1, 100_000, true), (1, 2_000, false), (80, 100_000, false)]
+        {
+            let mut controller = Controller::new(Monotonic(1), PACKET_BYTES);
+            let sent = controller.track(Monotonic(1), PACKET_BYTES, in_flight);
+            for wait in [0].into_iter().chain([5; 16]) {
+                controller.on_rtt(
+                    sent.at + MS * (rtt + wait),
+                    sent,
+                    MS * wait,
+                    RoundTrip::default(),
+                );
+            }
+            assert_eq!(controller.is_cpu_bound(in_flight), expected);
+        }
+    }
+
+    #[test]
     fn tolerates_random_loss() {
         let windows = windows(300, |_, packets| (queueing(50, packets), 0.2));
         assert!(windows[200..].iter().sum::<usize>() / 100 > 40, "{windows:?}");
