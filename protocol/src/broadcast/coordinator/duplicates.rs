@@ -39,10 +39,11 @@ impl Broadcast {
     /// Handles a request. A peer that asks for late messages is catching up, and has no room for new ones.
     pub(super) fn on_needed(&mut self, fx: &Effects, peer: NodeId, ranges: &[IdRange]) {
         let Some(duplicates) = self.transport.duplicates(peer) else { return };
-        let late = LATE_AFTER + fx.sessions.rtt(peer).latest().unwrap_or_default();
+        let rtt = fx.sessions.rtt(peer).latest().unwrap_or_default();
+        let late = LATE_AFTER + rtt;
         for ids in ranges {
             if self.store.get(ids.first_id()).is_some_and(|it| fx.now.since(it.arrived) < late) {
-                duplicates.on_request(fx.now, *ids);
+                duplicates.on_request(fx.now, rtt, *ids);
             }
         }
     }

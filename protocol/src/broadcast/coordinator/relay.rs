@@ -18,6 +18,7 @@ use smallvec::SmallVec;
 
 use super::Broadcast;
 use super::strategy_driver::{Cause, context};
+use super::transmit::LATE_AFTER;
 use crate::broadcast::copies::{Copies, LinkCopies};
 use crate::broadcast::receive_window::ReceiveWindow;
 use crate::broadcast::recovery::Recovery;
@@ -185,7 +186,9 @@ impl Broadcast {
                 // During a catch-up, the flood's late copies relay nothing that the first did not.
                 let is_withheld = self.recovery.acks.are_implicit
                     && self.recovery.repair.is_catching_up()
-                    && self.store.at(slot).is_some_and(|record| record.copies_sent == 0);
+                    && self.store.at(slot).is_some_and(|it| {
+                        it.copies_sent == 0 && it.first_copy().age() > LATE_AFTER
+                    });
                 needs_ack |= is_awaited && is_withheld;
                 let count = self.on_duplicates(fx, run, slot, link, is_withheld);
                 fx.counters.rumors_duplicate += count as u64;

@@ -17,7 +17,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(8);
 const PAUSE_MAX: Duration = Duration::from_secs(64);
 /// A peer that requests this many messages in a row has no other supplier. Fewer may just be lost.
 const NEEDED_FROM: u64 = 4;
-/// The requests must also span this time, or the other supplier may just be waiting for a CPU.
+/// Such requests and their RTT must span this time, or the other supplier may be waiting for a CPU.
 const NEEDED_AFTER: Duration = Duration::from_millis(20);
 /// Payloads then flow until they have been redundant for one to three times this long, without such
 /// a break. The time varies, so that two suppliers do not stop together.
@@ -34,10 +34,11 @@ pub(in crate::broadcast) struct Duplicates {
 
 #[derive(Debug)]
 enum Supply {
-    /// The peer's latest requests, from `since` on, were for `count` messages in a row, before `next`.
+    /// The peer's latest requests were for `count` messages in a row, before `next`.
     Redundant {
         next: u64,
         count: u64,
+        /// When it began to request [`NEEDED_FROM`] in a row.
         since: Monotonic,
     },
     Needed {
@@ -86,7 +87,7 @@ impl Duplicates {
     }
 
     /// Notes a request for recent messages.
-    pub(in crate::broadcast) fn on_request(&mut self, now: Monotonic, ids: IdRange) {
+    pub(in crate::broadcast) fn on_request(&mut self, now: Monotonic, rtt: Duration, ids: IdRange) {
         let Some(supply) = self.senders.get_mut(&ids.origin.node) else { return };
         let (Supply::Redundant { next, count, since }, Some(last)) = (&mut *supply, ids.last())
         else {
@@ -94,12 +95,15 @@ impl Duplicates {
         };
         // Tiny payloads in between are never announced.
         let is_in_a_row = ids.first.checked_sub(*next).is_some_and(|skipped| skipped < NEEDED_FROM);
-        if !is_in_a_row || *count == 0 {
-            (*count, *since) = (0, now);
-        }
-        *count = count.saturating_add(ids.more).saturating_add(1);
+        *count = ids.more.saturating_add(if is_in_a_row { count.saturating_add(1) } else { 1 });
         *next = last.saturating_add(1);
-        if *count >= NEEDED_FROM && now.since(*since) >= NEEDED_AFTER {
+        if *count < NEEDED_FROM {
+            return;
+        }
+        if now.since(*since) > NEEDED_AFTER * 3 {
+            *since = now;
+        }
+        if now.since(*since) + rtt >= NEEDED_AFTER {
             *supply = Supply::Needed { redundant_at: Monotonic(0), until: now + NEEDED_FOR };
         }
     }
@@ -114,9 +118,13 @@ mod tests {
         let (mut duplicates, id) = (Duplicates::default(), MessageId::new(1, 1, 1));
         duplicates.on_full(Monotonic(0));
         duplicates.on_redundant(Monotonic(0), id);
-        let announces = [(100, 1), (101, 17), (200, 500), (230, 516)].map(|(millis, first)| {
+        let announces = [(100, 1), (101, 17), (200, 500), (230, 600)].map(|(millis, first)| {
             let now = Monotonic(0) + Duration::from_millis(millis);
-            duplicates.on_request(now, IdRange { origin: id.origin, first, more: 15 });
+            duplicates.on_request(
+                now,
+                Duration::from_millis(1),
+                IdRange { origin: id.origin, first, more: 15 },
+            );
             duplicates.announces(now, id)
         });
         assert_eq!(announces, [true, true, true, false]);
