@@ -211,7 +211,8 @@ impl Subscription {
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
                 let newest = cursor.positions().filter_map(|position| position.stamp_time).max();
-                new.losses.since = newest.map_or(Since::New, Since::Stamp);
+                let began = Moment::before(now, Duration::ZERO);
+                new.losses.since = newest.map_or(Since::New, |stamp| Since::Stamp(stamp, began));
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
                 let missed_stamp = forgotten.filter(|stamp| newest.is_some_and(|it| it < *stamp));
                 let read_version = store.ledger.forgotten_version();

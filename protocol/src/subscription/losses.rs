@@ -16,8 +16,8 @@ pub(super) enum Since {
     New,
     /// Its first batch, at this version of the ledger.
     FirstBatch(Moment, u64),
-    /// It has resumed a cursor with this highest stamp.
-    Stamp(u64),
+    /// It has resumed a cursor with this highest stamp, at this moment.
+    Stamp(u64, Moment),
     /// It skips all history, so each gap is a loss.
     Start,
 }
@@ -51,9 +51,13 @@ impl Losses {
             (Since::Start, _) | (_, None) => true,
             // A new consumer that resumes for each batch gets the history of a node that has just
             // joined in a later batch. That gap begins at 1, and is older than what it has read.
-            (Since::Stamp(stamp), Some(sender)) => {
+            (Since::Stamp(stamp, began), Some(sender)) => {
+                // After a wrong clock, stamps run ahead of send times.
+                let is_new = store.known().contains(last)
+                    && store.last_sent_before(began, now, last).is_none();
                 ((first.sequence > 1 || was_here) && !follows_value)
                     || sender.date.sent_at.0 >= stamp
+                    || is_new
             }
             (Since::FirstBatch(began, version), Some(sender)) => {
                 let is_new = store.last_sent_before(began, now, last).is_none();

@@ -450,3 +450,10 @@ fn resumed_follower_learns_of_forgotten_senders() {
 fn holes_before_the_cursor_come_first() {
     run(8_100_000_422, &[&ALL, &BUSY[..11]].concat());
 }
+
+/// Stamps were a day ahead of send times, so a resumed follower's new gap passed for history.
+#[test]
+#[ignore = "slow"]
+fn loss_counts_although_stamps_are_ahead() {
+    run(25, &ALL[..21]);
+}
