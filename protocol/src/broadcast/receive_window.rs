@@ -63,12 +63,13 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
     pub(super) fn room_behind(&self, head: MessageId, id: MessageId, bytes: usize) -> u64 {
         let part = self.part();
         let Some(between) = IdRange::between(head.sequence, id) else { return part.holds(bytes) };
-        let stored = self.store.held().known_in(between).filter_map(|id| self.store.get(id));
+        // Evicted messages count too, or the window would open just when the store overflows.
+        let usage = |id| self.store.get(id).map_or(Usage::estimate(1, bytes), Usage::of);
+        let stored = self.store.known().known_in(between).map(usage);
         let downloads =
             self.downloads.into_iter().flat_map(|all| all.iter_from(between.first_id()));
         let downloads = downloads.take_while(|(other, _)| *other < id);
-        let known =
-            stored.map(Usage::of).chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
+        let known = stored.chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
         let mut used = Usage::default();
         for usage in known {
             used = used + usage;

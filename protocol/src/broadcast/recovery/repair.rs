@@ -117,7 +117,8 @@ impl Wanted {
             peer.downloading =
                 peer.downloading.saturating_sub(self.reserved_bytes.is_none().into());
         }
-        self.reserved_bytes.get_or_insert(0);
+        // An older message may have been offered since, so a retry's reply must fit the window anew.
+        self.reserved_bytes = Some(0);
     }
 }
 
