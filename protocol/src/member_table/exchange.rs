@@ -186,7 +186,8 @@ impl MemberTable {
             is_first_fingerprint || peer.needs_fingerprint || addr != peer.sees_me_at;
         (peer.heard_at, peer.sees_me_at) = (Some(fx.now), addr);
 
-        if !is_peer_stale && their_count == own_count {
+        // An update can pass for the answer to a pull, which would have had the peer's own record.
+        if !is_peer_stale && their_count == own_count && self.records.get(from).is_some() {
             peer.synced_at = peer.answered_pull;
         }
         let difference = theirs.hash ^ self.records.hash();

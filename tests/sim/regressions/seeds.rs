@@ -457,3 +457,23 @@ fn holes_before_the_cursor_come_first() {
 fn loss_counts_although_stamps_are_ahead() {
     run(25, &ALL[..21]);
 }
+
+/// Messages behind the head were evicted, and so no longer counted against the receive window.
+#[test]
+#[ignore = "slow"]
+fn eviction_does_not_open_the_window() {
+    run(9_940_000_382, &[&ALL, &BUSY[..12]].concat());
+}
+
+/// A request was retried after older messages had been offered.
+#[test]
+#[ignore = "slow"]
+fn retry_obeys_the_window() {
+    run(9_940_000_217, &[&ALL, &BUSY[..12]].concat());
+}
+
+/// A node's member table had the size of its voucher's, but lacked the voucher.
+#[test]
+fn table_of_equal_size_is_not_caught_up() {
+    assert_eq!(crate::caught_up::run(9_940_000_660), Ok(()));
+}
