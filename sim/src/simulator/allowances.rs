@@ -43,7 +43,7 @@ allowances! {
     /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB by default)
     /// to hold any one burst".
     EvictedOnArrival,
-    /// delivery.md: "and all that is pushed while an earlier message is missing."
+    /// delivery.md: "and all that arrives while an earlier message is missing."
     ///
     /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
     HeldBackFull,
