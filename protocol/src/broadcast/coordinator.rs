@@ -133,10 +133,12 @@ impl Broadcast {
             LinkChange::Gone(node) => {
                 self.links.down(node);
                 self.anti_entropy.reset(node);
-                self.recovery.on_peer_gone(now, node);
+                self.recovery.on_peer_gone(fx, node);
                 self.transport.on_peer_gone(node);
                 if let Some(downloads) = &mut self.downloads {
                     downloads.on_peer_gone(now, node);
+                    let orphans = downloads.orphaned.iter().copied().map(IdRange::one);
+                    self.recovery.repair.on_interrupted(fx, orphans.collect());
                     self.release_orphans(fx.now);
                 }
             }

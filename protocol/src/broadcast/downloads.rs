@@ -21,7 +21,7 @@ use download::{Body, PendingCopy, Request, SOURCES_MAX};
 use early::Early;
 
 use super::links::Links;
-use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers};
+use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers, offer_wait};
 use super::store::Store;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
@@ -63,9 +63,6 @@ const PUSH_WAIT_PER_CHUNK: Duration = Duration::from_millis(2);
 const PUSH_WAIT_MAX: Duration = Duration::from_millis(20);
 /// This much of a sender's backlog may be requested, however few chunks arrive.
 const WINDOW_MIN_BYTES: usize = 32 << 10;
-/// A hole that nobody has offered yet closes the window for this long, and four RTTs. An announcement
-/// may overtake the comparison of ids that finds its sender's backlog.
-const OFFER_WAIT: Duration = Duration::from_secs(1);
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -398,7 +395,7 @@ impl Downloads {
             chunks * CHUNK_BYTES < self.pace.window().max(WINDOW_MIN_BYTES)
         } else {
             let ledger = &window.store.ledger;
-            let wait = OFFER_WAIT + fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4;
+            let wait = offer_wait(fx);
             let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
             let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
             hole.is_none_or(|hole| window.room_behind(hole.first_id(), id, bytes) > 0)

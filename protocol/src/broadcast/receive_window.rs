@@ -6,12 +6,13 @@
 //!
 //! Say that 8.3 to 8.9 are on offer, with 1.5 MiB each, and the sixteenth is 4 MiB. The node fetches
 //! 8.3, the head, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The head is always allowed,
-//! however large. Nobody offers 8.1 and 8.2, so they close no window.
+//! however large. Nobody offers 8.1 and 8.2, so they close it only for the [`offer_wait`].
 
 use std::time::Duration;
 
 use super::store::{Store, Usage, held_back_share};
 use crate::config::Limits;
+use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
 use crate::time::Monotonic;
@@ -20,6 +21,12 @@ use crate::time::Monotonic;
 const SENDERS_MAX: usize = 64;
 /// A busy host answers in bursts, so a shorter round trip would show too little of its rate.
 const ROUND_MIN: Duration = Duration::from_millis(5);
+
+/// Returns for how long a hole closes the window without an offer. An announcement may overtake the
+/// comparison of ids that finds its sender's backlog, and a source may be restarting.
+pub(super) fn offer_wait(fx: &Effects) -> Duration {
+    Duration::from_secs(1) + fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4
+}
 
 /// What repair is fetching.
 pub(super) trait Requests {

@@ -187,10 +187,10 @@ impl Recovery {
     }
 
     /// Forgets a peer. Messages requested from it are requested elsewhere at the next tick.
-    pub(super) fn on_peer_gone(&mut self, now: Monotonic, node: NodeId) {
+    pub(super) fn on_peer_gone(&mut self, fx: &Effects, node: NodeId) {
         let had_replies = self.replies.on_peer_gone(node);
-        if self.repair.remove_source(node) || had_replies {
-            self.repair.expire_requests(now, node);
+        if self.repair.remove_source(fx, node) || had_replies {
+            self.repair.expire_requests(fx.now, node);
         }
     }
 

@@ -12,9 +12,6 @@ use gossip_protocol::{
 
 use super::member::Member;
 
-/// For this long after a restart, requests may still go to a node's earlier incarnation.
-const RESTART_UNNOTICED_NS: u64 = 1_000_000_000;
-
 #[derive(Debug, Default)]
 pub(super) struct Observed {
     /// Every sender so far.
@@ -126,8 +123,7 @@ impl Observed {
         }
     }
 
-    /// A message whose source has lost it or restarted was a hole that nobody could fill, until
-    /// the next request.
+    /// A message whose source has lost it was a hole that nobody could fill, until the next request.
     pub(super) fn on_requests(
         &mut self,
         at: u64,
@@ -136,15 +132,12 @@ impl Observed {
         requests: &Requests,
     ) {
         for id in &requests.made {
-            let earlier = self.members.get(&from).and_then(|it| it.requested.get(id));
-            let earlier = earlier.filter(|(since, asked)| {
-                let source = &members[asked.0 as usize - 1];
-                let has_restarted = source.incarnations > 1
-                    && *since < self.started_at(source) + RESTART_UNNOTICED_NS;
-                !has_restarted && (*asked == to || source.holds(*id))
-            });
-            let since = earlier.map_or(at, |(since, _)| *since);
-            self.members.entry(from).or_default().requested.insert(*id, (since, to));
+            let requested = &mut self.members.entry(from).or_default().requested;
+            let (since, asked) = requested.entry(*id).or_insert((at, to));
+            if *asked != to && !members[asked.0 as usize - 1].holds(*id) {
+                *since = at;
+            }
+            *asked = to;
         }
         if !requests.declined.is_empty() {
             self.members.entry(to).or_default().requested.retain(|id, (_, asked)| {

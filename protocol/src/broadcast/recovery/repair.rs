@@ -17,7 +17,7 @@ use source::Source;
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::downloads::{self, Downloads};
 use crate::broadcast::links::Links;
-use crate::broadcast::receive_window::{ReceiveWindow, Requests};
+use crate::broadcast::receive_window::{ReceiveWindow, Requests, offer_wait};
 use crate::broadcast::store::{Store, Usage};
 use crate::config::Limits;
 use crate::datagram::frame::{Frame, Rumor};
@@ -34,6 +34,8 @@ mod source;
 const WINDOW_MIN: usize = 32;
 /// The most senders with a closed window that one source skips in a flush.
 const SKIPPED_MAX: usize = 64;
+/// The most interrupted fetches that close the window at a time.
+const INTERRUPTED_MAX: usize = 16;
 /// The most retries for one message. After that, only a later summary causes a new request.
 const WANT_ATTEMPTS_MAX: u8 = 20;
 /// Backoff does not lengthen a request timeout beyond this.
@@ -70,6 +72,8 @@ pub(crate) struct Repair {
     pub(crate) repaired_by_non_neighbour: bool,
     /// The requests and offers that were dropped since the last flush.
     pub(in crate::broadcast) abandoned: Vec<IdRange>,
+    /// What was being fetched from sources that went away, and until when that closes the window.
+    interrupted: Vec<(IdSet, Monotonic)>,
     /// Whether there are new offers, or the window may have opened.
     pub(in crate::broadcast) may_request: bool,
     /// The largest payload of the recent replies that came whole; 0 before the first.
@@ -128,16 +132,16 @@ impl Requests for Repair {
     }
 
     fn first_unrequested(&self, store: &Store, range: IdRange) -> Option<MessageId> {
-        let offered = self.sources.values().filter_map(|source| {
-            let offers = source.offers.ids().common_with(range);
+        let offered = self.window_offers().filter_map(|offers| {
+            let offers = offers.ids().common_with(range);
             offers.flat_map(|ids| store.known().missing_in(ids)).next()
         });
         offered.map(|ids| ids.first_id()).min()
     }
 
     fn expected(&self, limits: &Limits, range: IdRange, limit: u64) -> Usage {
-        let offered = self.sources.values().map(|peer| {
-            let offers = peer.offers.ids().common_with(range).take(limit as usize);
+        let offered = self.window_offers().map(|offers| {
+            let offers = offers.ids().common_with(range).take(limit as usize);
             offers.map(|ids| ids.more + 1).sum::<u64>()
         });
         let offered = offered.max().unwrap_or(0).min(limit);
@@ -150,6 +154,12 @@ impl Requests for Repair {
 }
 
 impl Repair {
+    /// Iterates over the offers that take room in the window.
+    fn window_offers(&self) -> impl Iterator<Item = &IdSet> {
+        let interrupted = self.interrupted.iter().map(|(ids, _)| ids);
+        self.sources.values().map(|peer| &peer.offers).chain(interrupted)
+    }
+
     /// Returns how many messages are known to exist but have not arrived.
     pub(crate) fn missing(&self) -> u64 {
         // Saturate, because a hostile member can offer enough ids to overflow the sum.
@@ -197,9 +207,22 @@ impl Repair {
     }
 
     /// Forgets a source. Returns whether `node` was one.
-    pub(super) fn remove_source(&mut self, node: NodeId) -> bool {
-        let source = self.sources.remove(&node);
-        source.inspect(|source| self.abandoned.extend(source.offers.ids().iter())).is_some()
+    pub(super) fn remove_source(&mut self, fx: &Effects, node: NodeId) -> bool {
+        let Some(Source { mut offers, .. }) = self.sources.remove(&node) else { return false };
+        self.abandoned.extend(offers.ids().iter());
+        let requests = self.wanted.iter().filter(|(_, wanted)| wanted.asked == node);
+        offers.extend(requests.map(|(id, _)| IdRange::one(*id)));
+        self.on_interrupted(fx, offers);
+        true
+    }
+
+    /// Keeps the room of messages whose source has gone, because it may be restarting.
+    pub(in crate::broadcast) fn on_interrupted(&mut self, fx: &Effects, ids: IdSet) {
+        if !ids.is_empty() && self.interrupted.len() < INTERRUPTED_MAX {
+            let until = fx.now + offer_wait(fx);
+            self.interrupted.push((ids, until));
+            self.timer.at(until);
+        }
     }
 
     /// Returns whether any request is open, or was abandoned since the last flush.
@@ -296,7 +319,7 @@ impl Repair {
             send_request(fx, node, ids);
         }
         // Everything on offer may already have arrived by other paths.
-        self.catching_up &= !self.wanted.is_empty();
+        self.catching_up &= !self.wanted.is_empty() || !self.interrupted.is_empty();
     }
 
     /// Returns how many more requests a peer may get, as one of `sources` that share the link.
@@ -522,6 +545,8 @@ impl Repair {
     /// Retries the requests that have timed out, with another source if there is one.
     pub(in crate::broadcast) fn retry(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
+        self.interrupted.retain(|(_, until)| *until > fx.now);
+        self.interrupted.iter().for_each(|(_, until)| self.timer.at(*until));
         let mut given_up = Vec::new();
         let mut sender = None;
         // The source and time of a request that was probably lost as a whole.
@@ -854,6 +879,27 @@ mod tests {
         network.feed(1, 2, &[Frame::Leave]);
         network.run(Duration::from_millis(5));
         assert_eq!(network.stored_count(1), 4);
+    }
+
+    /// Only node 2 offers the first message, and leaves. The store keeps four that wait behind it.
+    #[test]
+    fn departed_source_closes_the_window_briefly() {
+        let mut network = TestNetwork::with(3, &[(1, 2), (1, 3)], |config| {
+            config.limits_mut().messages_max = 64;
+        });
+        network.run(SECOND);
+        let head = IdRange::one(MessageId::new(9, 1, 1));
+        let later = IdRange { first: 2, more: 19, ..head };
+        network.preload(3, later);
+        network.filter = Box::new(|from, to, _| from != 2 && to != 2);
+        network.feed(1, 2, &[Frame::Have(vec![head])]);
+        network.feed(1, 3, &[Frame::Have(vec![later])]);
+        network.run(SECOND / 100);
+        network.feed(1, 2, &[Frame::Leave]);
+        network.run(SECOND * 9 / 10);
+        assert_eq!(network.stored_count(1), 4);
+        network.run(SECOND / 4);
+        assert_eq!(network.stored_count(1), 20);
     }
 
     #[test]
