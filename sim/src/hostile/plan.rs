@@ -169,8 +169,7 @@ impl Plan {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }
         // Slow links between hosts extend every timeout by this much.
-        let links = simulation.living().into_iter().map(|node| simulation.links(node));
-        let allowance = hosts::allowance(self, links.max().unwrap_or(0));
+        let allowance = hosts::allowance(self);
         // Each hop may hold a message for the batch time, and no path has more hops than nodes.
         let batching = self.node_options.batch * simulation.nodes();
         let held_up = simulation.take_held_up();

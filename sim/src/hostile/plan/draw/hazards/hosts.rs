@@ -89,9 +89,8 @@ pub(super) fn degree(options: &Options) -> usize {
 }
 
 /// How much longer than on loopback a plan may take: the time for all its messages to cross the
-/// slowest link, and for a message to be fetched hop by hop over the longest path. Healing may have
-/// given a node more links than expected, up to `links_max`.
-pub(in crate::hostile) fn allowance(plan: &Plan, links_max: usize) -> Duration {
+/// slowest link, and for a message to be fetched hop by hop over the longest path.
+pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
     let Some(hosts) = &plan.hosts else { return Duration::ZERO };
     let bytes = plan.actions.iter().map(|(_, action)| match action {
         Action::Send { text, relays, .. } => {
@@ -104,7 +103,7 @@ pub(in crate::hostile) fn allowance(plan: &Plan, links_max: usize) -> Duration {
         _ => 0,
     });
     // A host sends a message once to each neighbour.
-    let bits = bytes.sum::<usize>() * degree(&plan.options).max(links_max) * 8;
+    let bits = bytes.sum::<usize>() * degree(&plan.options) * 8;
     let slowest_rate = slowest_rate(Some(hosts));
     // No path has more hops than there are nodes.
     let hops_max = plan.options.neighbours.len() as u32;
