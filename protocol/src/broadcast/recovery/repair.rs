@@ -319,7 +319,7 @@ impl Repair {
             send_request(fx, node, ids);
         }
         // Everything on offer may already have arrived by other paths.
-        self.catching_up &= !self.wanted.is_empty() || !self.interrupted.is_empty();
+        self.catching_up &= !self.wanted.is_empty();
     }
 
     /// Returns how many more requests a peer may get, as one of `sources` that share the link.
