@@ -149,20 +149,19 @@ impl Observed {
     /// Returns what a member had fetched ahead of its turn once it had fetched `id`: the messages up
     /// to that one, behind an earlier one that it had requested before and that was yet to come.
     pub(super) fn fetched_ahead(&self, member: &Member, id: MessageId) -> Vec<MessageId> {
-        let requested = &self.members[&member.id].requested;
-        let Some(((requested_at, _), stored_at)) =
-            requested.get(&id).zip(self.stored_at(member, id))
+        let Storage { requested, since_start, given_up, .. } = &self.members[&member.id];
+        let Some(((requested_at, _), stored_at)) = requested.get(&id).zip(since_start.get(&id))
         else {
             return Vec::new();
         };
-        let mut earlier = requested.range(MessageId { sequence: 0, ..id }..=id);
-        earlier.find(|(hole, (at, _))| {
-            at <= requested_at
-                && self.stored_at(member, **hole) > Some(stored_at)
-                && self.given_up_at(member, **hole).is_none()
+        let mut earlier = since_start.range(MessageId { sequence: 0, ..id }..=id);
+        earlier.find(|(hole, at)| {
+            *at > stored_at
+                && requested.get(hole).is_some_and(|(at, _)| at <= requested_at)
+                && !given_up.contains_key(hole)
         });
-        let ahead = earlier.map(|(id, _)| *id);
-        ahead.filter(|id| self.stored_at(member, *id).is_some_and(|at| at <= stored_at)).collect()
+        let ahead = earlier.filter(|(id, at)| *at <= stored_at && requested.contains_key(id));
+        ahead.map(|(id, _)| *id).collect()
     }
 
     pub(super) fn on_start(&mut self, at: u64, member: NodeId, limits: &Limits) {
