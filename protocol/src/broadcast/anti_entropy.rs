@@ -26,6 +26,7 @@ use std::time::Duration;
 use dates::Dates;
 use heads::Heads;
 
+use super::downloads::Downloads;
 use super::links::Links;
 use super::recovery::repair::{Offered, Repair};
 use super::recovery::replies::TRANSIT_TIME_MAX;
@@ -125,6 +126,7 @@ pub(super) struct Context<'a> {
     pub(super) links: &'a Links,
     pub(super) strategy: &'a Instance,
     pub(super) repair: &'a mut Repair,
+    pub(super) downloads: Option<&'a mut Downloads>,
 }
 
 impl Context<'_> {
@@ -188,6 +190,9 @@ impl Context<'_> {
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let mut offers = Vec::new();
+        if let Some(downloads) = &mut self.downloads {
+            ranges.iter().for_each(|range| downloads.on_listed(self.links, from, *range));
+        }
         for range in self.relevant(from, ranges) {
             if !self.defer_offer(from, &range) {
                 offers.push(range);

@@ -456,8 +456,8 @@ impl Broadcast {
         &'a mut self,
         fx: &'a mut Effects,
     ) -> (&'a mut AntiEntropy, Context<'a>) {
-        let Self { store, links, strategy, anti_entropy, recovery, .. } = self;
-        let repair = &mut recovery.repair;
-        (anti_entropy, Context { fx, store, links, strategy, repair })
+        let Self { store, links, strategy, anti_entropy, recovery, downloads, .. } = self;
+        let (repair, downloads) = (&mut recovery.repair, downloads.as_deref_mut());
+        (anti_entropy, Context { fx, store, links, strategy, repair, downloads })
     }
 }

@@ -264,6 +264,18 @@ impl Downloads {
         }
     }
 
+    /// Makes a peer that lists messages a source of those that only non-neighbours supply. Failure
+    /// detection does not watch those, so a crash would close the window until [`ABANDON_AFTER`].
+    pub(super) fn on_listed(&mut self, links: &Links, from: NodeId, range: IdRange) {
+        let downloads = self.by_id.range_mut(range.first_id()..);
+        for (_, download) in downloads.take_while(|(id, _)| Some(**id) <= range.last_id()) {
+            let mut holders = download.sources.iter().filter(|it| it.is_complete);
+            if download.has_complete_source() && holders.all(|it| links.to(it.node).is_none()) {
+                download.add_source(from, true);
+            }
+        }
+    }
+
     /// Removes a peer as a source of waiting downloads. An active one gets a refusal of its own.
     pub(super) fn on_lacks(&mut self, from: NodeId, lacked: &IdSet) {
         let is_stale =

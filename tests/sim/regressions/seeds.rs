@@ -477,3 +477,10 @@ fn retry_obeys_the_window() {
 fn table_of_equal_size_is_not_caught_up() {
     assert_eq!(crate::caught_up::run(9_940_000_660), Ok(()));
 }
+
+/// A download waited 30 s for a crashed non-neighbour, which closed the window and held up all senders.
+#[test]
+#[ignore = "slow"]
+fn listing_replaces_a_crashed_source() {
+    run(9_960_000_617, &[&ALL, &BUSY[..12]].concat());
+}
