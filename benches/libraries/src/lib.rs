@@ -33,9 +33,10 @@ impl Args {
 /// Returns the payloads on stdin. Every library gets them from another thread, in the same way.
 pub fn payloads() -> Receiver<String> {
     let (sender, payloads) = channel(PAYLOADS_MAX);
-    thread::spawn(move || {
+    let read = move || {
         io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.blocking_send(line))
-    });
+    };
+    thread::Builder::new().name("stdin".into()).spawn(read).expect("a thread");
     payloads
 }
 

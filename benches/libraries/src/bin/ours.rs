@@ -12,14 +12,14 @@ fn main() -> Outcome {
     let items = node.subscribe("bench")?;
     node.wait_caught_up(Duration::from_secs(60))?;
     println!("ready");
-    thread::spawn(|| {
+    thread::Builder::new().name("subscriber".into()).spawn(|| {
         for item in items {
             match item {
                 Item::Message(message) => on_message(&message.payload),
                 Item::Gap(_) => println!("gap"),
             }
         }
-    });
+    })?;
     let mut payloads = payloads();
     while let Some(payload) = payloads.blocking_recv() {
         match mode.as_str() {
