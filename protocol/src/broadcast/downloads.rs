@@ -399,20 +399,24 @@ impl Downloads {
         id: MessageId,
         bytes: usize,
     ) -> bool {
-        let is_due = if window.repair.first_from(id) == Some(id) {
+        if window.repair.first_from(id) == Some(id) {
             let earlier = self.by_id.range(MessageId { sequence: 0, ..id }..id);
             let requested =
                 earlier.filter(|(_, it)| it.request.is_some() && it.has_complete_source());
             let chunks: usize = requested.map(|(_, it)| it.missing() as usize).sum();
             chunks * CHUNK_BYTES < self.pace.window().max(WINDOW_MIN_BYTES)
+                && window.room(id, bytes) > 0
         } else {
             let ledger = &window.store.ledger;
             let wait = offer_wait(fx);
             let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
             let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
-            hole.is_none_or(|hole| window.room_behind(hole.first_id(), id, bytes) > 0)
-        };
-        is_due && window.room(id, bytes) > 0
+            // No head precedes the first hole, so its bound is the tighter one.
+            match hole {
+                Some(hole) => window.room_behind(hole.first_id(), id, bytes) > 0,
+                None => window.room(id, bytes) > 0,
+            }
+        }
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was

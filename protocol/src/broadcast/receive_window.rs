@@ -70,19 +70,27 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
     pub(super) fn room_behind(&self, head: MessageId, id: MessageId, bytes: usize) -> u64 {
         let part = self.part();
         let Some(between) = IdRange::between(head.sequence, id) else { return part.holds(bytes) };
-        // Evicted messages count too, or the window would open just when the store overflows.
-        let usage = |id| self.store.get(id).map_or(Usage::estimate(1, bytes), Usage::of);
+        // A stream asks this for each download, so looking up every id would be too slow.
+        let entry = self.store.ledger.entry(id.origin);
+        let mut slots = entry.map(|entry| entry.slots_from(between.first).peekable());
+        let usage = |id: MessageId| {
+            let slot = slots.as_mut().and_then(|it| it.next_if(|(next, _)| *next == id.sequence));
+            let record = slot.map_or_else(|| self.store.get(id), |(_, slot)| self.store.at(slot));
+            // Evicted messages count too, or the window would open just when the store overflows.
+            record.map_or(Usage::estimate(1, bytes), Usage::of)
+        };
         let stored = self.store.known().known_in(between).map(usage);
         let downloads =
             self.downloads.into_iter().flat_map(|all| all.iter_from(between.first_id()));
         let downloads = downloads.take_while(|(other, _)| *other < id);
-        let known = stored.chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
+        let mut known = stored.chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
         let mut used = Usage::default();
-        for usage in known {
+        let overflows = known.any(|usage| {
             used = used + usage;
-            if used.exceeds(part) {
-                return 0;
-            }
+            used.exceeds(part)
+        });
+        if overflows {
+            return 0;
         }
         let others = (between.more + 1).saturating_sub(used.messages);
         let expected = self.repair.expected(self.limits, between, others.min(part.messages));

@@ -87,6 +87,12 @@ impl Entry {
         self.search(sequence).ok().map(|index| Slot(self.slots[index].1))
     }
 
+    /// Iterates over the sequence numbers and slots of the messages in the log, from `first` on.
+    pub(crate) fn slots_from(&self, first: u64) -> impl Iterator<Item = (u64, Slot)> {
+        let (Ok(index) | Err(index)) = self.search(first);
+        self.slots.range(index..).map(|(sequence, slot)| (*sequence, Slot(*slot)))
+    }
+
     pub(super) fn add_known(&mut self, ids: IdRange, stamp: u64) {
         self.known.insert_range(ids.first, ids.first + ids.more);
         self.stamp = self.stamp.max(stamp);
