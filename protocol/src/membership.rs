@@ -152,7 +152,8 @@ impl Membership {
     pub(crate) fn reset_trickle(&mut self, fx: &mut Effects) {
         let min = fx.config.timing.summary_interval_min;
         self.trickle.reset(fx.now, min, &mut fx.rng);
-        self.due.at(self.trickle.next());
+        // A leaving node's timers stand still, and a past deadline would look like its own pause.
+        self.due.at(self.trickle.next().max(fx.now));
     }
 
     /// The number of distinct nodes that this node knows of, excluding itself.

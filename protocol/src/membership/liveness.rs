@@ -502,6 +502,26 @@ mod tests {
         assert_eq!((network.neighbours(1), network.neighbours(3)), (vec![3], vec![1, 2]));
     }
 
+    /// Each lost link resets node 1's heartbeat timer, the second time while it is leaving. That must
+    /// not restart the wait for node 4, which never joins.
+    #[test]
+    fn leaving_node_does_not_imagine_a_pause() {
+        let mut network = TestNetwork::with_links(4, &[(1, 2), (1, 3), (1, 4)]);
+        network.kill(4);
+        network.send(1, "banana");
+        network.run(SECOND * 5 / 4);
+        network.filter = Box::new(|_, _, _| false);
+        network.feed(1, 2, &[Frame::Unlink]);
+        let now = network.now();
+        network.node(1).leave(now);
+        network.run(SECOND * 7 / 10);
+        network.feed(1, 3, &[Frame::Unlink]);
+        let is_awaited = |node: &mut crate::Node| node.awaited().any(|it| it.node == NodeId(4));
+        assert!(is_awaited(network.node(1)));
+        network.run(SECOND / 10);
+        assert!(!is_awaited(network.node(1)));
+    }
+
     /// Node 1 is paused for 30 s, and the ring closes around it. On resuming, it must not blame its
     /// neighbours for the silence, and the original ring must return.
     #[test]

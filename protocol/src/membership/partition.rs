@@ -260,7 +260,8 @@ impl Membership {
             if fx.config.spreading.healing {
                 self.partition.compare_again_with = Some(from);
                 self.sample.shuffle_at = self.sample.shuffle_at.min(fx.now + SPLIT_AFTER);
-                self.due.at(self.sample.shuffle_at);
+                // It is in the past if this node is leaving.
+                self.due.at(self.sample.shuffle_at.max(fx.now));
             }
             return;
         }
