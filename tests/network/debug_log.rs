@@ -46,6 +46,42 @@ fn names_the_silent_seed_and_the_slow_peer() {
     }
 }
 
+/// In the line 1–2–3, node 3 stops. Large messages from node 1 then wait, and short ones do not.
+#[test]
+#[ignore = "slow"]
+fn leads_to_a_slow_peer_two_hops_away() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let addr = |node| format!("127.0.0.1:{}", lab.ports_origin() + node);
+    let mut nodes = [(1, 2), (2, 3), (3, 2)].map(|(node, peer)| {
+        let line = format!(
+            "run-node {node} --listen {} --peer {peer}@{} --overlay fixed --key-file my.key \
+             --events off --log-level debug --limit retained-bytes-max=3000000 \
+             --timing suspect-after=10min",
+            addr(node),
+            addr(peer)
+        );
+        lab.command(&line).spawn().unwrap()
+    });
+    let mut logs = nodes.each_mut().map(|node| Lines::of(node.stderr.take().unwrap()));
+    for log in &mut logs {
+        log.until("catching up", |line| line.contains("caught up") && line.contains("stored"));
+    }
+    signal(nodes[2].id().try_into().unwrap(), Signal::STOP);
+    binary_file(&lab, "sent", 180_000);
+    wait_for("a refusal", || lab.run("send-message 1 --file sent --timeout 3s").code != Some(0));
+    for (log, next) in logs.iter_mut().zip([2, 3]) {
+        log.until("the cause", |line| {
+            line.contains("large messages are held") && line.contains(&addr(next))
+        });
+    }
+    lab.ok("send-message 1 apple");
+    for node in nodes {
+        signal(node.id().try_into().unwrap(), Signal::KILL);
+        finish(node);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn counts_expired_messages() {

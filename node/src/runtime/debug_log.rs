@@ -50,12 +50,20 @@ impl DebugLog {
     fn log_flow(&mut self, node: &Node, has_waiting_sends: bool) {
         let transport = node.transport_status();
         let is_held = has_waiting_sends || !transport.waiting_for.is_empty();
+        let senders =
+            if node.holds_short_messages() { "senders" } else { "senders of large messages" };
         if let Some(slow) = transport.waiting_for.first() {
-            debug!(peer = slow.node.0, addr = %slow.addr, "senders are held for a slow neighbour");
+            debug!(peer = slow.node.0, addr = %slow.addr, "{senders} are held for a slow neighbour");
+        } else if let Some(source) = node.back_pressure_source().filter(|_| has_waiting_sends) {
+            debug!(
+                peer = source.node.0,
+                addr = %source.addr,
+                "{senders} are held for a slow peer behind a neighbour; `gossip status` names it"
+            );
         } else if has_waiting_sends && transport.senders_held {
             debug!(
                 incomplete_messages = transport.incomplete_messages,
-                "senders are held by back-pressure; `gossip status` names any slow peer"
+                "{senders} are held while large messages arrive, or after a lag or an early eviction"
             );
         } else if has_waiting_sends {
             debug!("senders are held until neighbours acknowledge earlier messages");

@@ -101,7 +101,7 @@ pub(super) enum Wait<'a, I> {
     Comparison(NodeId),
     Mark(NodeId, &'a I),
     Discovery(Duration),
-    Lead,
+    Lead(Duration),
     Hearsay,
     /// No neighbour takes part in repair yet.
     Neighbour,
@@ -164,7 +164,7 @@ impl<I: Items> Attempt<I> {
         }
         if now < self.found_by() {
             let left = self.found_by().since(now);
-            return Some(self.lead_at.map_or(Wait::Discovery(left), |_| Wait::Lead));
+            return Some(self.lead_at.map_or(Wait::Discovery(left), |_| Wait::Lead(left)));
         }
         if self.neighbours.is_empty() {
             return Some(Wait::Neighbour);

@@ -102,7 +102,12 @@ impl FlowControl {
         self.states().any(|state| state.holds_large_messages(now))
     }
 
-    fn holds_all(&self, now: Monotonic) -> bool {
+    /// Returns a neighbour that has passed on the request for a current pause.
+    pub(crate) fn source(&self, now: Monotonic) -> Option<NodeId> {
+        self.states().find_map(|state| state.source(now))
+    }
+
+    pub(crate) fn holds_all(&self, now: Monotonic) -> bool {
         self.states().any(|state| state.pause != Pause::Large && state.is_active(now))
     }
 
@@ -246,7 +251,7 @@ impl FlowControl {
         // A neighbour could not keep up, and may now miss these messages permanently.
         fx.counters.limit_in_flight_evicted += evicted_in_flight;
         if evicted_in_flight > 0 && self.slow_peers == SlowPeers::Wait {
-            self.pause(fx.now, Pause::Brief);
+            self.pause(fx.now, Pause::Brief, None);
         }
     }
 
@@ -259,7 +264,7 @@ impl FlowControl {
         wave: u64,
         from: Option<NodeId>,
     ) {
-        self.pause(fx.now, pause);
+        self.pause(fx.now, pause, from);
         self.state(pause).forward(fx, links, wave, from);
         if pause != Pause::Brief {
             self.translate(fx, links);
@@ -267,12 +272,12 @@ impl FlowControl {
     }
 
     /// Starts or extends a pause. If that closes the window, the next one is smaller.
-    fn pause(&mut self, now: Monotonic, pause: Pause) {
+    fn pause(&mut self, now: Monotonic, pause: Pause, source: Option<NodeId>) {
         // One pause halves the window once, however many waves extend it.
         if pause != Pause::Large && !self.holds_all(now) {
             self.window.halve();
         }
-        self.state(pause).activate(now);
+        self.state(pause).activate(now, source);
     }
 }
 

@@ -36,6 +36,21 @@ impl Node {
         }
     }
 
+    /// Returns whether back-pressure holds short messages, and not only large ones. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds_short_messages(&self) -> bool {
+        self.broadcast.flow.holds_all(self.fx.now)
+    }
+
+    /// Returns the neighbour from which the current back-pressure comes. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn back_pressure_source(&self) -> Option<PeerAddr> {
+        let node = self.broadcast.flow.source(self.fx.now)?;
+        Some(self.membership.peers.get(node)?.addr)
+    }
+
     /// Returns the state of congestion control, large messages and slow peers.
     #[must_use]
     pub fn transport_status(&self) -> TransportStatus {

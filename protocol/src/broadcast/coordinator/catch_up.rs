@@ -281,7 +281,10 @@ impl Broadcast {
                 format!("fetching {} from {}", mark.describe(&self.store), name(node))
             }
             Wait::Discovery(left) => describe_discovery(left),
-            Wait::Lead => "waiting for a neighbour to catch up with the running cluster".into(),
+            Wait::Lead(left) => format!(
+                "waiting another {:.1} s for a neighbour to catch up with the running cluster",
+                left.as_secs_f64()
+            ),
             Wait::Hearsay => "waiting for what its neighbours are still fetching".into(),
             Wait::Neighbour => "waiting for a neighbour to compare messages with".into(),
         })

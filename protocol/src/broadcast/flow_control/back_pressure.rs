@@ -35,6 +35,8 @@ pub(in crate::broadcast) struct BackPressureState {
     pub(super) pause: Pause,
     /// When the pause was last started or extended.
     activated_at: Option<Monotonic>,
+    /// The neighbour whose wave did that, or `None` if this node did.
+    source: Option<NodeId>,
     /// When this node has to start the next wave, if it still needs the pause.
     renew_at: Monotonic,
     /// The newest wave seen.
@@ -67,6 +69,11 @@ impl BackPressureState {
         now < self.after(LONG_PAUSE)
     }
 
+    /// Returns the neighbour whose wave is holding senders.
+    pub(super) fn source(&self, now: Monotonic) -> Option<NodeId> {
+        self.source.filter(|_| self.holds_large_messages(now))
+    }
+
     /// Returns whether the last wave is old enough that a new one is worth sending.
     pub(super) fn may_renew(&self, now: Monotonic, interval: Duration) -> bool {
         now + RENEWAL_SLACK >= self.after(interval)
@@ -77,12 +84,13 @@ impl BackPressureState {
     }
 
     /// Starts or extends a pause.
-    pub(super) fn activate(&mut self, now: Monotonic) {
+    pub(super) fn activate(&mut self, now: Monotonic, source: Option<NodeId>) {
         // What a neighbour forwarded in an earlier pause says nothing about this one.
         if !self.is_active(now) {
             self.skipped.clear();
         }
         self.activated_at = Some(now);
+        self.source = source;
         self.set_timer(now);
     }
 
