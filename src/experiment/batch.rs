@@ -82,7 +82,10 @@ impl Batch {
             notices.extend(stored.notices);
         }
         let mut batch = Self::open_for(file, out, has_unverified_runs)?;
-        notices.extend(add(out, std::mem::take(&mut batch.runs)));
+        if let Some(conflict) = add(out, std::mem::take(&mut batch.runs)) {
+            notices.push(conflict);
+            notices.extend(batch.folder.preserve_tables()?);
+        }
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;
         stored_conditions::restore(&mut batch.file.cases, &runs);

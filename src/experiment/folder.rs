@@ -105,6 +105,12 @@ impl ResultsFolder {
         replace(&self.path.join(runs::NAME), |out| sheet::write(out, rows))
     }
 
+    /// Copies the tables of results, before some of their runs are replaced.
+    pub(super) fn preserve_tables(&self) -> Result<Vec<Notice>, Error> {
+        let tables = [runs::NAME, messages::NAME, hops::NAME].map(|name| self.path.join(name));
+        tables.iter().filter(|table| table.exists()).map(|table| preserve(table)).collect()
+    }
+
     /// Appends the rows of a run. Its row in `runs.csv` comes last and marks it complete.
     pub(super) fn append_run(&self, case: &Case, run: &Run) -> Result<(), Error> {
         if !run.hop_times_us.is_empty() {

@@ -197,11 +197,13 @@ fn merge_warns_of_different_results_for_one_run() {
     lab.ok("run-experiment a.toml --out two");
     assert!(!lab.run("merge-results one two --out same").stderr.contains("warning"));
     let runs = read(&lab, "one/runs.csv");
-    write(&lab, "two/runs.csv", &runs.replacen(",3000,", ",3001,", 1));
+    let other_runs = runs.replacen(",3000,", ",3001,", 1);
+    write(&lab, "two/runs.csv", &other_runs);
     for (folders, out) in [("one two", "both"), ("one", "two")] {
         let run = lab.run(&format!("merge-results {folders} --out {out}"));
         assert_mentions(&run.stderr, &["warning: two", "1 run,", "run 0"]);
         run.ok(folders);
         assert_eq!(read(&lab, &format!("{out}/runs.csv")), runs);
     }
+    assert_eq!(read(&lab, "two/runs.edited-1.csv"), other_runs, "the replaced result is kept");
 }
