@@ -411,6 +411,26 @@ fn value_that_is_too_large_is_unknown_until_it_is_replaced() {
     }
 }
 
+/// Node 2 gains room for a value, which then does not get through.
+#[test]
+fn refused_value_is_awaited_once_it_fits() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+        config.limits_mut().text_bytes_max = if config.node.0 == 1 { 100_000 } else { 100 };
+    });
+    set(&mut network, 1, "a", &[0; 1_000]).unwrap();
+    network.run(SECOND * 5);
+    let is_refused =
+        |network: &mut TestNetwork| network.node(2).broadcast.store.is_value_refused("a");
+    assert!(is_refused(&mut network));
+    network.node(2).fx.config.limits_mut().text_bytes_max = 100_000;
+    // A new link makes the nodes compare their values again.
+    outage(&mut network, |_| ());
+    let is_value = |it: &Frame<'_>| crate::datagram::codec::encode(it).len() > 1_000;
+    network.filter = Box::new(move |_, _, frames| !frames.iter().any(is_value));
+    network.run(SECOND * 10);
+    assert!(unknown(&mut network, 2) == ["a"] && !is_refused(&mut network));
+}
+
 #[test]
 fn unknown_topic_survives_a_restart() {
     let mut network = TestNetwork::with(1, &[], |it| it.limits_mut().text_bytes_max = 3);

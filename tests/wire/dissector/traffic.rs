@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::examples::bytes;
 use super::tshark::Tshark;
 use crate::harness::namespace;
-use crate::harness::{Lab, TEST_TIMEOUT, finish, signal, wait_for};
+use crate::harness::{Lab, TEST_TIMEOUT, finish, path_to_program, signal, wait_for};
 
 const NODES: u64 = 8;
 /// The number of links in a 3-regular graph of `NODES` nodes.
@@ -113,6 +113,31 @@ fn captured_chunks_match_manifest() {
             }
             assert!(payload == text.as_bytes(), "the chunks with {sender} differ from the text");
         }
+    });
+}
+
+/// The capture begins only after a message has spread, as when a user has to repeat it with sudo.
+#[test]
+#[ignore = "needs Linux and tshark"]
+fn late_capture_from_the_readme_has_copies() {
+    namespace::inside(|| {
+        let lab = Lab::new();
+        let readme = include_str!("../../../README.md");
+        let block = readme.split("```sh\n").find(|it| it.contains("\nscripts/capture ")).unwrap();
+        let (before, rest) = block.split_once("scripts/capture").unwrap();
+        let shell = |script: &str| {
+            let mut shell = lab.tool("sh");
+            finish(shell.env("PATH", path_to_program()).args(["-c", script]).spawn().unwrap())
+                .ok(script)
+        };
+        shell(&before[before.find("gossip ").unwrap()..]);
+        wait_for("a message", || !lab.json("get-messages 1")["messages"][0].is_null());
+        let arguments = rest.lines().next().unwrap();
+        shell(&format!("'{}/scripts/capture' {arguments}", env!("CARGO_MANIFEST_DIR")));
+        lab.ok("stop-network");
+        let tshark = Tshark::new(lab.directory(), &lab.directory().join("ring.pcapng"));
+        let senders = tshark.fields("gossip.rumor", &["gossip.sender"]);
+        assert_eq!(BTreeSet::from_iter(senders).len(), 16);
     });
 }
 
