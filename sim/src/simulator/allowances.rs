@@ -40,8 +40,8 @@ allowances! {
     /// delivery.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB by default)
-    /// to hold any one burst".
+    /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB and 6,250
+    /// messages by default) to hold any one burst".
     EvictedOnArrival,
     /// delivery.md: "and all that arrives while an earlier message is missing."
     ///
