@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{fmt, thread};
 
 use crossbeam_channel::{Sender, bounded};
-use socket2::SockRef;
+use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
 use ureq_proto::http::Version;
 use ureq_proto::server::RecvRequestResult;
 
@@ -136,7 +136,7 @@ impl Server {
         refusal: fn(&str) -> String,
         handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<Self> {
-        SockRef::from(&listener).listen(BACKLOG)?;
+        rustix::net::listen(&listener, BACKLOG)?;
         let policy = Policy {
             timeout: Duration::from_secs(30),
             keep_alive: Some(Duration::from_secs(300)),
@@ -159,8 +159,8 @@ impl Server {
             let slot = shared.take(policy.keep_alive.map_or(Duration::ZERO, |_| policy.timeout));
             if limits.connections_max - shared.free() > UNCAPPED_CONNECTIONS {
                 // These fail only if the client has hung up.
-                let _ = SockRef::from(&stream).set_send_buffer_size(SOCKET_BUFFER_BYTES);
-                let _ = SockRef::from(&stream).set_recv_buffer_size(SOCKET_BUFFER_BYTES);
+                let _ = set_socket_send_buffer_size(&stream, SOCKET_BUFFER_BYTES);
+                let _ = set_socket_recv_buffer_size(&stream, SOCKET_BUFFER_BYTES);
             }
             let write_timeout = policy.keep_alive.unwrap_or(policy.timeout);
             let Ok(connection) = Connection::new(stream, write_timeout, shared.is_crowded()) else {

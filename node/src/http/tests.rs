@@ -182,8 +182,9 @@ fn burst_waits_its_turn_and_displaces_an_idle_connection() {
 #[cfg(target_os = "linux")]
 fn only_further_connections_have_capped_buffers() {
     let server = server_with(UNCAPPED_CONNECTIONS + 1, |request| {
-        let socket = SockRef::from(&request.connection.client.stream);
-        let sizes = [socket.send_buffer_size()?, socket.recv_buffer_size()?];
+        use rustix::net::sockopt::{socket_recv_buffer_size, socket_send_buffer_size};
+        let socket = &request.connection.client.stream;
+        let sizes = [socket_send_buffer_size(socket)?, socket_recv_buffer_size(socket)?];
         let is_capped = sizes == [2 * SOCKET_BUFFER_BYTES; 2];
         request.respond(if is_capped { "201 Capped" } else { "200 OK" }, &[], "")
     });

@@ -8,7 +8,7 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use gossip_protocol::{Monotonic, Outputs, Wall};
@@ -19,8 +19,11 @@ use nix::sys::socket::{
 };
 use nix::sys::time::{TimeVal, TimeValLike};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags};
-use socket2::{Domain, SockRef, Type};
+use rustix::net::sockopt::{
+    set_ipv6_v6only, set_socket_recv_buffer_size, set_socket_send_buffer_size,
+    socket_recv_buffer_size,
+};
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType};
 
 use super::RECEIVE_BUFFER_BYTES;
 use super::offload::{self, Offload};
@@ -69,18 +72,18 @@ impl Socket {
     /// Binds `addr`. `[::]` includes IPv4, whatever the system's default. `fresh_for` is how long a
     /// datagram in a session pins the local address for replies to its peer; see [`Sources::new`].
     pub(super) fn bind(addr: SocketAddr, fresh_for: Duration) -> io::Result<Self> {
-        let socket = socket2::Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
+        let socket = open(if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET })?;
         let is_wildcard = addr.ip().is_unspecified();
         if is_wildcard && addr.is_ipv6() {
-            socket.set_only_v6(false)?;
+            set_ipv6_v6only(&socket, false)?;
             // This covers IPv4 too, with mapped addresses.
             setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
         } else if is_wildcard {
             setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
         }
-        socket.bind(&addr.into())?;
-        request_buffer(RECEIVE_BUFFER_BYTES, |bytes| socket.set_recv_buffer_size(bytes));
-        request_buffer(SEND_BUFFER_BYTES, |bytes| socket.set_send_buffer_size(bytes));
+        rustix::net::bind(&socket, &addr)?;
+        request_buffer(RECEIVE_BUFFER_BYTES, |bytes| set_socket_recv_buffer_size(&socket, bytes));
+        request_buffer(SEND_BUFFER_BYTES, |bytes| set_socket_send_buffer_size(&socket, bytes));
         let udp = UdpSocket::from(socket);
         let local = udp.local_addr()?;
         // Without timestamps, congestion control is more cautious on a busy host.
@@ -117,7 +120,7 @@ impl Socket {
     /// Returns the size of the receive buffer that the system granted. Linux reports twice that
     /// size, to account for its own bookkeeping.
     pub(super) fn receive_buffer_bytes(&self) -> u64 {
-        let granted = SockRef::from(&self.udp).recv_buffer_size().unwrap_or(0) as u64;
+        let granted = socket_recv_buffer_size(&self.udp).unwrap_or(0) as u64;
         if cfg!(target_os = "linux") { granted / 2 } else { granted }
     }
 
@@ -190,9 +193,23 @@ impl AsFd for Socket {
     }
 }
 
+/// Opens a UDP socket that child processes do not inherit.
+#[cfg(not(target_vendor = "apple"))]
+fn open(family: AddressFamily) -> Result<OwnedFd, Errno> {
+    rustix::net::socket_with(family, SocketType::DGRAM, rustix::net::SocketFlags::CLOEXEC, None)
+}
+
+/// macOS cannot set that flag when it creates the socket.
+#[cfg(target_vendor = "apple")]
+fn open(family: AddressFamily) -> Result<OwnedFd, Errno> {
+    let socket = rustix::net::socket(family, SocketType::DGRAM, None)?;
+    rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
+    Ok(socket)
+}
+
 /// Requests a buffer size, and halves it until the system accepts it. Linux silently caps a size
 /// above its limit, but macOS may refuse the request and keep the default.
-fn request_buffer(mut bytes: usize, mut set: impl FnMut(usize) -> io::Result<()>) {
+fn request_buffer(mut bytes: usize, mut set: impl FnMut(usize) -> Result<(), Errno>) {
     while bytes >= BUFFER_BYTES_MIN && set(bytes).is_err() {
         bytes /= 2;
     }
@@ -272,7 +289,7 @@ mod tests {
             let mut granted = None;
             request_buffer(4 << 20, |bytes| {
                 granted = Some(bytes).filter(|bytes| *bytes <= limit);
-                granted.map(drop).ok_or(Errno::NOBUFS.into())
+                granted.map(drop).ok_or(Errno::NOBUFS)
             });
             assert_eq!(granted, expected);
         }
