@@ -40,7 +40,6 @@ use gossip_protocol::{
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::RecvFlags;
-use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "control")]
@@ -729,7 +728,7 @@ impl Runtime {
         // Setting the timeout is a system call, so do it only if the old timeout is more than 10 %
         // too long, or proved too short by expiring.
         if (self.read_timeout > time + time / 10 || self.timed_out)
-            && set_socket_timeout(&self.socket, Timeout::Recv, Some(time)).is_ok()
+            && self.socket.set_read_timeout(time).is_ok()
         {
             self.read_timeout = time;
         }

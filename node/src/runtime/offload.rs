@@ -116,14 +116,16 @@ impl Offload {
 mod system {
     use std::net::UdpSocket;
 
-    use nix::sys::socket::{ControlMessage, ControlMessageOwned, setsockopt, sockopt};
+    use nix::sys::socket::{ControlMessage, ControlMessageOwned, getsockopt, setsockopt, sockopt};
 
     /// Turns receive offload on or off, and returns whether bursts may be sent. A kernel without
     /// the option would send a burst as one datagram.
     pub(crate) fn enable(udp: &UdpSocket, is_on: bool) -> bool {
         // If this fails, datagrams arrive one by one.
         let _ = setsockopt(udp, sockopt::UdpGroSegment, &is_on);
-        is_on && setsockopt(udp, sockopt::UdpGsoSegment, &0).is_ok()
+
+        // gVisor lets a program set options that it lacks, but not read them.
+        is_on && getsockopt(udp, sockopt::UdpGsoSegment).is_ok()
     }
 
     pub(crate) fn segment_message(size: &u16) -> Option<ControlMessage<'_>> {

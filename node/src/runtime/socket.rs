@@ -104,6 +104,12 @@ impl Socket {
         self.offload.is_on = offload::enable(&self.udp, is_on);
     }
 
+    /// Limits how long a blocking receive waits. This must go through std: rustix sets
+    /// `SO_RCVTIMEO_NEW`, which gVisor accepts and ignores.
+    pub(super) fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.udp.set_read_timeout(Some(timeout))
+    }
+
     /// See [`Offload::on_lasting_loss`].
     pub(super) fn on_lasting_loss(&mut self, now: Monotonic, to: SocketAddr) -> bool {
         self.offload.on_lasting_loss(now, to)
@@ -279,6 +285,38 @@ fn errno(error: nix::Error) -> Errno {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn on_loopback() -> Socket {
+        Socket::bind((Ipv4Addr::LOCALHOST, 0).into(), Duration::ZERO).unwrap()
+    }
+
+    #[test]
+    fn receive_times_out() {
+        let mut socket = on_loopback();
+        socket.set_read_timeout(Duration::from_millis(1)).unwrap();
+
+        let (done, result) = crossbeam_channel::bounded(1);
+        let receive = move || done.send(socket.receive(&mut [0], RecvFlags::empty()).err());
+        std::thread::Builder::new().name("receive".into()).spawn(receive).unwrap();
+        assert_eq!(result.recv_timeout(Duration::from_secs(60)), Ok(Some(Errno::AGAIN)));
+    }
+
+    #[test]
+    fn offload_is_on_exactly_if_the_system_splits_bursts() {
+        let mut sender = on_loopback();
+        sender.set_offload(true);
+        let mut receiver = on_loopback();
+        receiver.set_read_timeout(Duration::from_secs(60)).unwrap();
+        let to = receiver.local_addr();
+
+        let burst = [IoSlice::new(b"apple"), IoSlice::new(b"pear")];
+        let mut next = || receiver.receive(&mut [0; 16], RecvFlags::empty()).unwrap().length;
+        let is_split = cfg!(target_os = "linux")
+            && send_from(&sender.udp, None, to, &burst).is_ok()
+            && next() == 5
+            && next() == 4;
+        assert_eq!(sender.offload.is_on, is_split);
+    }
 
     #[test]
     fn refused_buffer_size_is_halved() {
