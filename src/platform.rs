@@ -13,6 +13,7 @@ use rustix::io::Errno;
 mod linux;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 mod portable;
+mod signal_probe;
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 pub(crate) use linux::*;
@@ -77,6 +78,13 @@ pub(crate) struct TaskLimit {
     pub(crate) used: u64,
 }
 
+/// How full a pipe is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pipe {
+    pub(crate) capacity_bytes: usize,
+    pub(crate) unread_bytes: usize,
+}
+
 /// Whether there is certainly no process with this pid.
 pub(crate) fn is_gone(pid: u32) -> bool {
     process(pid).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
@@ -133,7 +141,11 @@ mod tests {
         let mut file = unnamed_file(b"apple").unwrap();
         let mut text = String::new();
         file.read_to_string(&mut text).unwrap();
-        assert_eq!((text.as_str(), file.metadata().unwrap().nlink()), ("apple", 0));
+        assert_eq!(text, "apple");
+
+        // gVisor counts one link for a memfd, although no path leads to it.
+        let path = fs::read_link(format!("{DESCRIPTORS_DIRECTORY}/{}", file.as_raw_fd()));
+        assert!(file.metadata().unwrap().nlink() == 0 || !path.unwrap().exists());
         assert!(descriptors().unwrap().contains(&file.as_raw_fd()));
     }
 

@@ -18,12 +18,15 @@ use rustix::fs::tell;
 use rustix::io::Errno;
 
 use super::render::time;
+use crate::platform;
 
 /// How long a stopping process waits for the readers of stdout and stderr, in total.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a blocked writer checks whether the process is stopping.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
-/// A writable pipe accepts this many bytes without blocking.
+/// How long to wait for the reader of a pipe that `poll` reports as writable too early.
+const NEARLY_FULL_DELAY: Duration = Duration::from_millis(5);
+/// On Linux and macOS, a writable pipe accepts this many bytes without blocking.
 const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
 /// The size of a write to a file, which never waits for a reader.
 const FILE_CHUNK_BYTES: usize = 64 << 10;
@@ -110,9 +113,22 @@ pub(super) fn poll_room(stream: &impl AsFd) -> bool {
 }
 
 fn has_room(stream: &impl AsFd, timeout: &Timespec) -> bool {
-    // If `poll` fails, the write reports the error.
-    let polled = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(timeout));
-    !matches!(polled, Ok(0) | Err(Errno::INTR))
+    let mut polled = [PollFd::new(stream, PollFlags::OUT)];
+    if matches!(poll(&mut polled, Some(timeout)), Ok(0) | Err(Errno::INTR)) {
+        return false;
+    }
+    if polled[0].revents() != PollFlags::OUT {
+        // The write reports the error.
+        return true;
+    }
+
+    // gVisor calls a pipe writable while a single byte is free, and then blocks the write.
+    let pipe = platform::pipe(stream.as_fd());
+    if pipe.is_some_and(|pipe| pipe.unread_bytes + CHUNK_BYTES > pipe.capacity_bytes) {
+        thread::park_timeout(NEARLY_FULL_DELAY);
+        return false;
+    }
+    true
 }
 
 struct Unlocked(io::Stderr);

@@ -4,23 +4,26 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::OwnedFd;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 
 use nix::sys::signal::SigSet;
+use procfs::FromRead;
 use procfs::process::Stat;
-use procfs::{Current, FromRead, Meminfo};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create, syncfs};
-use rustix::io::Errno;
+use rustix::io::{Errno, ioctl_fionread};
+use rustix::pipe::fcntl_getpipe_size;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
-use super::{Process, State};
+use super::{Pipe, Process, State, signal_probe};
 
+mod fields;
 mod ports;
 mod task_limits;
 
+use fields::Fields;
 pub(crate) use ports::{tcp_port_holder, udp_port_holder};
 pub(crate) use task_limits::task_limits;
 
@@ -87,8 +90,10 @@ pub(crate) fn signal_verified(
 
 /// Those of `signals` that this process ignores.
 pub(crate) fn ignored_signals(signals: &[nix::sys::signal::Signal]) -> SigSet {
-    let status = procfs::process::Process::myself().and_then(|me| me.status());
-    let ignored = status.map_or(0, |status| status.sigign);
+    let status = Fields::read("/proc/self/status");
+    let Some(ignored) = status.mask("SigIgn") else {
+        return signal_probe::ignored_signals(signals);
+    };
     signals.iter().copied().filter(|signal| ignored >> (*signal as u32 - 1) & 1 == 1).collect()
 }
 
@@ -103,8 +108,16 @@ pub(crate) fn host_name() -> Option<String> {
 
 /// Available memory plus free swap.
 pub(crate) fn available_memory_bytes() -> Option<u64> {
-    let info = Meminfo::current().ok()?;
-    Some(info.mem_available? + info.swap_free)
+    let memory = Fields::read("/proc/meminfo");
+    let kibibytes = memory.number("MemAvailable")? + memory.number("SwapFree").unwrap_or(0);
+    Some(kibibytes * 1_024)
+}
+
+/// Returns how full a pipe is, or `None` for any other descriptor.
+pub(crate) fn pipe(descriptor: BorrowedFd<'_>) -> Option<Pipe> {
+    let capacity_bytes = fcntl_getpipe_size(descriptor).ok()?;
+    let unread_bytes = ioctl_fionread(descriptor).ok()?.try_into().ok()?;
+    Some(Pipe { capacity_bytes, unread_bytes })
 }
 
 pub(super) fn empty_unnamed_file() -> io::Result<File> {

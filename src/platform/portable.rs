@@ -4,18 +4,18 @@ use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use nix::sys::signal::SigSet;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use sysinfo::{ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, UpdateKind};
 
-use super::{Process, State, TaskLimit};
+pub(crate) use super::signal_probe::ignored_signals;
+use super::{Pipe, Process, State, TaskLimit};
 
 pub(super) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
 
@@ -97,20 +97,6 @@ pub(crate) fn signal_verified(
     kill_process(pid, signal)
 }
 
-/// Querying `sigaction` takes unsafe code. Instead, a shell signals itself and prints what it
-/// caught: it inherits the ignored signals, and POSIX forbids it to trap them.
-pub(crate) fn ignored_signals(signals: &[nix::sys::signal::Signal]) -> SigSet {
-    let script = r#"for n; do trap "echo $n" "$n"; kill "-$n" $$; done; exit 0"#;
-    let number = |signal: &nix::sys::signal::Signal| (*signal as i32).to_string();
-    let mut shell = Command::new("/bin/sh");
-    shell.env_clear().args(["-c", script, "sh"]).args(signals.iter().map(number));
-    let Some(output) = shell.output().ok().filter(|output| output.status.success()) else {
-        return SigSet::empty();
-    };
-    let caught = String::from_utf8_lossy(&output.stdout);
-    signals.iter().copied().filter(|it| !caught.lines().any(|line| line == number(it))).collect()
-}
-
 /// There are no namespaces. On Linux this keeps the records of the two implementations apart, whose
 /// start times have different units.
 pub(crate) fn pid_namespace() -> String {
@@ -137,6 +123,11 @@ pub(crate) fn udp_port_holder(_: SocketAddr) -> Option<u32> {
 }
 
 pub(crate) fn tcp_port_holder(_: SocketAddr) -> Option<u32> {
+    None
+}
+
+/// A pipe does not reveal its capacity.
+pub(crate) fn pipe(_: BorrowedFd<'_>) -> Option<Pipe> {
     None
 }
 

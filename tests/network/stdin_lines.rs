@@ -171,6 +171,13 @@ fn ctrl_c_interrupts_blocked_stdout() {
     let feed = feed_forever(child.stdin.take().unwrap());
     // With a zero timeout, `poll` returns 0 if the pipe is not writable.
     wait_for("the pipe to fill", || {
+        // In gVisor, it stays writable until its last byte is taken.
+        #[cfg(target_os = "linux")]
+        if ioctl_fionread(&stdout).unwrap() as usize + rustix::pipe::PIPE_BUF
+            > rustix::pipe::fcntl_getpipe_size(&stdout).unwrap()
+        {
+            return true;
+        }
         poll(&mut [PollFd::new(&writer, PollFlags::OUT)], Some(&Timespec::default())) == Ok(0)
     });
     // The command is bound to block once it has more ids to print than the full pipe holds.

@@ -4,10 +4,12 @@
 //! holds metrics. `everywhere_after_us` is the time at which every live node had every message.
 
 use std::fs;
+use std::io::Write;
 use std::process::Stdio;
 
 use crate::harness::{Lab, finish, signal, wait_for};
 use gossip_protocol::MAGIC;
+use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -89,18 +91,15 @@ fn ctrl_c_prints_partial_results() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_does_not_wait_for_setup() {
     let lab = Lab::new();
-    // The setup never ends, because nothing is written to the topology file.
+    // The setup never ends, because the topology file stays open.
     let mut command = lab.command("simulate file:/dev/stdin");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
-    let (pid, _open) = (child.id(), child.stdin.take());
-    wait_for("the simulation to install its signal handler", || {
-        // `SigCgt` is a hexadecimal mask of the signals that have a handler, signal 1 in bit 0.
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
-        let mask = u64::from_str_radix(caught.trim(), 16).unwrap();
-        let sigint_bit = 1_u64 << (Signal::INT.as_raw() - 1);
-        (mask & sigint_bit) != 0
-    });
+    let pid = child.id();
+    let mut stdin = child.stdin.take().unwrap();
+
+    // The signal handler is installed before the file is read.
+    stdin.write_all(b"1 2\n").unwrap();
+    wait_for("the simulation to read its input", || ioctl_fionread(&stdin) == Ok(0));
     signal(i32::try_from(pid).unwrap(), Signal::INT);
     let run = finish(child);
     assert!(run.code == Some(1) && run.stderr.contains("interrupted"), "{run:?}");

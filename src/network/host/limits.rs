@@ -72,8 +72,12 @@ fn open_files() -> u64 {
 
 /// Fails if `nodes` more nodes would exceed a limit on processes and threads.
 pub(in crate::network) fn check_processes(nodes: u32) -> Result<(), Error> {
+    check_processes_within(nodes, platform::task_limits())
+}
+
+fn check_processes_within(nodes: u32, limits: Vec<TaskLimit>) -> Result<(), Error> {
     let needed = u64::from(nodes) * TASKS_PER_NODE;
-    for TaskLimit { name, max, used } in platform::task_limits() {
+    for TaskLimit { name, max, used } in limits {
         if used.saturating_add(needed) > max {
             let limit = Some(ProcessLimit { name, max, used, needed });
             return Err(Error::TooManyProcesses(nodes, limit));
@@ -110,14 +114,19 @@ mod tests {
     }
 
     #[test]
-    #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs /proc")]
     fn rejects_more_nodes_than_the_process_limit() {
-        match check_processes(u32::MAX) {
-            Err(Error::TooManyProcesses(u32::MAX, Some(limit))) => {
+        let max = 7 + 10 * TASKS_PER_NODE;
+        let limits = || vec![TaskLimit { name: "ulimit -u".into(), max, used: 7 }];
+        check_processes_within(10, limits()).unwrap();
+        match check_processes_within(11, limits()) {
+            Err(Error::TooManyProcesses(11, Some(limit))) => {
                 assert!(limit.used + limit.needed > limit.max, "{limit}");
             }
             other => panic!("{other:?}"),
         }
+
+        // Some systems show no limit.
+        assert_eq!(check_processes(u32::MAX).is_ok(), platform::task_limits().is_empty());
         check_processes(1).unwrap();
     }
 }

@@ -7,6 +7,7 @@ use procfs::process::all_processes;
 use procfs::{Current, LoadAverage};
 use rustix::process::{Resource, getrlimit, getuid};
 
+use super::Fields;
 use crate::platform::TaskLimit;
 
 /// The limits that apply to this process and can be read.
@@ -21,13 +22,15 @@ fn user_limit() -> Option<TaskLimit> {
         return None;
     }
     let max = getrlimit(Resource::Nproc).current?;
-    let statuses = all_processes().ok()?.flatten().filter_map(|process| process.status().ok());
-    let ours = statuses.filter(|status| status.ruid == uid.as_raw());
-    let used = ours.map(|status| status.threads).sum();
+
+    let processes = all_processes().ok()?.flatten();
+    let statuses = processes.map(|process| Fields::read(&format!("/proc/{}/status", process.pid)));
+    let ours = statuses.filter(|status| status.number("Uid") == Some(uid.as_raw().into()));
+    let used = ours.filter_map(|status| status.number("Threads")).sum();
     Some(TaskLimit { name: "ulimit -u".to_owned(), max, used })
 }
 
-/// The limits on the whole machine.
+/// The limits on the whole machine. gVisor shows none.
 fn kernel_limits() -> Vec<TaskLimit> {
     // Despite its name, `max` is the current number of processes and threads.
     let used = LoadAverage::current().map_or(0, |load| load.max.into());
@@ -83,7 +86,10 @@ mod tests {
     #[test]
     fn reads_kernel_limits() {
         let limits = kernel_limits();
-        assert_eq!(limits.len(), 2);
+        for name in ["pid_max", "threads-max"] {
+            let is_read = limits.iter().any(|limit| limit.name.ends_with(name));
+            assert_eq!(is_read, Path::new("/proc/sys/kernel").join(name).exists(), "{name}");
+        }
         for TaskLimit { name, max, used } in limits {
             assert!(used >= 1 && used <= max, "{name}: {used} of {max}");
         }
