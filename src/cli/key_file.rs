@@ -17,6 +17,7 @@ use rustix::io::Errno;
 
 use super::error::reason;
 use super::{Error, output};
+use crate::cli::render::shell;
 use crate::platform;
 
 /// Creates a key file that survives a power failure.
@@ -81,8 +82,8 @@ fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Res
         ),
     })?;
     if is_open {
-        let path = path.display();
-        output::note(&format!("warning: others can read the key in {path}; `chmod 600 {path}`"));
+        let advice = format!("`chmod 600 {}`", shell::path(path));
+        output::warn(&format!("others can read the key in {}; {advice}", path.display()));
     }
     Ok(keys)
 }

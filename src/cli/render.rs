@@ -21,6 +21,7 @@ pub(crate) mod faults;
 pub(crate) mod graph;
 pub(crate) mod item;
 pub(crate) mod payload;
+pub(crate) mod shell;
 pub(crate) mod slow_peers;
 pub(crate) mod time;
 pub(crate) mod trace;

@@ -1,6 +1,8 @@
 //! Errors with non-obvious causes: each must name the cause and the remedy.
 
+use std::fs::{self, Permissions};
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::fs::PermissionsExt;
 
 use crate::harness::{Lab, finish};
 use serde_json::json;
@@ -115,4 +117,31 @@ fn new_node_takes_next_free_port() {
     assert_eq!(lab.json("start-node 3")["addr"], addr(5));
     lab.ok("send-message 1 apple");
     lab.until_messages(4, 1);
+}
+
+/// The words of the advised command that begins with `start`, as a shell reads them.
+fn advised_words(lab: &Lab, error: &str, start: &str) -> Vec<String> {
+    let command = error.split('`').find(|part| part.starts_with(start)).expect(error);
+    let mut shell = lab.tool("sh");
+    shell.args(["-c", &format!("printf '%s\\n' {command}")]);
+    finish(shell.spawn().unwrap()).stdout.lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn advised_commands_keep_text_and_paths_whole() {
+    let lab = Lab::new();
+    let error_of = |command: &str, arguments: &[&str]| {
+        finish(lab.command(command).args(arguments).spawn().unwrap()).stderr
+    };
+
+    for arguments in [&["1", "it's", "$5"][..], &["it's $5", "1"]] {
+        let error = error_of("send-message", arguments);
+        assert_eq!(advised_words(&lab, &error, "gossip send-message")[2..], ["1", "it's $5"]);
+    }
+
+    error_of("new-key", &["my key"]);
+    fs::set_permissions(lab.directory().join("my key"), Permissions::from_mode(0o644)).unwrap();
+    // No machine has this address, so the node does not start.
+    let error = error_of("run-node 1 --listen 192.0.2.1:7000 --key-file", &["my key"]);
+    assert_eq!(advised_words(&lab, &error, "chmod"), ["chmod", "600", "my key"]);
 }

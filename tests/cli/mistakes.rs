@@ -18,7 +18,7 @@ const MISTAKES: [(&[&str], &str); 44] = [
     (&["strat-network"], "did you mean start-network"),
     (&["bananas"], "`gossip --help`"),
     (&["--version-please"], "`gossip --help`"),
-    (&["send-message", "8", "ripe", "bananas"], "`gossip send-message 8 \"ripe bananas\"`"),
+    (&["send-message", "8", "ripe", "bananas"], "`gossip send-message 8 'ripe bananas'`"),
     (&["send-message", "banana", "8"], "`gossip send-message 8 banana"),
     (&["send-message"], "`gossip send-message 4 apple`"),
     (&["send-message", "8"], "`gossip send-message 4 apple`"),

@@ -19,6 +19,7 @@ use gossip_protocol::{NodeId, Refused};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::render::shell;
 use crate::cli::{Error, Global, interrupt, output};
 use crate::network::{Record, StateDir};
 use limit::Limit;
@@ -156,7 +157,8 @@ fn send(
 fn sender(global: &Global, node: &NodeChoice, text: &str) -> Result<NodeId, Error> {
     node.local(global).map_err(|error| match node {
         NodeChoice::Name(name) if text.parse::<u32>().is_ok() => error.with_usage_advice(format!(
-            "the node comes first: `gossip send-message {text} {name}`"
+            "the node comes first: `gossip send-message {text} {}`",
+            shell::word(name)
         )),
         _ => error,
     })

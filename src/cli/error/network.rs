@@ -8,6 +8,7 @@ use gossip_protocol::NodeId;
 
 use super::super::render::{count, listing, time};
 use super::{Error, Kind, free_space_or, reason};
+use crate::cli::render::shell;
 use crate::network::Error as E;
 use crate::network::query::QueryError;
 use crate::network::trace::TraceError;
@@ -191,7 +192,7 @@ fn close_state(path: &Path) -> String {
     format!(
         "check who owns it; if you do, run `chmod go-w {}`; otherwise set XDG_STATE_HOME to a \
          directory that you own",
-        path.display()
+        shell::path(path)
     )
 }
 
@@ -295,15 +296,16 @@ fn numbers(known: Option<(NodeId, NodeId)>) -> String {
 fn remove_state(path: &Path) -> String {
     // These hold settings that nodes added later need, so they must not be removed alone.
     if !["network.json", "options.json", "join.json"].iter().any(|file| path.ends_with(file)) {
-        return format!("remove it with `rm -r {}`; it holds no network state", path.display());
+        return format!("remove it with `rm -r {}`; it holds no network state", shell::path(path));
     }
     let directory = path.parent().unwrap_or(path);
     let name = directory.file_name().unwrap_or_default().to_string_lossy();
     let name = name.split('@').next().unwrap_or_default();
+    let pattern = shell::word(&format!("run-node --launched --network {name}$"));
     format!(
-        "`pgrep -af 'run-node --launched --network {name}$'` lists its nodes, and those of \
-         same-named networks in containers; `kill` only this network's nodes, then run `rm -r {}`",
-        directory.display()
+        "`pgrep -af {pattern}` lists its nodes, and those of same-named networks in containers; \
+         `kill` only this network's nodes, then run `rm -r {}`",
+        shell::path(directory)
     )
 }
 
@@ -382,6 +384,14 @@ mod tests {
             E::TooManyWatches("fs.inotify.max_user_watches"),
             E::System("read /proc", source()),
         ]
+    }
+
+    #[test]
+    fn advice_quotes_paths() {
+        assert!(close_state(Path::new("/my state")).contains("go-w '/my state'`"));
+        for path in ["/my state/a", "/my state/a/network.json"] {
+            assert!(remove_state(Path::new(path)).contains("`rm -r '/my state/a'`"));
+        }
     }
 
     #[test]

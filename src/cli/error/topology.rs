@@ -9,6 +9,7 @@ use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 use super::super::render::count;
 use super::{Error, Kind};
 use crate::cli::args::strategy_options;
+use crate::cli::render::shell;
 use crate::experiment::error::FileReading;
 
 impl Error {
@@ -55,9 +56,10 @@ pub(super) fn strategy_advice<'a>(words: impl Iterator<Item = &'a str>) -> Optio
     // `tree` is also a topology.
     strategies.iter().find(|word| word.split(':').next().and_then(Entry::named).is_none())?;
     let list = strategies.join(",");
-    let compare = format!("`gossip compare-strategies --strategies {list}`");
+    let quoted = shell::word(&list);
+    let compare = format!("`gossip compare-strategies --strategies {quoted}`");
     Some(match strategy_options::strategy(&list) {
-        Ok(_) => format!("for a strategy, use `--strategy {list}` or {compare}"),
+        Ok(_) => format!("for a strategy, use `--strategy {quoted}` or {compare}"),
         Err(_) => format!("for strategies, use {compare}"),
     })
 }

@@ -13,6 +13,7 @@ use gossip_sim::simulator::experiment::script::command_line;
 use super::Error;
 use super::topology::strategy_advice;
 use crate::cli::help;
+use crate::cli::render::shell;
 
 /// Pairs of options that different commands have for the same purpose.
 const SYNONYMS: [[&str; 2]; 2] = [["runs", "seeds"], ["strategy", "strategies"]];
@@ -145,13 +146,16 @@ impl Rejected<'_> {
         }
         let next = match (name, self.words) {
             ("send-message", [node, text @ ..]) => {
-                format!("quote the text: `gossip send-message {node} \"{}\"`", text.join(" "))
+                let command = command_line(&[name.into(), node.clone(), text.join(" ")]);
+                format!("quote the text: `{command}`")
             }
             ("kill-node" | "pause-node" | "resume-node" | "start-node" | "remove-node", nodes) => {
-                format!("separate nodes with commas: `gossip {name} {}`", nodes.join(","))
+                let nodes = shell::word(&nodes.join(","));
+                format!("separate nodes with commas: `gossip {name} {nodes}`")
             }
             (_, [_]) if name.ends_with("-network") && !has_positionals(self.command) => {
-                format!("select a network with --network: `gossip {name} --network {typed}`")
+                let network = shell::word(&typed);
+                format!("select a network with --network: `gossip {name} --network {network}`")
             }
             _ => self.surplus_advice(),
         };
@@ -193,7 +197,7 @@ impl Rejected<'_> {
         };
         let next = match (self.name(), self.words) {
             ("send-message", [text, node]) if *text == value && node.parse::<u32>().is_ok() => {
-                format!("the node comes first: `gossip send-message {node} {text}`")
+                format!("the node comes first: `gossip send-message {node} {}`", shell::word(text))
             }
             _ => self.help(),
         };

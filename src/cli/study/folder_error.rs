@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use crate::cli::Error;
-use crate::cli::render::{count, escape};
+use crate::cli::render::{count, escape, shell};
 use crate::experiment::EXPERIMENT;
 use crate::experiment::error::{CellError, FolderError, TableError};
 
 /// The command that continues the experiment in a folder from its own copies of the inputs.
 pub(crate) fn resume_command(folder: &Path) -> String {
-    let quoted = |path: &Path| format!("'{}'", path.display().to_string().replace('\'', "'\\''"));
-    format!("gossip run-experiment {} --out {}", quoted(&folder.join(EXPERIMENT)), quoted(folder))
+    let file = shell::path(&folder.join(EXPERIMENT));
+    format!("gossip run-experiment {file} --out {}", shell::path(folder))
 }
 
 pub(super) fn folder_error(folder: &Path, error: &FolderError) -> Error {

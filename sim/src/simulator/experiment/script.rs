@@ -291,13 +291,19 @@ impl From<StrategyText> for String {
 /// A `gossip` command with these arguments, quoted for a POSIX shell.
 #[must_use]
 pub fn command_line(arguments: &[String]) -> String {
+    arguments.iter().fold("gossip".into(), |line, word| format!("{line} {}", shell_word(word)))
+}
+
+/// Quotes `text`, if necessary, so that a POSIX shell reads it as one word. Not a stable API.
+#[doc(hidden)]
+#[must_use]
+pub fn shell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "%+,-./:=@_".contains(c);
     // zsh expands a word that starts with `=`.
-    let quoted = |word: &String| match word.chars().all(is_plain) && !word.starts_with('=') {
-        true => word.clone(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    };
-    arguments.iter().fold("gossip".into(), |line, word| format!("{line} {}", quoted(word)))
+    if !text.is_empty() && text.chars().all(is_plain) && !text.starts_with('=') {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// The nodes of `all` that are not in the sorted list `nodes`.
