@@ -10,15 +10,17 @@ from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
-from urllib.request import Request, urlopen
+from urllib.request import ProxyHandler, Request, build_opener
 
 API = os.environ.get("API_URL", "http://127.0.0.1:7080")
 TOKEN = Path(os.environ.get("API_TOKEN_FILE", "api.token")).read_text().strip()
+# Ignores `http_proxy`, because a proxy would see the token.
+DIRECT = build_opener(ProxyHandler({}))
 
 
 def call(path: str, body: bytes | None = None) -> Any:
     request = Request(f"{API}/v1/{path}", body, {"Authorization": f"Bearer {TOKEN}"})
-    with urlopen(request, timeout=60) as response:
+    with DIRECT.open(request, timeout=60) as response:
         return json.load(response)
 
 
