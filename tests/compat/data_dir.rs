@@ -14,6 +14,7 @@ use crate::harness::{Lab, wait_for};
 const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
 const WITH_SPARED: &[u8] = include_bytes!("stored/data-dir-75a20af1.redb.gz");
 const WITH_PASSED_OVER: &[u8] = include_bytes!("stored/data-dir-9dce3985.redb.gz");
+const WITH_GIVEN_UP: &[u8] = include_bytes!("stored/data-dir-ef19f55b.redb.gz");
 
 fn unpack(compressed: &[u8], to: &Path) {
     std::io::copy(&mut GzDecoder::new(compressed), &mut File::create(to).unwrap()).unwrap();
@@ -42,6 +43,18 @@ fn history(node: &Handle) -> Vec<String> {
     };
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     items.into_iter().map(text).collect()
+}
+
+#[test]
+fn value_and_messages_around_a_gap_open_intact() {
+    let lab = Lab::new();
+    let node = open(&lab, WITH_GIVEN_UP);
+
+    let mut expected = vec!["red".to_owned(), "gap of 9".to_owned()];
+    expected.extend((10..=40).map(|number| number.to_string()));
+    expected.push("apple".into());
+    assert_eq!(history(&node), expected);
+    assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
 }
 
 #[test]

@@ -62,6 +62,7 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
         ("e09dd798", "0.1.3"),
         ("75a20af1", "0.1.4"),
         ("9dce3985", "0.1.5"),
+        ("ef19f55b", "0.1.6"),
     ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));

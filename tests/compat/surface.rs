@@ -68,8 +68,8 @@ struct Output {
     names: BTreeSet<String>,
 }
 
-const RELEASES: [&str; 7] =
-    ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985"];
+const RELEASES: [&str; 8] =
+    ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985", "ef19f55b"];
 
 #[test]
 #[ignore = "slow"]

@@ -863,6 +863,8 @@ fn gossip_node_AsyncHandle() {
     { async fn f(a0: &AsyncHandle) -> Result<(), ShutdownError> { AsyncHandle::shutdown(a0).await } }
     { async fn f(a0: &AsyncHandle) -> Result<(), ShutdownError> { AsyncHandle::wait(a0).await } }
     implements!(AsyncHandle: Clone + Debug + Send + Sync + Unpin);
+    { async fn f(a0: &AsyncHandle, a1: &str, a2: impl AsRef<[u8]>) -> Result<(), gossip_node::Error> { AsyncHandle::enqueue(a0, a1, a2).await } }
+    { async fn f(a0: &AsyncHandle) -> Result<(), gossip_node::Error> { AsyncHandle::flush(a0).await } }
 }
 fn gossip_node_Batch() {
     fields!(Batch { items: Vec<Item>, skipped: Vec<Position>, connectivity: Option<Connectivity> } ..);
@@ -994,6 +996,8 @@ fn gossip_node_Handle() {
     let _: fn(&Handle, &str, Duration) -> Result<MessageId, gossip_node::Error> = Handle::clear_retained_timeout;
     let _: fn(&Handle, &str) -> Result<Vec<Topic>, gossip_node::Error> = Handle::unknown_retained;
     let _: fn(&Handle, Tags, Vec<String>) -> Result<Tags, gossip_node::Error> = Handle::update_tags;
+    { fn f(a0: &Handle, a1: &str, a2: impl AsRef<[u8]>) -> Result<(), gossip_node::Error> { Handle::enqueue(a0, a1, a2) } }
+    let _: fn(&Handle) -> Result<(), gossip_node::Error> = Handle::flush;
 }
 fn gossip_node_Item() {
     let _: fn(gossip_node::Message) -> _ = Item::Message;
