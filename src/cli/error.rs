@@ -352,7 +352,7 @@ pub(super) fn advice_on(advice: &str, network: &str) -> String {
         return advice.to_owned();
     }
     let complete = ["--network", "--help", "gossip help", "list-networks"];
-    let parts = advice.split('`').map(|part| {
+    let parts = super::render::shell::split_at_commands(advice).map(|part| {
         let needs_option =
             part.starts_with("gossip ") && !complete.iter().any(|word| part.contains(word));
         if needs_option { format!("{part} --network {network}") } else { part.to_owned() }
