@@ -33,6 +33,8 @@ mod action;
 mod allowances;
 mod application;
 mod arrival;
+#[doc(hidden)]
+pub mod bounds;
 mod cluster;
 mod departure;
 mod detection;

@@ -5,15 +5,20 @@ use std::error::Error;
 use std::time::Duration;
 
 use gossip_protocol::{Connectivity, Effect, NodeOptions, Stamp, Topic};
+use gossip_sim::simulator::bounds::{Bound, MissPolicy};
 use gossip_sim::simulator::{Action, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::unstarted_cluster;
+use super::findings::Findings;
 use super::harness::{RING, millis, on_all_links, secs, started};
 
 pub(crate) mod busy;
+
+/// How long all nodes may take to catch up after a mass join.
+const CATCH_UP_TIMEOUT: Duration = secs(180);
 
 type Values = BTreeMap<Topic, Stamp>;
 
@@ -42,20 +47,31 @@ fn cluster(nodes: u32, seed_nodes: &[u32], min_members: usize, rng_seed: u64) ->
 
 /// Runs the scenario of an RNG seed. The error ends with the command that replays it.
 pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
-    mass_joins_and_restarts(rng_seed).map_err(|error| {
-        format!("seed {rng_seed}: {error}\nreplay: GOSSIP_SEED={rng_seed} scripts/test caught_up::")
-    })
+    run_with(rng_seed, MissPolicy::Fail).into_result(rng_seed, "caught_up")
 }
 
-/// In each round, values are set, most nodes stop, often with all seed nodes among them, and many
-/// start at once without a disk.
-fn mass_joins_and_restarts(rng_seed: u64) -> Result<(), Box<dyn Error>> {
+/// Runs the scenario of an RNG seed, treating exceeded bounds according to `policy`.
+pub(crate) fn run_with(rng_seed: u64, policy: MissPolicy) -> Findings {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(rng_seed);
     let nodes = rng.random_range(4..=16);
     let seed_nodes: Vec<u32> = (1..=rng.random_range(1..=3)).collect();
     let simulation = &mut cluster(nodes, &seed_nodes, 1, rng_seed);
+
+    Findings::collect(simulation, policy, |simulation| mass_joins_and_restarts(simulation, rng))
+}
+
+/// In each round, values are set, most nodes stop, often with all seed nodes among them, and many
+/// start at once without a disk.
+fn mass_joins_and_restarts(
+    simulation: &mut Simulation,
+    mut rng: Xoshiro256PlusPlus,
+) -> Result<(), Box<dyn Error>> {
+    let nodes = simulation.nodes();
     (1..=rng.random_range(3..=nodes)).for_each(|node| simulation.start(node));
-    simulation.run_until(secs(10), millis(10), all_caught_up)?.ok_or("a new cluster is slow")?;
+    simulation.converge(Bound::CatchUp, secs(10), millis(10), |simulation| {
+        (!all_caught_up(simulation)).then(|| "a new cluster has not caught up".into())
+    })?;
+
     for _ in 0..2 {
         let living = simulation.living();
         let writer = *living.choose(&mut rng).unwrap();
@@ -68,9 +84,10 @@ fn mass_joins_and_restarts(rng_seed: u64) -> Result<(), Box<dyn Error>> {
             )?;
         }
         let confirmed = values(simulation, writer);
-        let is_everywhere =
-            |it: &Simulation| living.iter().all(|node| values(it, *node) == confirmed);
-        simulation.run_until(secs(60), millis(100), is_everywhere)?.ok_or("values differ")?;
+        simulation.converge(Bound::Delivery, secs(60), millis(100), |simulation| {
+            let node = living.iter().find(|node| values(simulation, **node) != confirmed)?;
+            Some(format!("the values of node {node} differ"))
+        })?;
 
         let count = rng.random_range(1..=3);
         let survivors: Vec<u32> = living.sample(&mut rng, count).copied().collect();
@@ -101,8 +118,15 @@ fn mass_joins_and_restarts(rng_seed: u64) -> Result<(), Box<dyn Error>> {
                     return Err(format!("node {node} is caught up too early, at {at:?}").into());
                 }
             }
-            if simulation.elapsed() > began + secs(180) {
-                return Err("a node does not catch up".into());
+
+            let waited = simulation.elapsed() - began;
+            if waited > CATCH_UP_TIMEOUT {
+                let factor = waited.div_duration_f64(CATCH_UP_TIMEOUT);
+                simulation.on_exceeded(
+                    Bound::CatchUp,
+                    factor,
+                    "a node does not catch up".into(),
+                )?;
             }
         }
         simulation.set_faults(Vec::new());

@@ -14,11 +14,13 @@ use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Keys, MemberState, PeerState, Query, QueryResult};
 use gossip_sim::hostile::plan::check_delivered;
+use gossip_sim::simulator::bounds::{Bound, MissPolicy};
 use gossip_sim::simulator::{Action, EARS as EAVESDROPPER_ADDRESSES, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::cluster::unstarted_cluster;
+use super::findings::Findings;
 use super::harness::{SimulationExt, loss, millis, secs};
 use super::{members, random_encryption};
 
@@ -39,26 +41,29 @@ const CLOSED_SAMPLES_SEED: u64 = 10_797;
 
 /// Runs the scenario of an RNG seed. The error ends with the command that replays it.
 pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
-    run_scenario(rng_seed).map_err(|error| {
-        format!("seed {rng_seed}: {error}\nreplay: GOSSIP_SEED={rng_seed} scripts/test churn::")
-    })
+    run_with(rng_seed, MissPolicy::Fail).into_result(rng_seed, "churn")
 }
 
-fn run_scenario(rng_seed: u64) -> Result<(), Box<dyn Error>> {
+/// Runs the scenario of an RNG seed, treating exceeded bounds according to `policy`.
+pub(crate) fn run_with(rng_seed: u64, policy: MissPolicy) -> Findings {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(rng_seed);
     let nodes = rng.random_range(2..=30);
     let seed_nodes: Vec<u32> = (1..=rng.random_range(1..=nodes.min(5))).collect();
     let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
-    // A trace is written only when a single seed is replayed.
-    let trace_file = super::seed_from_env().and(std::env::var_os("GOSSIP_TRACE"));
+    let trace_file = super::trace_file();
     let mut simulation = unstarted_cluster(nodes, rng_seed, |options| {
-        (options.latency, options.traced) = (latency, trace_file.is_some());
+        options.latency = latency;
+        options.traced = trace_file.is_some();
     });
-    let result = churn(&mut simulation, rng, rng_seed, &seed_nodes);
+
+    let findings = Findings::collect(&mut simulation, policy, |simulation| {
+        churn(simulation, rng, rng_seed, &seed_nodes)
+    });
+
     if let Some(file) = trace_file {
-        std::fs::write(file, simulation.into_trace().join("\n"))?;
+        std::fs::write(file, simulation.into_trace().join("\n")).expect("the trace can be written");
     }
-    result
+    findings
 }
 
 /// Applies random actions to a cluster that has not started yet, and checks the result.
@@ -193,43 +198,59 @@ fn check_converges_and_idles(
     links: usize,
 ) -> Result<(), Box<dyn Error>> {
     let problem = |s: &Simulation| s.disconnected_node().or_else(|| s.missing_message());
-    if simulation.run_until(CONVERGENCE_TIMEOUT, millis(100), |s| problem(s).is_none())?.is_none() {
-        return Err(problem(simulation).unwrap_or_default().into());
-    }
+    simulation.converge(Bound::Delivery, CONVERGENCE_TIMEOUT, millis(100), problem)?;
+
     let began = simulation.elapsed();
-    while let Err(error) = check_idle(simulation, links) {
+    while let Err(error) = check_idle(simulation, links, began + IDLE_TIMEOUT) {
         // A violated invariant fails at once. Other errors may be temporary, so retry.
-        if error.is::<gossip_sim::simulator::Violation>()
-            || simulation.elapsed() - began > IDLE_TIMEOUT
-        {
+        if error.is::<gossip_sim::simulator::Violation>() {
             return Err(error);
         }
+
+        let waited = simulation.elapsed() - began;
+        if waited > IDLE_TIMEOUT {
+            let factor = waited.div_duration_f64(IDLE_TIMEOUT);
+            simulation.on_exceeded(Bound::Rest, factor, error.to_string())?;
+        }
     }
+
     check_delivered(simulation, Duration::ZERO)?;
     Ok(simulation.check_paths()?)
 }
 
-/// Checks idle traffic over ten seconds, then node degrees and a survey.
-fn check_idle(simulation: &mut Simulation, links: usize) -> Result<(), Box<dyn Error>> {
+/// Checks idle traffic over ten seconds, then node degrees and a survey. Too much traffic is a
+/// reason to retry up to the time `idle_by`, and a miss afterwards.
+fn check_idle(
+    simulation: &mut Simulation,
+    links: usize,
+    idle_by: Duration,
+) -> Result<(), Box<dyn Error>> {
     let before = simulation.traffic().datagrams;
     simulation.run_for(secs(10))?;
     let rate = (simulation.traffic().datagrams - before) as f64 / 10.0;
     if let Some(problem) = simulation.convergence_problem() {
         return Err(problem.into());
     }
+
     let living = simulation.living();
     // One datagram per second for each end of a link, plus 1.5 per node for shuffles.
     let bound: f64 = living.iter().map(|node| simulation.links(*node) as f64 + 1.5).sum();
     // The bound does not apply to a lone node, which polls its seed nodes every second.
     if rate > bound && living.len() > 1 {
-        return Err(format!("{rate:.1} datagrams per second when idle, limit {bound:.1}").into());
+        let what = format!("{rate:.1} datagrams per second when idle, limit {bound:.1}");
+        if simulation.elapsed() <= idle_by {
+            return Err(what.into());
+        }
+        simulation.on_exceeded(Bound::IdleTraffic, rate / bound, what)?;
     }
+
     for node in &living {
         let degree = simulation.neighbours(*node).len();
         if degree < (living.len() - 1).min(2) || degree > 2 * links {
             return Err(format!("node {node} has {degree} neighbours, aiming for {links}").into());
         }
     }
+
     let survey = simulation
         .survey(living[0], Query::Members, secs(2))?
         .ok_or("the survey did not finish")?;

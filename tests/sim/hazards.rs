@@ -6,9 +6,13 @@
 pub(crate) use gossip_sim::hostile::plan::draw::hazards::Hazard;
 use gossip_sim::hostile::plan::draw::hazards::{ALL, BUSY};
 
+pub(crate) fn all() -> Vec<Hazard> {
+    [&ALL, BUSY].concat()
+}
+
 /// The hazards that `GOSSIP_HAZARDS` names, or all if it is unset.
 pub(crate) fn enabled() -> Vec<Hazard> {
-    let all = [&ALL, BUSY].concat();
+    let all = all();
     let Ok(names) = std::env::var("GOSSIP_HAZARDS") else {
         return all;
     };

@@ -22,6 +22,7 @@ mod churn;
 mod cluster;
 mod delivery;
 mod encryption;
+mod findings;
 mod flood;
 mod harness;
 mod hazards;
@@ -58,6 +59,11 @@ fn seed_from_env() -> Option<u64> {
     Some(seed.parse().expect("GOSSIP_SEED is a number"))
 }
 
+/// The file in `GOSSIP_TRACE`. A trace is written only when a single seed is replayed.
+fn trace_file() -> Option<std::ffi::OsString> {
+    seed_from_env().and(std::env::var_os("GOSSIP_TRACE"))
+}
+
 /// Runs the scenario of a seed. On failure, panics with the command that replays it.
 fn run(seed: u64, hazards: &[Hazard]) {
     if let Err(failure) = plan::run(&plan::random(seed, hazards)) {
@@ -75,7 +81,7 @@ fn random_faults() {
         return;
     };
     let mut plan = plan::random(seed, &hazards::enabled());
-    if let Ok(file) = std::env::var("GOSSIP_TRACE") {
+    if let Some(file) = trace_file() {
         plan.options.traced = true;
         let (trace, result) = plan::run_traced(&plan);
         std::fs::write(file, trace.join("\n")).expect("the trace can be written");

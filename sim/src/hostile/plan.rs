@@ -17,6 +17,7 @@ use draw::PlanBuilder;
 use draw::hazards::{Hazard, hosts};
 use gossip_protocol::{Keys, Limits, NodeOptions, Security};
 
+use crate::simulator::bounds::{Bound, Miss, MissPolicy};
 use crate::simulator::{Action, Allowance, Application, Hosts, Options, Simulation};
 
 pub mod draw;
@@ -105,6 +106,19 @@ pub struct Outcome {
     pub held_up: Duration,
 }
 
+/// All that the checks found in a run.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The outcome, or the guarantee that was broken.
+    pub result: Result<Outcome, String>,
+    /// The bounds that the run exceeded without failing.
+    pub misses: Vec<Miss>,
+    /// The name of each of the checks' allowances, and how often it applied.
+    pub allowances: Vec<(&'static str, u64)>,
+    /// The event log, if the options enable it.
+    pub trace: Vec<String>,
+}
+
 impl Plan {
     /// Draws the scenario for `seed`. Each of `hazards` may be added to the usual faults.
     pub fn random(seed: u64, hazards: &[Hazard]) -> Self {
@@ -114,19 +128,32 @@ impl Plan {
     /// Runs the plan and checks all guarantees. Returns the event log, if the options enable it,
     /// and the outcome or the guarantee that was broken.
     pub fn run_traced(&self) -> (Vec<String>, Result<Outcome, String>) {
-        self.run_counted(|_, _| ())
+        let report = self.run(MissPolicy::Fail);
+        (report.trace, report.result)
     }
 
-    /// Like [`Plan::run_traced`], and passes `on_count` the name of each of the checks' allowances
-    /// and how often it applied.
-    pub fn run_counted(
-        &self,
-        mut on_count: impl FnMut(&'static str, u64),
-    ) -> (Vec<String>, Result<Outcome, String>) {
+    /// Runs the plan and checks all guarantees, treating exceeded bounds according to `policy`.
+    pub fn run(&self, policy: MissPolicy) -> Report {
+        let mut simulation = self.start();
+        simulation.set_miss_policy(policy);
+
+        let result = self.execute(&mut simulation).map_err(|error| error.to_string());
+        if result.is_err() {
+            simulation.log_state();
+        }
+
+        let misses = simulation.missed_bounds();
+        let allowances = simulation.allowances.counts().collect();
+        Report { result, misses, allowances, trace: simulation.into_trace() }
+    }
+
+    /// Configures and starts the nodes, and schedules the actions.
+    fn start(&self) -> Simulation {
         let mut simulation = match self.hosts.clone() {
             Some(hosts) => Simulation::on_hosts(self.options.clone(), hosts),
             None => Simulation::waiting(self.options.clone()),
         };
+
         for (node, application) in (1..).zip(&self.applications) {
             simulation.set_application(node, application.clone());
         }
@@ -143,6 +170,7 @@ impl Plan {
         if let Some(joining) = self.applications.first().filter(|first| !first.seeds.is_empty()) {
             simulation.set_seeds(&joining.seeds);
         }
+
         for node in (1..=simulation.nodes()).filter(|node| !self.late.contains(node)) {
             simulation.start(node);
         }
@@ -150,12 +178,7 @@ impl Plan {
             simulation.schedule(*at, action.clone());
         }
         (1..=simulation.nodes()).for_each(|node| simulation.stream(node));
-        let result = self.execute(&mut simulation).map_err(|error| error.to_string());
-        if result.is_err() {
-            simulation.log_state();
-        }
-        simulation.allowances.counts().for_each(|(name, count)| on_count(name, count));
-        (simulation.into_trace(), result)
+        simulation
     }
 
     /// Runs the faults, and then checks each guarantee in turn.
@@ -168,14 +191,22 @@ impl Plan {
         if self.hosts.is_some() {
             simulation.set_hosts(|hosts| hosts.packet_loss = 0.0);
         }
+
         // Slow links between hosts extend every timeout by this much.
         let allowance = hosts::allowance(self);
         // Each hop may hold a message for the batch time, and no path has more hops than nodes.
         let batching = self.node_options.batch * simulation.nodes();
         let held_up = simulation.take_held_up();
-        if held_up > WINDOW_CLOSED_MAX + allowance && !simulation.may_have_slow_peer() {
-            return Err(format!("a sender was held up for {held_up:?}").into());
+        let held_up_max = WINDOW_CLOSED_MAX + allowance;
+        if held_up > held_up_max && !simulation.may_have_slow_peer() {
+            let what = format!("a sender was held up for {held_up:?}");
+            simulation.on_exceeded(
+                Bound::SendWindow,
+                held_up.div_duration_f64(held_up_max),
+                what,
+            )?;
         }
+
         let within = DELIVERY_TIMEOUT + allowance + batching + hosts::fetch_time(self);
         if self.applications.iter().any(|application| application.load_bytes.is_some()) {
             Self::check_under_load(simulation, within)?;
@@ -184,18 +215,20 @@ impl Plan {
         let everywhere_after = simulation.elapsed() - self.faulty_for;
         let is_slow = everywhere_after > DELIVERY_TIMEOUT || held_up > WINDOW_CLOSED_MAX;
         simulation.allowances.grant(Allowance::SlowPath, is_slow && self.hosts.is_some());
+
         let rest_after =
             everywhere_after + Self::await_quiescence(simulation, QUIESCENCE_TIMEOUT + allowance)?;
         self.check_idle(simulation)?;
         simulation.check_paths()?;
         check_delivered(simulation, allowance)?;
-        if simulation.held_up() > WINDOW_CLOSED_MAX + allowance {
-            return Err(format!(
-                "without faults, a sender was held up for {:?}",
-                simulation.held_up()
-            )
-            .into());
+
+        if simulation.held_up() > held_up_max {
+            let factor = simulation.held_up().div_duration_f64(held_up_max);
+            let what =
+                format!("without faults, a sender was held up for {:?}", simulation.held_up());
+            simulation.on_exceeded(Bound::SendWindow, factor, what)?;
         }
+
         let outcome = Outcome {
             messages: simulation.sent(),
             datagrams: simulation.traffic().datagrams,
@@ -217,17 +250,19 @@ impl Plan {
     ) -> Result<(), Box<dyn Error>> {
         simulation.run_for(STEADY_FOR)?;
         simulation.run_until(within, CHECK_INTERVAL, |s| !s.is_feeding())?;
+
         let mark = simulation.elapsed();
         let problem = |s: &Simulation| {
             s.apart()
                 .or_else(|| s.lacking_up_to(mark))
                 .or_else(|| s.undelivered_up_to(mark))
                 .or_else(|| s.wrong_connectivity())
+                .map(|what| format!("under load, {what}"))
         };
-        simulation.run_until(within, LOADED_CHECK_INTERVAL, |s| problem(s).is_none())?;
+        simulation.converge(Bound::Delivery, within, LOADED_CHECK_INTERVAL, problem)?;
+
         simulation.stop_load();
-        problem(simulation)
-            .map_or(Ok(()), |what| Err(format!("{what}, after {within:?} under load").into()))
+        Ok(())
     }
 
     /// Checks that a subscription that starts "now" skips all earlier messages.
@@ -261,11 +296,7 @@ impl Plan {
     /// message that a neighbour has.
     fn await_delivery(simulation: &mut Simulation, within: Duration) -> Result<(), Box<dyn Error>> {
         let problem = |s: &Simulation| s.apart().or_else(|| s.lacking());
-        let took = simulation.run_until(within, CHECK_INTERVAL, |s| problem(s).is_none())?;
-        took.map(drop).ok_or_else(|| {
-            let problem = problem(simulation).unwrap_or_default();
-            format!("{problem}, {within:?} after the last fault").into()
-        })
+        simulation.converge(Bound::Delivery, within, CHECK_INTERVAL, problem)
     }
 
     /// Waits until the network is at rest and stays at rest. Returns the time until that rest
@@ -275,22 +306,23 @@ impl Plan {
         within: Duration,
     ) -> Result<Duration, Box<dyn Error>> {
         let began = simulation.elapsed();
+
         loop {
-            let left = within.saturating_sub(simulation.elapsed() - began);
-            let rest = simulation.run_until(left, CHECK_INTERVAL, |s| s.unrest().is_none())?;
-            if rest.is_none() {
-                let unrest = simulation.unrest().unwrap_or_default();
-                return Err(format!("{unrest}, {within:?} after all messages arrived").into());
+            let waited = simulation.elapsed() - began;
+
+            if let Some(unrest) = simulation.unrest() {
+                if waited >= within {
+                    let what = format!("{unrest}, {waited:?} after all messages arrived");
+                    simulation.on_exceeded(Bound::Rest, waited.div_duration_f64(within), what)?;
+                }
+                simulation.run_for(CHECK_INTERVAL)?;
+                continue;
             }
-            let at_rest = simulation.elapsed();
+
             // The rest may not last: a neighbour that has not answered yet may be declared dead.
             simulation.run_for(QUIET_FOR)?;
-            match simulation.unrest() {
-                None => return Ok(at_rest - began),
-                Some(unrest) if left.is_zero() => {
-                    return Err(format!("at rest, and then {unrest}").into());
-                }
-                Some(_) => {}
+            if simulation.unrest().is_none() {
+                return Ok(waited);
             }
         }
     }
@@ -298,15 +330,24 @@ impl Plan {
     /// Returns the datagrams of the first [`IDLE_FOR`] without a delivery, a death or a raised
     /// incarnation. Each may come late, as when a node first meets a distant one, but they must cease.
     fn idle_datagrams(simulation: &mut Simulation) -> Result<u64, Box<dyn Error>> {
-        for _ in 0..IDLE_PERIODS_MAX {
+        let mut periods = 0;
+
+        loop {
             let activity = simulation.activity();
             let datagrams = simulation.traffic().datagrams;
             simulation.run_for(IDLE_FOR)?;
             if simulation.activity() == activity {
                 return Ok(simulation.traffic().datagrams - datagrams);
             }
+
+            periods += 1;
+            if periods >= IDLE_PERIODS_MAX {
+                let factor = f64::from(periods) / f64::from(IDLE_PERIODS_MAX);
+                let what =
+                    "at rest, but deliveries, deaths of peers or raised incarnations continue";
+                simulation.on_exceeded(Bound::Rest, factor, what.into())?;
+            }
         }
-        Err("at rest, but deliveries, deaths of peers or raised incarnations continue".into())
     }
 
     /// Checks that a network at rest sends at most twice its usual traffic.
@@ -323,11 +364,10 @@ impl Plan {
         let nodes = living.len() as f64;
         let usual = link_ends as f64 * IDLE_RATE_PER_END + nodes * IDLE_RATE_PER_NODE;
         let limit = (2.0 * usual + nodes * poll_rate) * datagrams_per_heartbeat;
+
         if rate > limit {
-            return Err(format!(
-                "at rest with {rate:.1} datagrams a second, of {limit:.1} at most"
-            )
-            .into());
+            let what = format!("at rest with {rate:.1} datagrams a second, of {limit:.1} at most");
+            simulation.on_exceeded(Bound::IdleTraffic, rate / limit, what)?;
         }
         Ok(())
     }
@@ -342,8 +382,8 @@ pub fn check_delivered(
     // Allows for one anti-entropy exchange with a neighbour and two gap timeouts, including the
     // delays that any strategy adds.
     let within = Duration::from_secs(30) + allowance;
-    simulation.run_until(within, CHECK_INTERVAL, |s| s.undelivered().is_none())?;
-    simulation.undelivered().map_or(Ok(()), |what| Err(format!("at rest, {what}").into()))
+    let problem = |s: &Simulation| s.undelivered().map(|what| format!("at rest, {what}"));
+    simulation.converge(Bound::Reading, within, CHECK_INTERVAL, problem)
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use gossip_protocol::{
     Topic, Wall, inspect,
 };
 
+use super::bounds::{Bound, Miss, Misses};
 use super::member::Member;
 use super::observed::Observed;
 use super::secrecy::Secrecy;
@@ -200,6 +201,7 @@ pub(super) struct Checker {
     /// The nodes that were reported for using a different network key, once for each
     /// [`Event::OtherKey`].
     pub(super) other_keys: Vec<NodeId>,
+    pub(super) misses: Misses,
     pub(super) violation: Option<Violation>,
 }
 
@@ -220,6 +222,7 @@ impl Checker {
             resumed: HashMap::default(),
             secrecy: None,
             other_keys: Vec::new(),
+            misses: Misses::default(),
             violation: None,
         }
     }
@@ -228,6 +231,13 @@ impl Checker {
     pub(super) fn violated(&mut self, at: u64, node: NodeId, what: impl Into<String>) {
         let violation = Violation { at: Duration::from_nanos(at), node, what: what.into() };
         self.violation.get_or_insert(violation);
+    }
+
+    /// Records that a node has reached `factor` times a bound, as a miss or as a violation.
+    fn on_exceeded(&mut self, at: u64, node: NodeId, bound: Bound, factor: f64, what: String) {
+        if let Err(what) = self.misses.record(Miss::of_node(bound, at, node, what), factor) {
+            self.violated(at, node, what);
+        }
     }
 
     /// Records the encryption with which a member starts.
@@ -520,7 +530,8 @@ impl Checker {
             let Some(since) = node.in_flight_since(peer.node) else { continue };
             let waited = member.now(at).monotonic.since(since).min(broken_for);
             if waited > timeout {
-                self.violated(at, me, format!("waited {waited:?} on the broken link to {other}"));
+                let what = format!("waited {waited:?} on the broken link to {other}");
+                self.on_exceeded(at, me, Bound::BrokenLink, waited.div_duration_f64(timeout), what);
             }
         }
     }
@@ -556,8 +567,9 @@ impl Checker {
         }
         member.ticks += 1;
         if member.ticks > TICKS_PER_SECOND_MAX {
-            let what = format!("ticked {TICKS_PER_SECOND_MAX} times in a second");
-            self.violated(at, member.id, what);
+            let factor = f64::from(member.ticks) / f64::from(TICKS_PER_SECOND_MAX);
+            let what = format!("ticked {} times in a second", member.ticks);
+            self.on_exceeded(at, member.id, Bound::Ticks, factor, what);
         }
     }
 }

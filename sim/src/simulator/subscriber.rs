@@ -19,6 +19,7 @@ use super::Simulation;
 use super::allowances::{
     self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
 };
+use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
 
@@ -364,9 +365,15 @@ impl Subscriber {
                 });
             }
         }
+
         let resumed_at = simulation.checker.resumed.get(&member.id).copied().unwrap_or(0);
         let since = |then: u64| Duration::from_nanos(at - then.max(resumed_at));
         let usual = self.timeout * GAP_TIMEOUTS;
+        let on_exceeded = |waited: Duration, limit: Duration, what: String| {
+            let miss = Miss::of_node(Bound::GapDelay, at, member.id, what);
+            simulation.checker.misses.record(miss, waited.div_duration_f64(limit))
+        };
+
         for (&origin, delay) in &mut self.delayed {
             let last = self.positions.get(&origin).map_or(0, |position| position.id.sequence);
             let id = MessageId { origin, sequence: last + 1 };
@@ -379,13 +386,17 @@ impl Subscriber {
             }
             if since(delay.extended_at) > usual + GRACE {
                 let needless = since(delay.extended_at);
-                return Err(format!("has waited for {id} for {needless:?} without a holder"));
+                let what = format!("has waited for {id} for {needless:?} without a holder");
+                on_exceeded(needless, usual + GRACE, what)?;
             }
+
             delay.had_neighbour |= !simulation.neighbours(member.id.0).is_empty();
             let stall = if delay.had_neighbour { STALL_MIN + usual } else { Duration::ZERO };
-            if waited > stall.max(self.timeout * EXTENDED_GAP_TIMEOUTS) + GRACE {
-                return Err(format!("has waited for {id} for {waited:?}"));
+            let limit = stall.max(self.timeout * EXTENDED_GAP_TIMEOUTS) + GRACE;
+            if waited > limit {
+                on_exceeded(waited, limit, format!("has waited for {id} for {waited:?}"))?;
             }
+
             // A gap would be a violation, so this time cannot count towards the bound.
             if simulation.allowances.grant(Allowance::ExtendedWait, waited > usual)
                 && simulation.supplier(member, id).is_ok()

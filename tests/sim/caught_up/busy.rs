@@ -16,11 +16,14 @@ fn stream(
 ) -> Result<Vec<MessageId>, Box<dyn Error>> {
     let mut ids = Vec::new();
     while !is_done(simulation) {
-        if millis(25) * ids.len() as u32 > within {
+        let waited = millis(25) * ids.len() as u32;
+        if waited > within {
             let nodes = simulation.living().into_iter().filter_map(|node| simulation.node(node));
             let waits = Vec::from_iter(nodes.map(|node| node.catch_up_wait()));
-            return Err(format!("not caught up after {within:?} of traffic: {waits:?}").into());
+            let what = format!("not caught up after {waited:?} of traffic: {waits:?}");
+            simulation.on_exceeded(Bound::CatchUp, waited.div_duration_f64(within), what)?;
         }
+
         let senders = simulation.living();
         let sender = senders[ids.len() % senders.len().min(3)];
         ids.push(match topic {
@@ -32,28 +35,39 @@ fn stream(
     Ok(ids)
 }
 
+/// Runs the scenario of an RNG seed. The error ends with the command that replays it.
+fn run(rng_seed: u64) -> Result<(), String> {
+    run_with(rng_seed, MissPolicy::Fail).into_result(rng_seed, "caught_up")
+}
+
+/// Runs the scenario of an RNG seed, treating exceeded bounds according to `policy`.
+pub(crate) fn run_with(rng_seed: u64, policy: MissPolicy) -> Findings {
+    let nodes = 4 + (rng_seed / 2 % 3) as u32;
+    let topic = rng_seed.is_multiple_of(2).then_some("hot");
+    let simulation = &mut cluster(nodes, &[1, 2], 1, rng_seed / 3 * 3 + FAR);
+
+    Findings::collect(simulation, policy, |simulation| join_under_traffic(simulation, topic))
+}
+
 /// A new cluster sends from its start, and another node joins it.
-pub(crate) fn run(rng_seed: u64) -> Result<(), String> {
-    let scenario = || -> Result<(), Box<dyn Error>> {
-        let nodes = 4 + (rng_seed / 2 % 3) as u32;
-        let topic = rng_seed.is_multiple_of(2).then_some("hot");
-        let simulation = &mut cluster(nodes, &[1, 2], 1, rng_seed / 3 * 3 + FAR);
-        (1..nodes).for_each(|node| simulation.start(node));
-        let ids = stream(simulation, topic, secs(15), |now| all_caught_up(now))?;
-        let held = simulation.living().into_iter().map(|node| values(simulation, node)).min();
-        simulation.start(nodes);
-        stream(simulation, topic, secs(15), |now| is_caught_up(now, nodes))?;
-        // The last few were still on their way to its neighbours.
-        let has_all =
-            ids.iter().rev().skip(20).all(|id| simulation.node(nodes).unwrap().holds(*id));
-        if !has_all || Some(values(simulation, nodes)) < held {
-            return Err("the new node is caught up too early".into());
-        }
-        Ok(())
-    };
-    scenario().map_err(|error| {
-        format!("seed {rng_seed}: {error}\nreplay: GOSSIP_SEED={rng_seed} scripts/test caught_up::")
-    })
+fn join_under_traffic(
+    simulation: &mut Simulation,
+    topic: Option<&str>,
+) -> Result<(), Box<dyn Error>> {
+    let nodes = simulation.nodes();
+    (1..nodes).for_each(|node| simulation.start(node));
+    let ids = stream(simulation, topic, secs(15), |now| all_caught_up(now))?;
+    let held = simulation.living().into_iter().map(|node| values(simulation, node)).min();
+
+    simulation.start(nodes);
+    stream(simulation, topic, secs(15), |now| is_caught_up(now, nodes))?;
+
+    // The last few were still on their way to its neighbours.
+    let has_all = ids.iter().rev().skip(20).all(|id| simulation.node(nodes).unwrap().holds(*id));
+    if !has_all || Some(values(simulation, nodes)) < held {
+        return Err("the new node is caught up too early".into());
+    }
+    Ok(())
 }
 
 #[test]
