@@ -457,11 +457,15 @@ impl Simulation {
     /// and is used to detect activity.
     fn flush(&mut self, index: usize, now: Now, sent_before: Volume) {
         self.observe_before_flush(index);
+        let nodes = self.nodes();
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[index];
         let Some(node) = member.node.as_mut() else { return };
         node.flush(out);
         checker.on_flush(*time, member.id, node, out);
+        if let Some(eavesdropper) = eavesdropper {
+            eavesdropper.on_flush(*time, member.id, nodes, out, checker);
+        }
         if node.traffic().for_messages() != sent_before {
             self.last_activity_at = *time;
         }
@@ -486,7 +490,7 @@ impl Simulation {
         }
         checker.after_step(*time, &members[index]);
         if eavesdropper.is_some() {
-            Eavesdropper::check(*time, &members[index], members.len() as u32, checker);
+            Eavesdropper::check(*time, &members[index], nodes, checker);
         }
         // Let the simulated subscribers read what this step has delivered.
         if self.applications.is_some() {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_protocol::{Encryption, Holding, MessageId, NodeId, PeerState};
+use gossip_protocol::{Effect, Encryption, Holding, MessageId, NodeId, PeerState};
 use gossip_sim::simulator::{Action, Options, Simulation};
 use gossip_sim::topology::{self, Kind};
 
-use super::harness::{MODES, SimulationExt, secure, security};
+use super::harness::{MODES, SimulationExt, loss, on_all_links, secure, security};
 
 const SECOND: Duration = Duration::from_secs(1);
 const NODES: u32 = 12;
@@ -116,4 +116,32 @@ fn replays_cannot_hide_a_crash() {
             );
         }
     }
+}
+
+/// A node answers a short datagram from an unexpected address with a longer hello. Its fault
+/// injector stands for the network, so a second copy of that hello does not count against the node.
+#[test]
+fn injected_duplicate_is_not_amplification() {
+    let mut simulation = started(Encryption::Off, 1);
+    // An incarnation that is taken from the clock makes the hello longer.
+    for node in 1..=NODES {
+        simulation.crash(node);
+        simulation.act(&Action::Run { node, number: node });
+    }
+    simulation.run_for(SECOND * 5).unwrap();
+
+    // The original must not arrive, or the node would drop the copy as a replay.
+    simulation.set_faults(loss(1.0));
+    simulation.start_eavesdropper();
+    simulation.run_for(SECOND * 3).unwrap();
+    let shortest = simulation.recorded().into_iter().min_by_key(|(.., bytes)| bytes.len());
+    let (_, receiver, bytes) = shortest.unwrap();
+
+    let duplicate_all = on_all_links(Effect { duplicate: 1.0, ..Effect::default() });
+    simulation.act(&Action::NodeFaults(duplicate_all));
+    let hellos = simulation.counters().hellos_sent;
+    simulation.inject((NODES, receiver, bytes));
+
+    assert_eq!(simulation.counters().hellos_sent, hellos + 1);
+    simulation.run_for(SECOND).unwrap();
 }

@@ -25,9 +25,6 @@ impl Simulation {
             let Some(to) = node_at(to) else { continue };
             // Addresses beyond the last node belong to the eavesdropper.
             if to.0 > nodes {
-                if let Some(eavesdropper) = eavesdropper.as_mut() {
-                    eavesdropper.on_receive(*time, from, to.0 - 1, bytes.len(), checker);
-                }
                 continue;
             }
             if let Some(eavesdropper) = eavesdropper {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use gossip_protocol::{Node, NodeId, inspect};
+use gossip_protocol::{Node, NodeId, Outputs, inspect};
 
 use super::invariants::Checker;
 use super::member::Member;
@@ -75,21 +75,27 @@ impl Eavesdropper {
         self.balance.entry(from).or_default().sent += bytes;
     }
 
-    /// Records that a node sent `bytes` to one of the eavesdropper's addresses, and checks for
-    /// amplification.
-    pub(super) fn on_receive(
+    /// Records what a node sends to the eavesdropper's addresses, and checks for amplification.
+    ///
+    /// Call this before the node's fault injector, which stands for the network: a reply counts
+    /// once, whether it is then lost or duplicated.
+    pub(super) fn on_flush(
         &mut self,
         at: u64,
         from: NodeId,
-        to: u32,
-        bytes: usize,
+        nodes: u32,
+        out: &Outputs,
         checker: &mut Checker,
     ) {
-        let Balance { sent, received } = self.balance.entry(to).or_default();
-        *received += bytes;
-        if *received > AMPLIFICATION_MAX * *sent {
-            let what = format!("sent {received} bytes to an address that sent only {sent}");
-            checker.violated(at, from, what);
+        for (to, bytes) in out.datagrams() {
+            let Some(to) = node_at(to).filter(|to| to.0 > nodes) else { continue };
+            let Balance { sent, received } = self.balance.entry(to.0 - 1).or_default();
+            *received += bytes.len();
+
+            if *received > AMPLIFICATION_MAX * *sent {
+                let what = format!("sent {received} bytes to an address that sent only {sent}");
+                checker.violated(at, from, what);
+            }
         }
     }
 
