@@ -301,14 +301,23 @@ impl Effects {
         &mut self,
         to: NodeId,
         kind: fn(Vec<IdRange>) -> Frame<'static>,
-        mut ids: Vec<IdRange>,
+        ids: Vec<IdRange>,
     ) {
-        while !ids.is_empty() {
-            let rest =
-                ids.split_off(set::count_fitting(&ids, FRAME_BYTES_MAX - IDS_OVERHEAD_BYTES));
+        for ids in Self::split_ids(ids) {
             self.send(to, &kind(ids));
-            ids = rest;
         }
+    }
+
+    /// Splits ranges into lists that each fit one frame.
+    pub(crate) fn split_ids(mut ids: Vec<IdRange>) -> impl Iterator<Item = Vec<IdRange>> {
+        std::iter::from_fn(move || {
+            if ids.is_empty() {
+                return None;
+            }
+            let fitting = set::count_fitting(&ids, FRAME_BYTES_MAX - IDS_OVERHEAD_BYTES);
+            let rest = ids.split_off(fitting);
+            Some(std::mem::replace(&mut ids, rest))
+        })
     }
 
     /// Like [`Effects::send_ids`], for receipts to a peer that is known to support them.

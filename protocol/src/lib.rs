@@ -216,6 +216,8 @@ pub use config::{
     Timing, UDP_PAYLOAD_BYTES_MAX,
 };
 pub use ids::topic::{ParseTopicError, Topic};
+#[doc(hidden)]
+pub use report::delivery::Confirmed;
 pub use report::delivery::{Connectivity, DeliveryStatus, Gap, Item, Message, RetainError, Stamp};
 pub use report::security::SecurityStatus;
 // For deriving statistics from the reports of older nodes, which send none. Not a stable API.

@@ -47,6 +47,7 @@ mod members;
 mod options;
 mod persistence;
 pub(crate) mod queries;
+mod replicas;
 mod report_once;
 mod retained;
 mod security;

@@ -20,7 +20,9 @@ use crate::datagram::extension::QUERIES;
 use crate::datagram::extension::{Envelope, Extension, Outcome, Request, Response};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
-use crate::report::survey::{MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId};
+use crate::report::survey::{
+    Member, MemberInfo, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
+};
 use crate::time::Monotonic;
 
 mod crawl;
@@ -73,6 +75,21 @@ impl Surveys {
         let index = self.crawls.iter().position(|crawl| crawl.deadline().is_none())?;
         let crawl = self.crawls.remove(index);
         Some((SurveyId(crawl.id), crawl.finish()))
+    }
+
+    /// Returns the members that have answered a survey so far.
+    pub(crate) fn answered(&self, id: SurveyId) -> impl Iterator<Item = &Member> {
+        let crawl = self.crawls.iter().filter(move |crawl| crawl.id == id.0);
+        crawl.flat_map(|crawl| crawl.members.values()).filter(|member| member.answer.is_some())
+    }
+
+    pub(crate) fn is_running(&self, id: SurveyId) -> bool {
+        self.crawls.iter().any(|crawl| crawl.id == id.0 && crawl.deadline().is_some())
+    }
+
+    /// Drops a survey, whether or not it has finished.
+    pub(crate) fn cancel(&mut self, id: SurveyId) {
+        self.crawls.retain(|crawl| crawl.id != id.0);
     }
 
     pub(crate) fn deadline(&self) -> Option<Monotonic> {

@@ -10,6 +10,7 @@ use gossip_protocol::{Gap, Item, Message};
 use gossip_sim::simulator::{Application, Simulation};
 
 mod clocks;
+mod confirmations;
 mod gaps;
 mod holders;
 mod stamps;

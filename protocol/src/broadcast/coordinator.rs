@@ -305,7 +305,7 @@ impl Broadcast {
 
     /// Handles an acknowledgement: the peer has stored these messages.
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
-        self.holders.on_got(fx, &self.store, from.node, ids);
+        self.holders.on_got(fx, &self.store, &self.links, from.node, ids);
         let Self { store, links, flow, recovery, .. } = self;
         recovery.on_got(fx, store, links, flow, from, (AckLevel::Stored, ids));
     }

@@ -3,6 +3,7 @@
 
 use handover::{Evidence, Handover};
 use receipts::Receipts;
+use replicas::Context;
 
 use super::links::Links;
 use super::store::{AckLevel, Record, Store};
@@ -18,6 +19,8 @@ use crate::time::Monotonic;
 
 mod handover;
 mod receipts;
+mod replicas;
+mod watch;
 
 /// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
 const LOST_MAX: usize = 256;
@@ -32,25 +35,40 @@ pub(crate) struct Holders {
     /// An index into the store. Each of this node's own messages before it has been stored or
     /// refused by some peer.
     own_settled_before: u64,
+    /// When a neighbour last came or went.
+    neighbours_changed_at: Monotonic,
 }
 
 impl Holders {
-    /// See [`Node::replicas`](crate::Node::replicas).
-    pub(crate) fn count_replicas(
+    /// Returns whether the driver has lately asked for replicas.
+    pub(crate) fn counts_replicas(&self) -> bool {
+        self.receipts.is_some()
+    }
+
+    /// Returns the state of confirmed sends, and the context that its methods need.
+    pub(crate) fn receipts<'a>(
         &mut self,
         fx: &Effects,
-        store: &Store,
-        id: MessageId,
-        wanted: usize,
-    ) -> usize {
-        let receipts = self.receipts.get_or_insert_default();
-        receipts.watch(fx, store, id, wanted)
+        store: &'a Store,
+        links: &'a Links,
+    ) -> (&mut Receipts, Context<'a>) {
+        let neighbours_changed_at = self.neighbours_changed_at;
+        let cx = Context { me: fx.config.node, store, links, neighbours_changed_at };
+        (self.receipts.get_or_insert_default(), cx)
     }
 
     /// Passes a peer's acknowledgement of stored messages to the receipts and the handover.
-    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ids: &[IdRange]) {
-        if let Some(receipts) = &mut self.receipts {
-            receipts.on_got(fx, store, from, ids);
+    pub(super) fn on_got(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        links: &Links,
+        from: NodeId,
+        ids: &[IdRange],
+    ) {
+        if self.counts_replicas() {
+            let (receipts, cx) = self.receipts(fx, store, links);
+            receipts.on_got(fx, cx, from, ids);
         }
         if let Some(handover) = &mut self.handover {
             handover.on_got(fx, store, from, ids);
@@ -98,8 +116,27 @@ impl Holders {
         }
     }
 
+    /// Forgets the replicas that a change puts in doubt, because a holder that restarts loses its
+    /// messages. Any new neighbour may be such a holder, whose old link has yet to time out.
+    fn recount_replicas(&mut self, now: Monotonic, links: &Links, change: LinkChange) {
+        let gone = match change {
+            LinkChange::Up(link) if links.to(link.node).is_some() => return,
+            LinkChange::Up(_) => None,
+            LinkChange::Down(node) | LinkChange::Gone(node) => Some(node),
+        };
+
+        if gone.is_none_or(|node| links.to(node).is_some()) {
+            self.neighbours_changed_at = now;
+        }
+        if let Some(receipts) = &mut self.receipts {
+            receipts.replicas.retain(|peer| gone.is_some_and(|node| node != peer));
+        }
+    }
+
     /// Tracks the peers that a handover has to consider. Call it before the change is applied.
     pub(super) fn on_link_change(&mut self, fx: &Effects, links: &Links, change: LinkChange) {
+        self.recount_replicas(fx.now, links, change);
+
         match change {
             LinkChange::Up(link) => {
                 if link.state == LinkState::Alive {
@@ -203,11 +240,16 @@ impl Holders {
         if let Some(handover) = &mut self.handover {
             handover.tick(fx, store, links);
         }
-        self.receipts.take_if(|receipts| !receipts.tick(fx, store, links));
+        if self.counts_replicas() {
+            let (receipts, cx) = self.receipts(fx, store, links);
+            if !receipts.tick(fx, cx) {
+                self.receipts = None;
+            }
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        let receipts = self.receipts.as_deref().map(Receipts::deadline);
+        let receipts = self.receipts.as_deref().and_then(Receipts::deadline);
         Monotonic::earliest([receipts, self.handover.as_deref().and_then(Handover::deadline)])
     }
 }

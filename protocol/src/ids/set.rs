@@ -36,6 +36,19 @@ impl IdRange {
         Some(Self { origin: end.origin, first: after + 1, more })
     }
 
+    /// The range without its first `count` ids, if any is left.
+    pub(crate) fn skip(self, count: u64) -> Option<Self> {
+        let more = self.more.checked_sub(count)?;
+        Some(Self { origin: self.origin, first: self.first.checked_add(count)?, more })
+    }
+
+    /// Whether both ranges are valid and have an id in common.
+    pub(crate) fn overlaps(self, other: Self) -> bool {
+        self.origin == other.origin
+            && Some(self.first) <= other.last()
+            && Some(other.first) <= self.last()
+    }
+
     /// The first id of the range.
     pub(crate) fn first_id(&self) -> MessageId {
         MessageId { origin: self.origin, sequence: self.first }

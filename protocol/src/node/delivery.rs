@@ -147,16 +147,6 @@ impl Node {
         DeliveryStatus { gaps, gap_messages, late_messages, durable, storage_error }
     }
 
-    /// Returns how many other nodes are known to hold a message. Also probes the neighbours for two
-    /// more seconds, or until `wanted` nodes hold it. Call it again after each input.
-    ///
-    /// The count covers neighbours that store the message and nodes that it has passed through. To
-    /// count further nodes, [survey](Node::survey) them with [`Query::PayloadBytes`](crate::Query).
-    pub fn replicas(&mut self, now: Now, id: MessageId, wanted: usize) -> usize {
-        self.fx.set_time(now);
-        self.broadcast.holders.count_replicas(&self.fx, &self.broadcast.store, id, wanted)
-    }
-
     /// Starts the handover of all stored messages: the node offers its neighbours what they may
     /// lack, and asks them to keep the rest. It no longer keeps messages for other stopping nodes.
     ///

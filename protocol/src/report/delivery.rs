@@ -196,6 +196,28 @@ with_statistics! {
     }
 }
 
+/// How many messages at the start of a list have enough replicas. Not a stable API.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confirmed {
+    /// The number of messages.
+    pub messages: u64,
+    /// The fewest known replicas of any of them. If there are none, those of the first in the list.
+    pub replicas: usize,
+}
+
+impl Confirmed {
+    /// Adds the result for the messages that directly follow the confirmed ones.
+    pub fn append(&mut self, next: Self) {
+        if self.messages == 0 {
+            *self = next;
+        } else if next.messages > 0 {
+            self.messages += next.messages;
+            self.replicas = self.replicas.min(next.replicas);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

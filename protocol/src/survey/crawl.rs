@@ -49,7 +49,7 @@ pub(super) struct Crawl {
     timeout: Duration,
     /// The deadline of the whole survey.
     ends_at: Monotonic,
-    members: BTreeMap<NodeId, Member>,
+    pub(super) members: BTreeMap<NodeId, Member>,
     /// For each node, the latest incarnation that any member reported, and whether it has left.
     latest: BTreeMap<NodeId, (Incarnation, bool)>,
     /// Further routes to the members that have yet to answer.

@@ -17,7 +17,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::receipts::{self, PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
+use super::receipts;
+use super::watch::{PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::form::withheld_from;

@@ -1,47 +1,55 @@
 //! Finds out which peers store a message, for confirmed sends.
 //!
-//! Ordinary acknowledgements may be implicit or late, and a retransmitted copy gets none. So the
-//! neighbours are *probed*, asked whether they have the message, until they answer.
+//! A range of messages is *watched* while the driver, the code that runs the node, waits for its
+//! confirmation. Ordinary acknowledgements may be implicit or late, and a retransmitted copy gets
+//! none. So the neighbours are *probed*, asked whether they have the messages, until they answer.
 //!
-//! A message is *watched* while the driver, the code that runs the node, waits for its
-//! confirmation. A *holder* is another node that is known to store the message.
+//! If the neighbours are not enough, a survey finds other holders. It can ask about only one
+//! message, so those holders are then probed for all the other watched ones.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::broadcast::links::Links;
+use super::replicas::{Context, Replicas};
+use super::watch::{self, Watch};
 use crate::broadcast::store::Store;
-use crate::broadcast::transport::form::withheld_from;
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
-use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId};
+use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, NodeId, PeerAddr};
+use crate::report::delivery::Confirmed;
+use crate::report::survey::SurveyId;
 use crate::time::Monotonic;
+use crate::time::timers::Due;
 
-/// The bounds of the interval between probes, which doubles.
-pub(super) const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-pub(super) const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(320);
 /// A message is no longer watched if the driver has not asked about it for this long.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
-/// The maximum number of watched messages.
+/// The most watched ranges, and the most ids that are examined one by one for a frame.
 pub(super) const IDS_MAX: usize = 1_024;
+/// The most distant holders that are probed after a survey. Each takes a session.
+const DISTANT_MAX: usize = 64;
 
 /// The messages whose replicas are being counted.
 #[derive(Debug, Default)]
-pub(super) struct Receipts {
-    watched: BTreeMap<MessageId, Watch>,
-    probe_at: Monotonic,
-    interval: Duration,
+pub(crate) struct Receipts {
+    watches: Vec<Watch>,
+    pub(super) replicas: Replicas,
+    /// The running survey, which all watches share.
+    pub(crate) survey: Option<(SurveyId, Question)>,
+    /// Acknowledgements are recorded until then, because the next send may need them.
+    until: Monotonic,
+    timer: Due,
 }
 
-/// The peers known to store one message, how many are wanted, and when the count expires.
-#[derive(Debug, Default)]
-struct Watch {
-    holders: BTreeSet<NodeId>,
-    wanted: usize,
-    until: Monotonic,
+/// What a survey has to find: this many holders of this message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Question {
+    pub(crate) id: MessageId,
+    pub(crate) wanted: usize,
+    pub(crate) asked_at: Monotonic,
+    /// How long the message had waited by then.
+    pub(crate) waited: Duration,
 }
 
 /// Returns the node's own messages that no peer is known to have stored, newest first.
@@ -50,87 +58,190 @@ pub(super) fn unshared(store: &Store) -> impl Iterator<Item = MessageId> {
 }
 
 impl Receipts {
-    /// Watches a message until `wanted` other nodes hold it. Returns the number of holders so far.
-    pub(super) fn watch(
-        &mut self,
-        fx: &Effects,
-        store: &Store,
-        id: MessageId,
-        wanted: usize,
-    ) -> usize {
-        if !self.watched.contains_key(&id) {
-            if self.watched.len() >= IDS_MAX {
-                // Make room by dropping the watches that already have enough holders.
-                self.watched.retain(|_, watch| watch.holders.len() < watch.wanted);
+    /// Watches messages until `wanted` other nodes hold them, or for [`WATCHED_FOR`].
+    pub(crate) fn watch(&mut self, now: Monotonic, ids: IdRange, wanted: usize) {
+        self.until = now + WATCHED_FOR;
+        self.timer.at(self.until);
+
+        let mut watched = IdSet::default();
+        for watch in &mut self.watches {
+            if watch.belongs_to(ids, wanted) {
+                watch.until = self.until;
+                watched.extend([watch.ids]);
             }
-            if self.watched.len() >= IDS_MAX {
-                return 0;
-            }
-            self.restart(fx.now);
         }
-        let watch = self.watched.entry(id).or_default();
-        (watch.wanted, watch.until) = (watch.wanted.max(wanted), fx.now + WATCHED_FOR);
-        // Every node on one of the message's paths has relayed it, and so holds it.
-        let on_paths = store.get(id).into_iter().flat_map(|record| record.nodes_on_paths());
-        watch.holders.extend(on_paths.filter(|node| *node != fx.config.node));
-        watch.holders.len()
+
+        for new in watched.ids().missing_in(ids).take(IDS_MAX - self.watches.len()) {
+            self.watches.push(Watch::new(now, new, wanted, self.until));
+            self.timer.at(now);
+        }
     }
 
-    fn restart(&mut self, now: Monotonic) {
-        (self.probe_at, self.interval) = (now, PROBE_INTERVAL_MIN);
+    /// Returns how many messages at the start of `ids` are confirmed, and stops watching those.
+    pub(crate) fn confirmed(
+        &mut self,
+        now: Monotonic,
+        cx: Context<'_>,
+        ids: IdRange,
+        wanted: usize,
+    ) -> Confirmed {
+        let confirmed = self.replicas.confirmed(cx, ids, wanted);
+        if let Some(more) = confirmed.messages.checked_sub(1) {
+            self.watches.retain_mut(|watch| {
+                !watch.belongs_to(ids, wanted) || watch.on_confirmed(now, ids.first + more)
+            });
+        }
+        confirmed
     }
 
-    /// Counts a peer as a holder of the watched messages that it acknowledges.
-    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ranges: &[IdRange]) {
-        let acks_only_stored = fx.sessions.supports(from, RECEIPTS) == Some(true);
-        for range in ranges.iter().take(IDS_MAX) {
-            let Some(sequence) = range.last() else { continue };
-            let last = MessageId { origin: range.origin, sequence };
-            for (id, watch) in self.watched.range_mut(range.first_id()..=last) {
-                // A peer without the `RECEIPTS` feature also acknowledges a message that it refuses
-                // as too large, so its acknowledgement proves only that it stores a short message.
-                let is_short =
-                    store.get(*id).is_some_and(|it| it.payload().len() <= WHOLE_BYTES_MAX);
-                if (acks_only_stored || is_short) && watch.holders.len() < watch.wanted {
-                    watch.holders.insert(from);
+    /// Counts a peer as a holder of the messages that it acknowledges.
+    pub(super) fn on_got(&mut self, fx: &Effects, cx: Context<'_>, from: NodeId, ids: &[IdRange]) {
+        if cx.links.to(from).is_none() && self.replicas.stored_at(from).is_none() {
+            return;
+        }
+        let is_relevant = |range: &IdRange| {
+            range.origin.node == cx.me
+                || self.watches.iter().any(|watch| watch.ids.overlaps(*range))
+        };
+        let ranges = ids.iter().copied().take(IDS_MAX).filter(is_relevant);
+
+        if fx.sessions.supports(from, RECEIPTS) == Some(true) {
+            for range in ranges.flat_map(|range| cx.store.known().common_with(range)).take(IDS_MAX)
+            {
+                self.replicas.on_stored(from, range);
+            }
+            return;
+        }
+
+        // A peer without the `RECEIPTS` feature also acknowledges a message that it refuses as too
+        // large, so its acknowledgement proves only that it stores a short message.
+        for id in ranges.flat_map(|range| cx.store.held().known_in(range)).take(IDS_MAX) {
+            if cx.store.get(id).is_some_and(|record| record.payload().len() <= WHOLE_BYTES_MAX) {
+                self.replicas.on_stored(from, IdRange::one(id));
+            }
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.timer.earliest()
+    }
+
+    /// Sends the probes that are due. Returns whether this state is still needed.
+    pub(super) fn tick(&mut self, fx: &mut Effects, cx: Context<'_>) -> bool {
+        if self.timer.take_if_due(fx.now) {
+            let now = fx.now;
+            self.watches.retain(|watch| now < watch.until);
+            self.remove_confirmed(now, cx, |watch| watch.probe_at <= now);
+
+            for watch in &mut self.watches {
+                if watch.probe_at <= now {
+                    watch.probe(fx, cx, &self.replicas);
+                }
+                self.timer.at(watch.probe_at);
+            }
+            if now < self.until {
+                self.timer.at(self.until);
+            }
+        }
+        fx.now < self.until || self.survey.is_some()
+    }
+
+    /// Removes the confirmed messages from the front of the selected watches.
+    fn remove_confirmed(
+        &mut self,
+        now: Monotonic,
+        cx: Context<'_>,
+        select: impl Fn(&Watch) -> bool,
+    ) {
+        self.watches.retain_mut(|watch| {
+            if !select(watch) {
+                return true;
+            }
+            match self.replicas.confirmed(cx, watch.ids, watch.wanted).messages {
+                0 => true,
+                messages => watch.on_confirmed(now, watch.ids.first + (messages - 1)),
+            }
+        });
+    }
+
+    /// Returns the question of the watch that has needed a survey for longest, among those whose
+    /// first message `is_awaited`.
+    pub(crate) fn next_question(
+        &self,
+        fx: &Effects,
+        cx: Context<'_>,
+        is_awaited: &dyn Fn(MessageId) -> bool,
+    ) -> Option<Question> {
+        let due = self.watches.iter().filter(|watch| {
+            watch.needs_survey(fx, cx, &self.replicas) && is_awaited(watch.ids.first_id())
+        });
+        let watch = due.min_by_key(|watch| watch.survey_at)?;
+
+        let waited = fx.now.since(watch.progressed_at);
+        Some(Question { id: watch.ids.first_id(), wanted: watch.wanted, asked_at: fx.now, waited })
+    }
+
+    /// Returns whether a watch still waits for the answers, and no neighbour can have restarted
+    /// since it gave its own.
+    pub(crate) fn is_open(&self, cx: Context<'_>, question: Question) -> bool {
+        question.asked_at >= cx.neighbours_changed_at
+            && self.watches.iter().any(|watch| asks(watch, question))
+    }
+
+    /// Records the `holders` that a survey has found among the other members that have `answered`.
+    pub(crate) fn on_survey(
+        &mut self,
+        fx: &mut Effects,
+        cx: Context<'_>,
+        question: Question,
+        holders: &[PeerAddr],
+        answered: &[NodeId],
+    ) {
+        // A distant or silent holder may have restarted unnoticed, and would then count twice.
+        self.replicas.retain(|peer| cx.links.to(peer).is_some() && answered.contains(&peer));
+        for holder in holders {
+            self.replicas.on_stored(holder.node, IdRange::one(question.id));
+        }
+
+        if holders.len() < question.wanted {
+            let has_failed =
+                |watch: &&mut Watch| asks(watch, question) || watch.wanted > answered.len();
+            for watch in self.watches.iter_mut().filter(has_failed) {
+                watch.on_survey_failed(fx.now);
+            }
+            return;
+        }
+
+        self.probe_distant(fx, cx, holders);
+        self.remove_confirmed(fx.now, cx, |watch| asks(watch, question));
+    }
+
+    /// Probes the holders that are no neighbours for the other messages that need a survey.
+    fn probe_distant(&self, fx: &mut Effects, cx: Context<'_>, holders: &[PeerAddr]) {
+        // Leave out what has not even reached a neighbour, or the holders would fetch it from here.
+        let spreading = |watch: &Watch| {
+            let more = self.replicas.confirmed(cx, watch.ids, 1).messages.checked_sub(1)?;
+            Some(IdRange { more, ..watch.ids })
+        };
+        let due = self.watches.iter().filter(|watch| watch.needs_survey(fx, cx, &self.replicas));
+        let ids: IdSet = due.filter_map(spreading).collect();
+
+        let distant = holders.iter().filter(|holder| cx.links.to(holder.node).is_none());
+        for &holder in distant.take(DISTANT_MAX) {
+            let open = |ids| watch::unacknowledged(fx, cx.store, &self.replicas, holder.node, ids);
+            let ranges: Vec<IdRange> = ids.ids().iter().flat_map(open).collect();
+            if !ranges.is_empty() {
+                fx.counters.haves_sent += 1;
+                // The answer shows whether the holder has the `RECEIPTS` feature.
+                fx.send_to(holder, &fx.capability_probe());
+                for ranges in Effects::split_ids(ranges) {
+                    fx.send_to(holder, &Frame::Have(ranges));
                 }
             }
         }
     }
+}
 
-    pub(super) fn deadline(&self) -> Monotonic {
-        self.probe_at
-    }
-
-    /// Sends the probes that are due. Returns whether any message is still watched.
-    pub(super) fn tick(&mut self, fx: &mut Effects, store: &Store, links: &Links) -> bool {
-        if fx.now < self.probe_at {
-            return true;
-        }
-        self.watched.retain(|_, watch| watch.until > fx.now);
-        // Raised below to the highest RTT of a probed neighbour, so that each has time to answer.
-        let mut interval = self.interval;
-        // With repair off, no neighbour is probed.
-        for link in links.alive().filter(|_| fx.config.spreading.repair).collect::<Vec<_>>() {
-            let needs_probe = |(id, watch): &(&MessageId, &Watch)| {
-                watch.holders.len() < watch.wanted
-                    && !watch.holders.contains(&link.node)
-                    && store.get(**id).is_some()
-            };
-            let watched = self.watched.iter().filter(needs_probe).map(|(id, _)| *id);
-            let mut ids: Vec<MessageId> = watched.collect();
-            if let Some(withheld) = withheld_from(fx, store, link.node) {
-                ids.retain(|id| !withheld.ids().contains(*id));
-            }
-            if !ids.is_empty() {
-                interval =
-                    interval.max(fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default());
-                fx.counters.haves_sent += 1;
-                fx.send_timed(link.node, Frame::Have, ids);
-            }
-        }
-        self.probe_at = fx.now + interval;
-        self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
-        !self.watched.is_empty()
-    }
+fn asks(watch: &Watch, question: Question) -> bool {
+    watch.ids.first_id() == question.id && watch.wanted == question.wanted
 }
