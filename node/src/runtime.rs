@@ -463,6 +463,7 @@ impl Runtime {
             if self.serve_commands() {
                 now = self.clock.now();
             }
+            self.queue.sends().take_turn(now, &mut self.node, &mut self.admission);
             self.admission.admit_waiting(now, &mut self.node);
             now = self.coalesce_sends(now);
             self.queue.sends().serve(now, &mut self.node, &mut self.admission);

@@ -217,6 +217,9 @@ pub(super) struct Admission {
     pub(super) is_leaving: bool,
     /// Whether a request or the send queue waits for the window in this turn of the loop.
     pub(super) is_blocked: bool,
+    /// How many messages of the send queue may go ahead of the requests: one for each that those
+    /// have sent, up to a quarter of the window.
+    pub(super) queue_credit: usize,
 }
 
 impl std::fmt::Debug for Admission {
@@ -236,6 +239,7 @@ impl Admission {
             storage_error: None,
             is_leaving: false,
             is_blocked: false,
+            queue_credit: 0,
         }
     }
 
@@ -310,19 +314,22 @@ impl Admission {
                     index += 1;
                     continue;
                 }
-                let is_first_window = request.ids.is_empty();
+                let accepted_before = request.ids.len();
                 let refused = if window == 0 {
                     request.expire(now, node)
                 } else {
                     request.accept(now, node, window)
                 };
+                let credit = self.queue_credit + request.ids.len() - accepted_before;
+                self.queue_credit = credit.min(node.send_window_size().div_ceil(4));
+
                 // If all links are slow, the window stays open for thousands of messages, and such
                 // a burst would only fill their queues. Reply instead, unless that costs a sync.
                 let lingers = request.submission.first().is_some_and(|next| {
                     self.is_durable || node.send_window_for(now, next.len()) == 0
                 });
                 if lingers && refused.is_none() && !has_timed_out {
-                    if is_first_window {
+                    if accepted_before == 0 {
                         request.until = request.until.min(now.monotonic + LINGER_TIME);
                     }
                     // Let the other requests go first, so that a stream does not delay them.
@@ -457,6 +464,30 @@ mod tests {
         admit_and_reply(&mut admission, &mut node, at(51));
         assert_eq!((timed.try_recv(), accepted(&no_timeout)), (full, None));
         assert_eq!(node.status().counters.accepted, 4);
+    }
+
+    #[test]
+    fn send_queue_and_requests_take_turns() {
+        let (mut node, mut neighbour) = linked_nodes(|_| {});
+        let mut admission = admission();
+        let mut queue = super::super::send_queue::SendQueue::new(&Limits::default());
+        let topic: Topic = "queued".parse().unwrap();
+        for _ in 0..100 {
+            drop(put_short(&mut admission, 4, at(0)));
+            queue.push(&topic, b"pear").unwrap();
+        }
+
+        for _ in 0..10 {
+            queue.take_turn(at(0), &mut node, &mut admission);
+            admission.admit_waiting(at(0), &mut node);
+            queue.serve(at(0), &mut node, &mut admission);
+            exchange(&mut node, &mut neighbour);
+        }
+
+        let accepted = node.status().counters.accepted;
+        let ids = (1..=accepted).flat_map(|sequence| node.numbered(NodeId(1), sequence));
+        let queued = ids.filter(|id| node.topic(*id).as_ref() == Some(&topic)).count() as u64;
+        assert!(queued >= 9 && queued <= accepted / 2, "{queued} of {accepted}");
     }
 
     #[test]

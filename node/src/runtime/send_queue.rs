@@ -96,10 +96,18 @@ impl SendQueue {
         self.waiters.first().map(|(_, until, _)| *until)
     }
 
+    /// Goes ahead of the waiting requests as far as its credit allows. A steady supply of requests
+    /// would otherwise leave it no room in the window.
+    pub(super) fn take_turn(&mut self, now: Now, node: &mut Node, admission: &mut Admission) {
+        if admission.storage_error.is_none() {
+            admission.queue_credit -= self.accept(now, node, admission.queue_credit);
+        }
+    }
+
     /// Passes messages to the node as its window allows, and leaves the replies with `admission`.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node, admission: &mut Admission) {
         if admission.storage_error.is_none() && !admission.is_blocked {
-            self.accept(now, node);
+            self.accept(now, node, usize::MAX);
             admission.is_blocked = self.accepted < self.queued;
         }
         self.waiters.retain(|(wait, until, reply)| {
@@ -121,25 +129,34 @@ impl SendQueue {
     pub(super) fn close(&mut self, now: Now, node: &mut Node) -> bool {
         let has_any = self.accepted < self.queued;
         self.is_closed = true;
-        self.accept(now, node);
+        self.accept(now, node, usize::MAX);
         has_any
     }
 
-    fn accept(&mut self, now: Now, node: &mut Node) {
-        while let Some((topic, payloads)) = self.groups.front_mut() {
+    /// Passes up to `limit` messages to the node, and returns how many it has accepted.
+    fn accept(&mut self, now: Now, node: &mut Node, limit: usize) -> usize {
+        let mut left = limit;
+        while left > 0
+            && let Some((topic, payloads)) = self.groups.front_mut()
+        {
             let Some((payload, more)) = payloads.as_slices().0.split_first() else {
                 self.groups.pop_front();
                 continue;
             };
+            let more = &more[..more.len().min(left - 1)];
+
             let sent = if self.is_closed {
                 node.send_anyway_on(now, topic, payload, RELAYS).map(|id| (id, 1))
             } else {
                 node.send_run(now, topic, (payload, more), RELAYS)
             };
-            let Ok((first, count)) = sent else { return };
+            let Ok((first, count)) = sent else { break };
+
+            left -= count;
             self.bytes -= payloads.drain(..count).map(|it| RECORD_BYTES + it.len()).sum::<usize>();
             self.accepted += count as u64;
             self.last_id = Some(MessageId { sequence: first.sequence + count as u64 - 1, ..first });
         }
+        limit - left
     }
 }
