@@ -242,6 +242,24 @@ impl Handle {
         self.0.queue.block(|it| it.confirm(id, replicas, timeout))
     }
 
+    /// Like [`Handle::confirm`] for each of `ids`, such as those of [`Handle::send_all`], but they
+    /// share their round trips. `timeout` covers all of them.
+    ///
+    /// Confirm a long stream in parts that are well below the retention, because an evicted message
+    /// has no replicas. Other threads may send meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Handle::confirm`]. The error names the first of `ids` that is not confirmed.
+    pub fn confirm_all(
+        &self,
+        ids: &[MessageId],
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        self.0.queue.block(|it| it.confirm_all(ids, replicas, timeout)).map(drop)
+    }
+
     /// Like [`Handle::send`] for each payload in order, and appends their ids to `ids`. It is much
     /// faster, because the messages share datagrams and syncs.
     ///
@@ -518,9 +536,9 @@ impl Handle {
         Ok(self.0.queue.call(move |runtime| runtime.forget_member(node))??)
     }
 
-    /// Asks the cluster for its members. A member that does not reply within three seconds is
-    /// listed as not answering, and the survey is then marked incomplete. For a result without
-    /// waiting, use [`Handle::member_table`].
+    /// Asks the cluster for its members. A member that does not reply within three seconds, or eight
+    /// RTTs of the farthest neighbour if that is longer, is listed as not answering, and the survey is
+    /// then marked incomplete. For a result without waiting, use [`Handle::member_table`].
     ///
     /// Until the node has [caught up](Handle::wait_caught_up), it may reach only part of the cluster.
     ///
@@ -528,8 +546,11 @@ impl Handle {
     ///
     /// Fails if the node has stopped, or is running eight surveys already.
     pub fn members(&self) -> Result<Survey, Error> {
-        let answer = self.0.queue.start_survey(Query::Members, MEMBER_TIMEOUT)?;
-        let timeout = MEMBER_TIMEOUT * SURVEY_TIMEOUTS + ANSWER_TIMEOUT;
+        let member_timeout = self.0.queue.call(|runtime| runtime.node.survey_timeout())?;
+        let member_timeout = member_timeout.max(MEMBER_TIMEOUT);
+
+        let answer = self.0.queue.start_survey(Query::Members, member_timeout)?;
+        let timeout = member_timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT;
         self.0.queue.wait(&answer, timeout)?.ok_or(Error::Busy)
     }
 

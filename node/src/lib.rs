@@ -103,6 +103,7 @@
 mod addresses;
 mod builder;
 mod catch_up_goal;
+mod confirm_request;
 pub mod control;
 pub mod discovery;
 mod handle;

@@ -41,6 +41,9 @@ pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 /// The named request for [`StorageFailure::ids`] of the previous response on the same connection.
 pub(super) const UNSAVED: &str = "unsaved";
 
+/// The named request that confirms ranges of messages, since release 0.1.7.
+pub(crate) const CONFIRM: &str = "confirm";
+
 /// The named request that makes the next send on the same connection set a retained value. Its
 /// argument is `true` if the value must win, in which case the client limits its own wait for
 /// [`KNOWS_STAMPS`]. Otherwise it is a [`StampWait`].

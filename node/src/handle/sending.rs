@@ -140,13 +140,24 @@ impl Caller<'_> {
         wanted: usize,
         timeout: Duration,
     ) -> Result<usize, Error> {
-        let mut replicas = 0;
+        self.confirm_all(&[id], wanted, timeout).await
+    }
+
+    pub(super) async fn confirm_all(
+        self,
+        ids: &[MessageId],
+        wanted: usize,
+        timeout: Duration,
+    ) -> Result<usize, Error> {
+        let mut progress = replicas::Progress::default();
         // If the node stops or does not answer, report the message as unconfirmed, with its id.
-        let _ = replicas::wait(self, id, wanted, timeout, &mut replicas).await;
-        if replicas < wanted {
-            Err(Error::Unconfirmed { id, replicas, wanted })
-        } else {
-            Ok(replicas)
+        let _ = replicas::wait(self, ids, wanted, timeout, &mut progress).await;
+
+        match ids.get(progress.confirmed.messages as usize) {
+            Some(&id) if wanted > 0 => {
+                Err(Error::Unconfirmed { id, replicas: progress.next_replicas, wanted })
+            }
+            _ => Ok(progress.confirmed.replicas),
         }
     }
 }

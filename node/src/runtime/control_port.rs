@@ -28,13 +28,14 @@ use super::readers::Reader;
 use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, members, replicas};
 use crate::catch_up_goal::{Goal, Outcome};
+use crate::confirm_request::ConfirmRequest;
 use crate::control::activity::ACTIVITY;
 use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
-    CATCH_UP_WAIT, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse, Permit,
-    Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED, UNKNOWN_VALUES,
+    CATCH_UP_WAIT, CONFIRM, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse,
+    Permit, Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED, UNKNOWN_VALUES,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -363,10 +364,10 @@ impl PayloadService for ControlPort {
 
     fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-        let mut count = 0;
-        self.queue
-            .block(|it| replicas::wait(it, id, wanted, timeout, &mut count))
-            .map(|()| count as u64)
+        let ids = [id];
+        let mut progress = replicas::Progress::default();
+        self.queue.block(|it| replicas::wait(it, &ids, wanted, timeout, &mut progress))?;
+        Ok(progress.confirmed.replicas as u64)
     }
 
     fn follow(
@@ -402,6 +403,12 @@ impl PayloadService for ControlPort {
         if name == crate::control::members::PERSIST_TAGS {
             let Some((set, remove)) = fields.decode() else { return Ok(None) };
             return Ok(Some(Fields::of(&Some(self.queue.persist_tags(set, remove)?))));
+        }
+        if name == CONFIRM {
+            let request = fields.decode().filter(ConfirmRequest::is_within_limits);
+            let Some(request) = request else { return Ok(None) };
+            let confirmed = self.queue.block(|it| replicas::wait_for_any(it, request))?;
+            return Ok(Some(Fields::of(&confirmed)));
         }
         // This request waits for a change, which must not block the loop.
         if name == MEMBER_CHANGES {

@@ -1,79 +1,96 @@
-//! Waits until enough other nodes hold a message.
+//! Waits until enough other nodes hold messages.
 //!
-//! A *replica* is another node that holds the message. The node first counts *receipts*, with which
-//! its neighbours confirm a message within one round trip. If they are too few, a survey asks the
-//! whole cluster. The two alternate, with exponential backoff, until there are enough replicas or
-//! the time is up.
+//! A *replica* is another node that holds a message. The protocol finds them: it probes the
+//! neighbours, and surveys the cluster if those are not enough. That work outlasts a caller's
+//! request, so a stream can ask briefly, send more, and ask again.
 
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::{MessageId, Monotonic, Node, Now, Query, QueryResult, Survey};
+use gossip_protocol::{Confirmed, MessageId, Monotonic, Node, Now};
 
 use super::caller::Caller;
 use super::clock;
 use super::command_queue::ANSWER_TIMEOUT;
+use crate::confirm_request::ConfirmRequest;
 use crate::control::Unanswered;
 
-/// A *step* is the wait for receipts before each survey. It doubles from the minimum to the
-/// maximum.
-const STEP_MIN: Duration = Duration::from_millis(25);
-const STEP_MAX: Duration = Duration::from_secs(2);
-/// A survey waits this many steps for a member.
-const SURVEY_STEPS: u32 = 4;
+/// The longest wait of one request. The protocol must be asked again within two seconds.
+const STEP: Duration = Duration::from_secs(1);
 
-/// Waits until `wanted` other nodes hold the message, or for `timeout`. Raises `count` to the
-/// number that hold it, so that it is known even if the node stops meanwhile.
+/// How far a wait has got, which is known even if the node stops meanwhile.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    pub(crate) confirmed: Confirmed,
+    /// The known replicas of the first message that is not confirmed.
+    pub(crate) next_replicas: usize,
+}
+
+/// Waits until `wanted` other nodes hold each of the messages, or for `timeout`.
 pub(crate) async fn wait(
     caller: Caller<'_>,
-    id: MessageId,
+    mut ids: &[MessageId],
     wanted: usize,
     timeout: Duration,
-    count: &mut usize,
+    progress: &mut Progress,
 ) -> Result<(), Unanswered> {
-    let (end, mut step) = (clock::monotonic() + timeout, STEP_MIN);
-    let left = || end.since(clock::monotonic());
-    loop {
-        let until = clock::monotonic() + step.min(left());
-        let answer = caller.ask(ANSWER_TIMEOUT, move |runtime, reply| {
-            runtime.replica_waits.0.push(Wait { id, wanted, until, reply });
-        });
-        *count = answer.await?.max(*count);
-        if *count < wanted && !left().is_zero() {
-            // Leave time for the survey to end even if a member is dead.
-            let timeout = (step * SURVEY_STEPS).min(left() / 2);
-            // Only a member that holds the message can report the length of its payload.
-            let answer = caller.ask(left(), move |runtime, reply| {
-                runtime.on_survey(Query::PayloadBytes(id), timeout, reply)
-            });
-            if let Ok(Some(survey)) = answer.await {
-                *count = holders(&survey, id).max(*count);
+    let end = clock::monotonic() + timeout;
+    while !ids.is_empty() {
+        let left = end.since(clock::monotonic());
+        let next = wait_for_any(caller, ConfirmRequest::new(ids, wanted, left)).await?;
+
+        ids = &ids[next.messages as usize..];
+        progress.confirmed.append(next);
+        progress.next_replicas = if next.messages == 0 { next.replicas } else { 0 };
+        if next.messages == 0 && end <= clock::monotonic() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until at least the first message is confirmed, for the request's timeout or [`STEP`].
+pub(crate) async fn wait_for_any(
+    caller: Caller<'_>,
+    request: ConfirmRequest,
+) -> Result<Confirmed, Unanswered> {
+    let until = clock::monotonic() + request.timeout.min(STEP);
+    let answer = caller.ask(ANSWER_TIMEOUT, move |runtime, reply| {
+        let now = runtime.clock.now();
+        for &(first, count) in &request.ranges {
+            runtime.node.watch_replicas(now, first, count, request.wanted);
+        }
+        runtime.replica_waits.0.push(Wait { request, until, reply });
+    });
+    answer.await
+}
+
+#[derive(Debug)]
+struct Wait {
+    request: ConfirmRequest,
+    until: Monotonic,
+    reply: Sender<Confirmed>,
+}
+
+impl Wait {
+    fn begins_with(&self, id: MessageId) -> bool {
+        self.request.ranges.first().is_some_and(|(first, _)| *first == id)
+    }
+
+    fn confirmed(&self, now: Now, node: &mut Node) -> Confirmed {
+        let mut total = Confirmed::default();
+        for &(first, count) in &self.request.ranges {
+            let next = node.confirmed(now, first, count, self.request.wanted);
+            total.append(next);
+            if next.messages < count.into() {
+                break;
             }
         }
-        if *count >= wanted || left().is_zero() {
-            return Ok(());
-        }
-        step = (step * 2).min(STEP_MAX);
+        total
     }
 }
 
-/// Counts the members that hold the message, apart from the one that sent it.
-fn holders(survey: &Survey, id: MessageId) -> usize {
-    let others = survey.members.iter().filter(|member| member.node != id.origin.node);
-    let answers = others.filter_map(|member| member.answer.as_ref());
-    answers.filter(|answer| matches!(answer.result, QueryResult::PayloadBytes(Some(_)))).count()
-}
-
-/// A caller that waits until the node knows of `wanted` replicas of message `id`, or until `until`.
-#[derive(Debug)]
-struct Wait {
-    id: MessageId,
-    wanted: usize,
-    until: Monotonic,
-    reply: Sender<usize>,
-}
-
-/// The callers that wait for receipts.
+/// The callers that wait for replicas.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaWaits(Vec<Wait>);
 
@@ -82,14 +99,16 @@ impl ReplicaWaits {
         self.0.iter().map(|wait| wait.until).min()
     }
 
-    /// Answers and removes the callers that have enough replicas or have timed out.
+    /// Answers and removes the callers that have a confirmation or have timed out.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
+        node.survey_replicas(now, &|id| self.0.iter().any(|wait| wait.begins_with(id)));
+
         self.0.retain(|wait| {
-            let count = node.replicas(now, wait.id, wait.wanted);
-            let is_done = count >= wait.wanted || wait.until <= now.monotonic;
+            let confirmed = wait.confirmed(now, node);
+            let is_done = confirmed.messages > 0 || wait.until <= now.monotonic;
             if is_done {
                 // The caller may have given up.
-                let _ = wait.reply.try_send(count);
+                let _ = wait.reply.try_send(confirmed);
             }
             !is_done
         });

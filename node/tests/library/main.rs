@@ -4,6 +4,7 @@
 
 mod asynchronous;
 mod config_map;
+mod confirming;
 mod harness;
 mod key_file;
 mod members;

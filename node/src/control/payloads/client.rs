@@ -18,18 +18,20 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_protocol::{
-    Connectivity, DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, Message, MessageId,
-    NodeOptions, Position, Query, Refused, Reports, RetainError, SecurityStatus, Stamp, StartAt,
-    Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus, UnknownValues,
+    Confirmed, Connectivity, DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, Message,
+    MessageId, NodeOptions, Position, Query, Refused, Reports, RetainError, SecurityStatus, Stamp,
+    StartAt, Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus,
+    UnknownValues,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
-    CATCH_UP_WAIT, CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS, FollowOptions,
-    Follower, KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX, RETAIN, RETAINED,
-    StampWait, UNKNOWN_RETAINED, UNKNOWN_VALUES, UNSAVED, VERSION, WAS_UNORDERED,
+    CATCH_UP_WAIT, CONFIRM, CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS,
+    FollowOptions, Follower, KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX,
+    RETAIN, RETAINED, StampWait, UNKNOWN_RETAINED, UNKNOWN_VALUES, UNSAVED, VERSION, WAS_UNORDERED,
 };
+use crate::confirm_request::ConfirmRequest;
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
 use crate::control::client::{Client, Error, Subscription, classify};
 use crate::control::fields::Fields;
@@ -323,6 +325,40 @@ impl PayloadClient {
                 PayloadResponse::Replicas(count) => return Ok(Some(count)),
                 _ => return Err(self.unexpected_response()),
             }
+        }
+    }
+
+    /// Returns whether the node's release has [`PayloadClient::confirmed`]. Not a stable API.
+    #[doc(hidden)]
+    pub fn confirms_ranges(&mut self) -> Result<bool, Error> {
+        Ok(self.ask_named::<Confirmed>(CONFIRM, &ConfirmRequest::default())?.is_some())
+    }
+
+    /// Returns how many of `ids`, from the first on, `wanted` other nodes hold. It waits for the first
+    /// for `timeout`, but at most a second. Not a stable API.
+    #[doc(hidden)]
+    pub fn confirmed(
+        &mut self,
+        ids: &[MessageId],
+        wanted: u64,
+        timeout: Duration,
+    ) -> Result<Confirmed, Error> {
+        self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
+        let request = ConfirmRequest::new(ids, wanted.try_into().unwrap_or(usize::MAX), timeout);
+
+        let mut answer: Option<Confirmed> = self.ask_named(CONFIRM, &request)?;
+        // `ask_named` has reconnected. The node may only have closed an idle connection.
+        if answer.is_none()
+            && let Some(node) = self.member()?
+            && ids.last().is_some_and(|id| id.origin.incarnation == node.incarnation)
+        {
+            answer = self.ask_named(CONFIRM, &request)?;
+        }
+
+        match answer {
+            Some(confirmed) if confirmed.messages <= ids.len() as u64 => Ok(confirmed),
+            Some(_) => Err(self.unexpected_response()),
+            None => Err(Error::Closed(self.client.addr)),
         }
     }
 
