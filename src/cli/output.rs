@@ -65,15 +65,20 @@ pub(crate) fn result_until(text: &str, interrupt: &Interrupt) -> Result<(), Erro
 
 /// Like [`result_until`], with any reason to stop. Returns whether all of `text` was written.
 pub(crate) fn result_unless(text: &[u8], gives_up: &dyn Fn() -> bool) -> Result<bool, Error> {
-    for chunk in text.chunks(stopping::stdout_chunk_bytes()) {
-        while !stopping::poll_room(&io::stdout()) {
-            if gives_up() {
-                return Ok(false);
-            }
+    let mut rest = text;
+    while !rest.is_empty() {
+        let written = result_in_part(rest)?;
+        if written == 0 && gives_up() {
+            return Ok(false);
         }
-        stopping::write_chunk(&mut io::stdout().lock(), chunk).map_err(|it| Error::output(&it))?;
+        rest = &rest[written..];
     }
     Ok(true)
+}
+
+/// Writes as much of `text` as stdout takes after a brief wait, and returns the number of bytes.
+pub(crate) fn result_in_part(text: &[u8]) -> Result<usize, Error> {
+    stopping::write_some_stdout(text).map_err(|error| Error::output(&error))
 }
 
 /// Output that survives write errors, such as a full disk or a closed pipe. Lines that cannot be

@@ -60,7 +60,7 @@ pub(super) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
 
 /// Like [`write_stdout`]. It bypasses std's lock, which a blocked log thread may hold.
 pub(super) fn write_stderr(bytes: &[u8]) -> io::Result<()> {
-    write(&mut Unlocked(io::stderr()), bytes)
+    write(&mut Unbuffered(io::stderr()), bytes)
 }
 
 fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
@@ -87,7 +87,7 @@ fn is_file(stream: &impl AsFd) -> bool {
 }
 
 /// Writes and flushes bytes for which `stream` is known to have room.
-pub(super) fn write_chunk(stream: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+fn write_chunk(stream: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     stream.write_all(bytes).and_then(|()| stream.flush())
 }
 
@@ -107,8 +107,30 @@ fn await_room(stream: &impl AsFd) -> io::Result<()> {
     Ok(())
 }
 
+/// Waits briefly, and writes as much of `bytes` to stdout as it takes without blocking. Returns how
+/// many that are. Up to [`CHUNK_BYTES`] go in one piece.
+pub(super) fn write_some_stdout(bytes: &[u8]) -> io::Result<usize> {
+    let stdout = io::stdout();
+    let room = match platform::pipe(stdout.as_fd()).map(certain_room) {
+        Some(room @ CHUNK_BYTES..) => room,
+        _ if poll_room(&stdout) => stdout_chunk_bytes(),
+        _ => return Ok(0),
+    };
+
+    // std's buffer would split the write at its last newline.
+    let chunk = &bytes[..bytes.len().min(room)];
+    Unbuffered(stdout.lock()).write_all(chunk)?;
+    Ok(chunk.len())
+}
+
+/// Linux keeps a pipe's content in pages, of which two in a row may be only half full, and the
+/// first and the last nearly empty.
+fn certain_room(pipe: platform::Pipe) -> usize {
+    (pipe.capacity_bytes / 2).saturating_sub(2 * pipe.unread_bytes)
+}
+
 /// Waits briefly, and returns whether `stream` accepts [`CHUNK_BYTES`] without blocking.
-pub(super) fn poll_room(stream: &impl AsFd) -> bool {
+fn poll_room(stream: &impl AsFd) -> bool {
     has_room(stream, &POLL_INTERVAL)
 }
 
@@ -131,15 +153,15 @@ fn has_room(stream: &impl AsFd, timeout: &Timespec) -> bool {
     true
 }
 
-struct Unlocked(io::Stderr);
+struct Unbuffered<F>(F);
 
-impl AsFd for Unlocked {
+impl<F: AsFd> AsFd for Unbuffered<F> {
     fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
         self.0.as_fd()
     }
 }
 
-impl Write for Unlocked {
+impl<F: AsFd> Write for Unbuffered<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         Ok(rustix::io::write(&self.0, bytes)?)
     }
