@@ -4,11 +4,14 @@
 //! `--replicas N` makes `send-message` wait until N other nodes have confirmed the message.
 
 use std::fs::{self, File};
+use std::io::Write;
+use std::process::Stdio;
+use std::thread;
 
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse, send_numbers};
-use crate::harness::{Lab, finish};
+use crate::harness::{Lab, Lines, finish};
 
 #[test]
 #[ignore = "slow"]
@@ -48,6 +51,55 @@ fn reports_too_few_replicas() {
     let sent = parse(&run.stdout);
     assert!(run.code == Some(1) && sent["last"] == "2.2", "{run:?}");
     assert!(sent["replicas"].as_u64().unwrap() < 2, "{sent}");
+}
+
+#[test]
+fn pipe_confirms_more_lines_than_the_retention_holds() {
+    let lab = Lab::new();
+    lab.start("circular -n 3 --limit messages-max=400");
+    let sent = send_numbers(&lab, "1 --replicas 2 --timeout 60s", 1..=2_000);
+    assert!(sent["count"] == 2_000 && sent["replicas"] == 2, "{sent}");
+}
+
+/// Without confirmations, it sends a quarter of the retention and then reads no more.
+#[test]
+fn endless_pipe_stops_at_its_window() {
+    let lab = Lab::new();
+    lab.start("circular -n 2 --limit messages-max=400");
+    let mut command = lab.command("send-message 1 - --replicas 2 --timeout 1s --json");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let mut stdin = child.stdin.take().unwrap();
+    let feed = move || while stdin.write_all(&b"apple\n".repeat(500)).is_ok() {};
+    let feed = thread::Builder::new().name("feed".into()).spawn(feed).unwrap();
+
+    let run = finish(child);
+    feed.join().unwrap();
+    assert!(run.code == Some(1) && run.stderr.contains("1.1 (line 1)"), "{run:?}");
+    assert!(parse(&run.stdout)["count"].as_u64().unwrap() <= 100, "{run:?}");
+}
+
+#[test]
+fn pipe_sends_ahead_and_names_the_first_line_that_a_restart_leaves_unconfirmed() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    let mut command = lab.command("send-message 1 - --replicas 1 --timeout 60s");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let mut stdin = child.stdin.take().unwrap();
+    let mut ids = Lines::of(child.stdout.take().unwrap());
+    writeln!(stdin, "apple\n").unwrap();
+    assert_eq!(ids.next("the confirmed id"), "1.1");
+
+    lab.ok("partition-network 1 2");
+    for (text, accepted) in [("pear", 2), ("plum", 3)] {
+        writeln!(stdin, "{text}").unwrap();
+        lab.until("show-network", |reply| reply["totals"]["counters"]["accepted"] == accepted);
+    }
+    assert!(ids.so_far().iter().all(|id| id == "1.1"));
+
+    lab.ok("kill-node 1");
+    lab.ok("start-node 1");
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stderr.contains("1.2 (line 3)"), "{run:?}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod options;
 mod replicas;
 mod restart;
 mod stdin_lines;
+mod unconfirmed;
 mod wait_note;
 
 use gossip_node::control::payloads::SendError;

@@ -8,6 +8,8 @@ use std::collections::VecDeque;
 use gossip_node::control::FRAME_BYTES_MAX;
 use gossip_node::control::payloads::EXCERPT_BYTES_MAX;
 
+use super::unconfirmed::Line;
+
 /// The bounds of an offer. The upper ones are the node's limits, less room for the topic.
 const LINES_MIN: usize = 256;
 const LINES_MAX: usize = 16_384;
@@ -52,6 +54,10 @@ impl Backlog {
 
     pub(super) fn first(&self) -> Option<&(u64, String)> {
         self.lines.front()
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = Line> {
+        self.lines.iter().map(|(number, text)| Line { number: *number, bytes: text.len() })
     }
 
     /// The leading short lines that go into one request. Empty if the first line is large.

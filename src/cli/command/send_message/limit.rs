@@ -13,7 +13,7 @@ const RETAINED_PER_BYTE: u64 = 16;
 #[derive(Debug)]
 pub(super) struct Limit {
     node: NodeId,
-    limits: Limits,
+    pub(super) limits: Limits,
     /// Whether its release accepts only short texts.
     is_old: bool,
 }

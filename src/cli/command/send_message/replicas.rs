@@ -1,4 +1,6 @@
 //! `send-message --replicas K`: waits until other nodes hold the accepted messages.
+//!
+//! This asks about one message at a time. A pipe does that only at a node before release 0.1.7.
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use crate::cli::render::{count, time};
 use crate::network::{Client, Record};
 
 /// The time for the confirmation without `--timeout`.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest request, and therefore the longest that a signal goes unnoticed.
 const STEP: Duration = Duration::from_secs(2);
 /// How many messages await their receipts together.
@@ -63,7 +65,7 @@ impl Wait<'_> {
                 let mut replicas = surveyor.map_or(0, |surveyor| holders(surveyor, id));
                 let waited = self.wait(client, id, wanted, deadline, &mut replicas);
                 if replicas < wanted {
-                    let error = self.shortfall(id, replicas, wanted, waited.err());
+                    let error = self.shortfall(id, None, replicas, wanted, waited.err());
                     let result = Err(error.with_message_ids(ids));
                     return Some(Confirmation { replicas, result });
                 }
@@ -103,9 +105,12 @@ impl Wait<'_> {
         }
     }
 
-    fn shortfall(
+    /// The error for a message with too few replicas. In a pipe, `lines` go from that message to
+    /// the last one that was sent.
+    pub(super) fn shortfall(
         &self,
         id: MessageId,
+        lines: Option<[u64; 2]>,
         replicas: u64,
         wanted: u64,
         failure: Option<client::Error>,
@@ -117,12 +122,18 @@ impl Wait<'_> {
                 format!("timed out after {}", time::exact(self.options.timeout.unwrap_or(TIMEOUT)))
             }
         };
+        let line = lines.map(|[first, _]| format!(" (line {first})")).unwrap_or_default();
+        let resume = lines.map(|[_, last]| format!("; the first unsent line is {}", last + 1));
         Error::failed(
-            format!("message {id} is confirmed by {replicas} of {}", count(wanted, "other node")),
+            format!(
+                "message {id}{line} is confirmed by {replicas} of {}",
+                count(wanted, "other node")
+            ),
             why,
             format!(
                 "it was accepted and may still spread, so sending it again makes a duplicate; \
-                 `gossip trace-message {id}` shows which nodes have it"
+                 `gossip trace-message {id}` shows which nodes have it{}",
+                resume.unwrap_or_default()
             ),
         )
     }

@@ -4,7 +4,6 @@
 //! once it has accepted some, which applies backpressure to a fast sender. If the node goes away, the
 //! lines of an unanswered request are *unknown*, and the rest wait for its return.
 
-use std::io::{self, BufRead, BufReader, Read};
 use std::thread;
 use std::time::Duration;
 
@@ -17,11 +16,11 @@ use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 use super::backlog::Backlog;
 use super::limit::Limit;
 use super::restart::{self, Restart};
+use super::unconfirmed::Unconfirmed;
 use super::wait_note::WaitNote;
 use super::{Options, error, replicas};
 use crate::api;
 use crate::cli::args::node_choice::NodeChoice;
-use crate::cli::error::reason;
 use crate::cli::follow::RECONNECT_MIN;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::progress::Progress;
@@ -29,34 +28,15 @@ use crate::cli::render::{self, time};
 use crate::cli::{Error, Global, output};
 use crate::network::{self, Client, Record, StateDir};
 
-/// The maximum number of messages, and the approximate maximum size, of a batch.
-const TEXTS_MAX: usize = 256;
-const BYTES_MAX: usize = 256 << 10;
-/// The batches that are read ahead, and the bytes that each stands for: a full request in all.
-const QUEUED_BATCHES: usize = 64;
-const QUEUED_BATCH_BYTES: usize = 16 << 10;
+mod confirming;
+mod reader;
+
+use reader::{Batch, FIX_AND_RESEND, LineError, read_stdin};
+
 /// The keep-alive interval while stdin is idle. Nodes disconnect clients after ten idle seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
-
-/// Lines that were available together.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Batch {
-    /// Each line with its 1-based number.
-    lines: Vec<(u64, String)>,
-    /// The invalid or unreadable line that ended the batch.
-    bad: Option<(u64, LineError)>,
-}
-
-/// Why a line cannot be sent.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum LineError {
-    #[error("the text is not valid UTF-8")]
-    NotUtf8,
-    #[error("it is longer than the node's limit")]
-    TooLong,
-    #[error("{0}")]
-    Unreadable(String),
-}
+/// For how long printing may delay the next confirmation.
+const PRINT_TIME_MAX: Duration = Duration::from_millis(50);
 
 /// The ids of the lines that were accepted, and why the next was refused, if it was.
 type Accepted = (Vec<MessageId>, Option<Refused>);
@@ -81,6 +61,13 @@ struct Sending<'a> {
     last: Option<MessageId>,
     /// The fewest holders of a message so far, with `--replicas`.
     replicas: Option<u64>,
+    /// Whether lines are confirmed in bulk, while later ones are sent.
+    is_pipelined: bool,
+    unconfirmed: Unconfirmed,
+    /// The ids that stdout has yet to take.
+    unprinted: Vec<u8>,
+    /// After a signal, when to stop waiting for confirmations.
+    stop_at: Option<Monotonic>,
 }
 
 /// Sends all lines, and prints their ids and the rate.
@@ -113,8 +100,22 @@ pub(super) fn run(
         first: None,
         last: None,
         replicas: None,
+        is_pipelined: confirming::is_pipelined(&mut client, options),
+        unconfirmed: Unconfirmed::default(),
+        unprinted: Vec::new(),
+        stop_at: None,
     };
-    let result = sending.send_all(&mut client, &batches);
+
+    let sent = sending.send_all(&mut client, &batches);
+    // An unconfirmed line comes before any line that could not be sent.
+    let result = match (sending.confirm_all(&mut client), sent) {
+        (Err(first), Err(later)) if !later.is_stdout_closed() => {
+            output::warn(&later.on_one_line());
+            Err(first)
+        }
+        (confirmed, sent) => confirmed.and(sent),
+    };
+
     let Sending { node, progress, count, first, last, replicas, unknown_lines, warning, .. } =
         sending;
     let took = progress.time();
@@ -155,6 +156,7 @@ impl Sending<'_> {
     /// Sends batches until stdin ends or a signal arrives.
     fn send_all(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
         loop {
+            self.confirm_while_idle(client, batches)?;
             channel::select! {
                 recv(batches) -> batch => match batch {
                     Ok(batch) => self.send(client, batch, batches)?,
@@ -201,12 +203,23 @@ impl Sending<'_> {
                 bad = batch.bad;
             }
             if backlog.first().is_some() && client.is_closed() {
+                self.confirm_all(client)?;
                 self.reconnect(client)?;
                 began = clock::monotonic();
                 continue;
             }
+            if backlog.first().is_some() && self.room(&backlog, 1) == 0 {
+                self.confirm_some(client, Duration::MAX)?;
+                began = clock::monotonic();
+                continue;
+            }
+
             let Some((ids, refused)) = self.send_some(client, &mut backlog, began)? else { break };
             self.on_accepted(client, &ids, began)?;
+            if refused.is_some() && !self.unconfirmed.ids().is_empty() {
+                self.confirm_all(client)?;
+                began = clock::monotonic();
+            }
             if !ids.is_empty() {
                 began = clock::monotonic();
             }
@@ -255,10 +268,7 @@ impl Sending<'_> {
     ) -> Result<Option<Accepted>, Error> {
         let Some((number, first)) = backlog.first() else { return Ok(None) };
         let mut texts = backlog.offer();
-        // Confirming is slow, and other traffic must not evict messages that wait for their turn.
-        if self.options.replicas.is_some() {
-            texts.truncate(replicas::PIPELINE_IDS);
-        }
+        texts.truncate(self.room(backlog, texts.len()));
         let offered = texts.len().max(1);
         let sent = if texts.is_empty() {
             let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
@@ -273,7 +283,7 @@ impl Sending<'_> {
             Ok(accepted) => accepted,
             Err(SendError::Refused(refused)) => (Vec::new(), Some(refused)),
             Err(SendError::Control(_)) if client.is_closed() => {
-                self.on_unknown(backlog, offered)?;
+                self.on_unknown(client, backlog, offered)?;
                 return Ok(Some((Vec::new(), None)));
             }
             Err(SendError::Control(error)) => {
@@ -292,19 +302,30 @@ impl Sending<'_> {
             }
             Err(_) => return Err(Error::unexpected_response(self.node)),
         };
+
+        if self.is_pipelined {
+            self.unconfirmed.extend(&ids, backlog.lines());
+        }
         self.last_line = backlog.on_accepted(ids.len(), offered).unwrap_or(self.last_line);
         Ok(Some((ids, refused)))
     }
 
     /// Skips the first `count` lines, and prints an empty line for each, to keep later ids in place.
-    fn on_unknown(&mut self, backlog: &mut Backlog, count: usize) -> Result<(), Error> {
+    fn on_unknown(
+        &mut self,
+        client: &mut Client,
+        backlog: &mut Backlog,
+        count: usize,
+    ) -> Result<(), Error> {
         let first = backlog.first().map_or(0, |(number, _)| *number);
         self.last_line = backlog.on_accepted(count, count).unwrap_or(first);
         let lines = [first, self.last_line];
         self.unknown_lines.push(lines);
         output::warn(&format!("{} may or may not have been sent", range_text(lines)));
-        let blanks = vec![b'\n'; if self.global.json { 0 } else { count }];
-        output::result_unless(&blanks, &|| self.interrupt.seen()).map(drop)
+
+        self.confirm_all(client)?;
+        self.unprinted.extend(vec![b'\n'; if self.global.json { 0 } else { count }]);
+        self.print()
     }
 
     /// Waits for a leaving node that has refused line `number`, unless a signal comes first.
@@ -331,12 +352,13 @@ impl Sending<'_> {
         let restart = Restart { global, choice, options, interrupt, next_line: self.last_line + 1 };
         if let Some(found) = restart.wait(&self.record, node)? {
             (self.record, self.node, *client, self.limit) = found;
+            self.is_pipelined = confirming::is_pipelined(client, options);
             output::note(&format!("sending through node {} again", self.node));
         }
         Ok(())
     }
 
-    /// Waits for any replicas, and prints the ids whether or not there are enough.
+    /// Prints the ids that need no more waiting. At an older node, it waits for their replicas first.
     fn on_accepted(
         &mut self,
         client: &mut Client,
@@ -347,13 +369,17 @@ impl Sending<'_> {
         if !ids.is_empty() {
             self.warning = self.warning.or_else(|| options.warn_if_unordered(client));
         }
+        if self.is_pipelined {
+            return self.confirm_some(client, Duration::ZERO);
+        }
+
         let wait = replicas::Wait { record, node, options, interrupt };
         let confirmation = wait.confirm(client, ids, began);
         let printed = self.note(ids);
         let Some(replicas::Confirmation { replicas, result }) = confirmation else {
             return printed;
         };
-        self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
+        self.note_replicas(replicas);
         result.and(printed)
     }
 
@@ -366,13 +392,36 @@ impl Sending<'_> {
         if self.global.json {
             return Ok(());
         }
-        let mut text = Vec::new();
+
         for id in ids {
-            render::item::push_id(&mut text, id);
-            text.push(b'\n');
+            render::item::push_id(&mut self.unprinted, id);
+            self.unprinted.push(b'\n');
         }
-        let printed = output::result_unless(&text, &|| self.interrupt.seen());
-        printed.map(drop).map_err(|error| error.after_sending(ids))
+        self.print().map_err(|error| {
+            let later = self.unconfirmed.take(self.unconfirmed.ids().len());
+            self.count += later.len() as u64;
+            error.after_sending(&[ids, &later].concat())
+        })
+    }
+
+    /// Writes the ids to stdout. It waits for a slow reader only once all lines are confirmed, because
+    /// other traffic could evict them meanwhile.
+    fn print(&mut self) -> Result<(), Error> {
+        let began = clock::monotonic();
+        let mut printed = 0;
+        while printed < self.unprinted.len() {
+            let written = output::result_in_part(&self.unprinted[printed..])?;
+            printed += written;
+
+            let is_slow = clock::monotonic().since(began) >= PRINT_TIME_MAX;
+            if (is_slow && !self.unconfirmed.ids().is_empty())
+                || (written == 0 && self.interrupt.seen())
+            {
+                break;
+            }
+        }
+        self.unprinted.drain(..printed);
+        Ok(())
     }
 
     /// Explains a lost connection by the state of the node's process, if possible.
@@ -400,106 +449,6 @@ fn lines_text(number: u64, offered: usize) -> String {
     }
 }
 
-/// Reads stdin on a separate thread, so that signals are handled while it blocks.
-fn read_stdin(line_bytes_max: usize) -> Result<Receiver<Batch>, Error> {
-    let (put, batches) = channel::bounded(QUEUED_BATCHES);
-    let read = move || {
-        let mut stdin = BufReader::with_capacity(BYTES_MAX / 2, io::stdin().lock());
-        let mut number = 0;
-        while let Some(batch) = next_batch(&mut stdin, &mut number, line_bytes_max) {
-            let is_last = batch.bad.is_some();
-            let bytes: usize = batch.lines.iter().map(|(_, text)| text.len()).sum();
-            // Pad the queue with empty batches in proportion to this one's size, so that the
-            // channel's capacity bounds bytes.
-            let padding = (0..bytes / QUEUED_BATCH_BYTES).map(|_| Batch::default());
-            if [batch].into_iter().chain(padding).any(|it| put.send(it).is_err()) || is_last {
-                return;
-            }
-        }
-    };
-    let thread = thread::Builder::new().name("stdin".into()).spawn(read);
-    thread.map_err(|error| Error::no_thread("cannot read stdin", &error))?;
-    Ok(batches)
-}
-
-/// Blocks for one line and adds any that are already buffered; `None` at end of input. `number` is
-/// the number of the last line read.
-fn next_batch(
-    input: &mut BufReader<impl Read>,
-    number: &mut u64,
-    line_bytes_max: usize,
-) -> Option<Batch> {
-    let mut batch = Batch::default();
-    let mut bytes = 0;
-    loop {
-        match next_line(input, number, line_bytes_max) {
-            Ok(Some(text)) => {
-                bytes += text.len();
-                batch.lines.push((*number, text));
-            }
-            Ok(None) => return (!batch.lines.is_empty()).then_some(batch),
-            Err(bad) => {
-                batch.bad = Some((*number, bad));
-                return Some(batch);
-            }
-        }
-        // Empty lines do not count: `next_line` would skip them, and block.
-        let buffered = input.buffer();
-        let text_start = buffered.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
-        let has_buffered_line = text_start.is_some_and(|start| buffered[start..].contains(&b'\n'));
-        if !has_buffered_line || batch.lines.len() >= TEXTS_MAX || bytes >= BYTES_MAX {
-            return Some(batch);
-        }
-    }
-}
-
-/// The next non-empty line without its terminator; `None` at end of input.
-fn next_line(
-    input: &mut impl BufRead,
-    number: &mut u64,
-    bytes_max: usize,
-) -> Result<Option<String>, LineError> {
-    let mut line = Vec::new();
-    loop {
-        line.clear();
-        *number += 1;
-        // Allow five more bytes for a byte order mark and CRLF.
-        let mut bounded = input.take(bytes_max as u64 + 5);
-        let read = bounded.read_until(b'\n', &mut line);
-        if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
-            return Ok(None);
-        }
-        // Some editors begin a file with a byte order mark, which is not part of the text.
-        let mark = if *number == 1 { "\u{feff}" } else { "" };
-        let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
-        let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
-        let bytes = text.strip_suffix(b"\r").unwrap_or(text).len();
-        if bytes > bytes_max {
-            return Err(LineError::TooLong);
-        }
-        if bytes > 0 {
-            line.copy_within(start..start + bytes, 0);
-            line.truncate(bytes);
-            return String::from_utf8(line).map(Some).map_err(|_| LineError::NotUtf8);
-        }
-    }
-}
-
-const FIX_AND_RESEND: &str = "fix the line and resend from there; the earlier lines were accepted";
-
-impl LineError {
-    fn at_line(&self, number: u64) -> Error {
-        let (what, next) = match self {
-            Self::Unreadable(_) => (
-                format!("cannot read line {number} of stdin"),
-                "check the source of stdin; the earlier lines were accepted",
-            ),
-            _ => (format!("cannot send line {number}"), FIX_AND_RESEND),
-        };
-        Error::failed(what, self.to_string(), next)
-    }
-}
-
 /// The error for a line that the node rejected.
 fn refused_line(node: NodeId, number: u64, refused: &Refused) -> Error {
     Error::failed(
@@ -507,96 +456,4 @@ fn refused_line(node: NodeId, number: u64, refused: &Refused) -> Error {
         refused.to_string(),
         FIX_AND_RESEND,
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LINE_BYTES_MAX: usize = 5_000;
-
-    fn batches(input: impl Read) -> Vec<Batch> {
-        let mut input = BufReader::with_capacity(1 << 10, input);
-        let mut number = 0;
-        let mut all = Vec::new();
-        while let Some(batch) = next_batch(&mut input, &mut number, LINE_BYTES_MAX) {
-            let is_last = batch.bad.is_some();
-            all.push(batch);
-            if is_last {
-                break;
-            }
-        }
-        all
-    }
-
-    fn batch(texts: &[&str], numbers: &[u64], bad: Option<(u64, LineError)>) -> Batch {
-        let lines = numbers.iter().copied().zip(texts.iter().map(ToString::to_string)).collect();
-        Batch { lines, bad }
-    }
-
-    /// A reader that returns one chunk per call, as a pipe does.
-    struct ChunkedReader(Vec<&'static [u8]>);
-
-    impl Read for ChunkedReader {
-        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            if self.0.is_empty() {
-                return Ok(0);
-            }
-            let piece = self.0.remove(0);
-            buffer[..piece.len()].copy_from_slice(piece);
-            Ok(piece.len())
-        }
-    }
-
-    #[test]
-    fn batches_available_lines_without_waiting() {
-        let pieces = ChunkedReader(vec![b"apple\npear\nplu", b"m\r\n", b"\n\nfig"]);
-        let expected = [
-            batch(&["apple", "pear"], &[1, 2], None),
-            batch(&["plum"], &[3], None),
-            batch(&["fig"], &[6], None),
-        ];
-        assert_eq!(batches(pieces), expected);
-        assert_eq!(batches(&b""[..]), []);
-        assert_eq!(batches(&b"\n\r\n"[..]), []);
-    }
-
-    #[test]
-    fn empty_line_does_not_delay_the_one_before() {
-        let pieces = ChunkedReader(vec![b"apple\n\n", b"pear\r\n\r\nplu", b"m\n\nfig\n"]);
-        let expected = [
-            batch(&["apple"], &[1], None),
-            batch(&["pear"], &[3], None),
-            batch(&["plum", "fig"], &[5, 7], None),
-        ];
-        assert_eq!(batches(pieces), expected);
-    }
-
-    #[test]
-    fn strips_a_leading_byte_order_mark() {
-        let marked = "\u{feff}apple\n\u{feff}pear\n".as_bytes();
-        assert_eq!(batches(marked), [batch(&["apple", "\u{feff}pear"], &[1, 2], None)]);
-        assert_eq!(batches("\u{feff}\n".as_bytes()), []);
-    }
-
-    #[test]
-    fn a_batch_is_bounded() {
-        let many = "x\n".repeat(1_000);
-        let sizes: Vec<usize> =
-            batches(many.as_bytes()).iter().map(|batch| batch.lines.len()).collect();
-        assert_eq!(sizes.iter().sum::<usize>(), 1_000);
-        assert!(sizes.iter().all(|size| *size <= TEXTS_MAX), "{sizes:?}");
-    }
-
-    #[test]
-    fn stops_at_an_invalid_line() {
-        let bad = batch(&["apple"], &[1], Some((3, LineError::NotUtf8)));
-        assert_eq!(batches(&b"apple\n\n\xff\nplum\n"[..]), [bad]);
-        let long = format!("{}\n", "x".repeat(LINE_BYTES_MAX + 1));
-        assert_eq!(batches(long.as_bytes()), [batch(&[], &[], Some((1, LineError::TooLong)))]);
-        let longest = format!("{}\r\n", "x".repeat(LINE_BYTES_MAX));
-        assert_eq!(batches(longest.as_bytes()).len(), 1);
-        let error = LineError::NotUtf8.at_line(3).to_string();
-        assert!(error.starts_with("error: cannot send line 3\n") && error.lines().count() == 3);
-    }
 }

@@ -1,0 +1,118 @@
+//! `send-message N - --replicas K`: confirms lines in bulk, while later ones are being sent.
+//!
+//! Sends and confirmations share one connection. After each send, the command collects what is
+//! confirmed already, and it waits only while it has nothing to send. A line's id is printed once
+//! it and all earlier lines are confirmed.
+
+use std::time::Duration;
+
+use crossbeam_channel::Receiver;
+use gossip_node::control::client;
+use gossip_node::runtime::clock;
+
+use super::Sending;
+use super::reader::Batch;
+use crate::cli::Error;
+use crate::cli::command::send_message::backlog::Backlog;
+use crate::cli::command::send_message::{Options, replicas};
+use crate::network::Client;
+
+/// How long a new line may wait while the connection is busy with a confirmation.
+const IDLE_STEP: Duration = Duration::from_millis(4);
+/// How long the accepted lines may still take after a signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns whether replicas are wanted, and the node's release confirms ranges.
+pub(super) fn is_pipelined(client: &mut Client, options: &Options) -> bool {
+    // A broken connection shows again at the first send.
+    options.replicas.is_some() && client.confirms_ranges().unwrap_or(false)
+}
+
+impl Sending<'_> {
+    /// Returns how many of the next `count` lines may be sent before more are confirmed.
+    pub(super) fn room(&self, backlog: &Backlog, count: usize) -> usize {
+        if self.is_pipelined && !self.unprinted.is_empty() {
+            0
+        } else if self.is_pipelined {
+            self.unconfirmed.room(&self.limit.limits, backlog.lines().take(count))
+        } else if self.options.replicas.is_some() {
+            // Confirming is slow, and other traffic must not evict messages that wait for their turn.
+            count.min(replicas::PIPELINE_IDS)
+        } else {
+            count
+        }
+    }
+
+    /// Waits until all accepted lines are confirmed, or stdin has more.
+    pub(super) fn confirm_while_idle(
+        &mut self,
+        client: &mut Client,
+        batches: &Receiver<Batch>,
+    ) -> Result<(), Error> {
+        while !self.unconfirmed.ids().is_empty() && batches.is_empty() {
+            self.confirm_some(client, IDLE_STEP)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all accepted lines are confirmed.
+    pub(super) fn confirm_all(&mut self, client: &mut Client) -> Result<(), Error> {
+        while !self.unconfirmed.ids().is_empty() {
+            self.confirm_some(client, Duration::MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Prints the ids of the confirmed lines, and waits for the first for up to `step`.
+    pub(super) fn confirm_some(
+        &mut self,
+        client: &mut Client,
+        step: Duration,
+    ) -> Result<(), Error> {
+        if self.unconfirmed.ids().is_empty() {
+            return Ok(());
+        }
+        let wanted = self.options.replicas.unwrap_or(0);
+        let began = clock::monotonic();
+        if self.interrupt.seen() && began >= *self.stop_at.get_or_insert(began + STOP_TIMEOUT) {
+            return Err(self.give_up(wanted, None));
+        }
+
+        let timeout = self.options.timeout.unwrap_or(replicas::TIMEOUT);
+        let step = step.min(timeout.saturating_sub(self.unconfirmed.waited));
+        let confirmed = match client.confirmed(self.unconfirmed.ids(), wanted, step) {
+            Ok(confirmed) => confirmed,
+            Err(error) => return Err(self.give_up(wanted, Some(error))),
+        };
+        if confirmed.messages > 0 {
+            self.note_replicas(confirmed.replicas as u64);
+            let ids = self.unconfirmed.take(confirmed.messages as usize);
+            return self.note(&ids);
+        }
+
+        self.unconfirmed.on_shortfall(began, clock::monotonic(), confirmed.replicas as u64);
+        if self.unconfirmed.waited >= timeout {
+            return Err(self.give_up(wanted, None));
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_replicas(&mut self, replicas: u64) {
+        self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
+    }
+
+    /// Prints the ids of all unconfirmed lines, and returns the error that names the first.
+    fn give_up(&mut self, wanted: u64, failure: Option<client::Error>) -> Error {
+        let lines = self.unconfirmed.first_line().map(|first| [first, self.last_line]);
+        let replicas = self.unconfirmed.replicas;
+        let ids = self.unconfirmed.take(self.unconfirmed.ids().len());
+
+        self.note_replicas(replicas);
+        // If stdout fails, the error still has the ids.
+        let _ = self.note(&ids);
+
+        let Self { ref record, node, options, interrupt, .. } = *self;
+        let wait = replicas::Wait { record, node, options, interrupt };
+        wait.shortfall(ids[0], lines, replicas, wanted, failure).with_message_ids(&ids)
+    }
+}
