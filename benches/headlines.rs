@@ -33,6 +33,18 @@ const TABLES: &[Table] = &[
         ("hosts/sizes/5/1/2000/flood", "2 kB on 5 hosts"),
         ("hosts/sizes/5/1/16000/flood", "16 kB on 5 hosts"),
     ] },
+    Table { title: "Confirmed by 2 of 3 hosts", reference: "JetStream", rows: &[
+        ("confirmed/100", "A stream of 100 B messages"),
+        ("confirmed/1000", "1 kB"),
+        ("confirmed/16000", "16 kB"),
+        ("confirmed/one-at-a-time", "100 B, one at a time"),
+        ("confirmed/crash", "Longest pause when our seed or its leader dies"),
+    ] },
+    Table { title: "The same streams", reference: "Without `--replicas`", rows: &[
+        ("confirmed/100/plain", "100 B"),
+        ("confirmed/1000/plain", "1 kB"),
+        ("confirmed/16000/plain", "16 kB"),
+    ] },
     Table { title: "Large messages", reference: "TCP", rows: &[
         ("hosts/large/default", "25 messages of 4 MiB from one host to another"),
     ] },

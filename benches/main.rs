@@ -9,16 +9,19 @@
 //! `paths` and `hosts` run `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
 //! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
 //! `serf_cluster`, and `stream` with a `nats_cluster`. `sites` does so across a `wan`. `page` drives
-//! a `browser`. `headlines` selects and formats the results for the manual.
+//! a `browser`. `confirmed` compares with a `jetstream_cluster`, through a `counting_client`.
+//! `headlines` selects and formats the results for the manual.
 
 mod browser;
 mod compare;
+mod counting_client;
 mod embedded;
 mod firewall;
 mod gossip_cluster;
 mod gossip_hosts;
 mod gossip_network;
 mod headlines;
+mod jetstream_cluster;
 mod load;
 mod namespace;
 mod nats_cluster;
@@ -32,6 +35,7 @@ mod wan;
 mod parts {
     pub(super) mod api;
     pub(super) mod cluster;
+    pub(super) mod confirmed;
     pub(super) mod costs;
     pub(super) mod datagrams;
     pub(super) mod durable;
@@ -61,8 +65,8 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    api, cluster, costs, datagrams, durable, encryption, hosts, import, latency, libraries, lossy,
-    members, page, paths, retention, serf, simulator, sites, stream, throughput,
+    api, cluster, confirmed, costs, datagrams, durable, encryption, hosts, import, latency,
+    libraries, lossy, members, page, paths, retention, serf, simulator, sites, stream, throughput,
 };
 use report::{Outcome, Report};
 
@@ -91,6 +95,7 @@ fn run(mut options: Options) -> Outcome<()> {
     if let Some(part) = &site.options.inside {
         let measure = match part.as_str() {
             "api" => api::measure,
+            "confirmed" => confirmed::measure,
             "hosts" => hosts::measure,
             "libraries" => libraries::measure,
             "loss" => lossy::measure,
@@ -124,6 +129,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     latency::measure(site, report)?;
     throughput::measure(site, report)?;
     hosts::measure(site, report)?;
+    confirmed::measure(site, report)?;
     sites::measure(site, report)?;
     libraries::measure(site, report)?;
     api::measure(site, report)?;

@@ -14,7 +14,7 @@ use crate::report::Outcome;
 use crate::system::Children;
 use crate::testbed::{Testbed, address};
 
-const PROGRAM: &str = "nats-server";
+pub(crate) const PROGRAM: &str = "nats-server";
 /// Server N has its clients on the site's port `CLIENT_PORTS + N`, and routes on `ROUTE_PORTS + N`.
 const CLIENT_PORTS: u32 = 1_000;
 const ROUTE_PORTS: u32 = 1_500;
@@ -147,7 +147,7 @@ fn addr(site: &Site, offset: u32) -> Outcome<SocketAddr> {
 }
 
 /// Sends `request` and waits until the server has handled it. Returns whether a message arrived.
-fn exchange(stream: &mut TcpStream, request: &str) -> Outcome<bool> {
+pub(crate) fn exchange(stream: &mut TcpStream, request: &str) -> Outcome<bool> {
     stream.write_all(format!("{request}PING\r\n").as_bytes())?;
     let mut has_message = false;
     // Without a buffer, so that nothing after the answer is consumed.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 22] = [
+const PARTS: [&str; 23] = [
     "latency",
     "throughput",
     "stream",
@@ -25,6 +25,7 @@ const PARTS: [&str; 22] = [
     "members",
     "paths",
     "hosts",
+    "confirmed",
     "api",
     "sites",
     "libraries",
@@ -46,7 +47,7 @@ pub(crate) struct Options {
     /// Use fewer sizes and rounds (about three minutes)
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Measure the results in the manual, and print them as Markdown (about 30 minutes)
+    /// Measure the results in the manual, and print them as Markdown (about 35 minutes)
     #[arg(long)]
     pub(crate) headlines: bool,
     /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000

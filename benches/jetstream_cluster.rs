@@ -1,0 +1,135 @@
+//! A JetStream cluster with one stream in memory, of which each host has a replica.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::process::Stdio;
+use std::time::Duration;
+
+use gossip_protocol::Limits;
+use serde_json::{Value, json};
+
+use crate::counting_client::{Client, Protocol};
+use crate::environment::Site;
+use crate::nats_cluster::{PROGRAM, exchange};
+use crate::report::Outcome;
+use crate::system::Children;
+use crate::testbed::{Testbed, address};
+
+const CLIENT_ADDR: &str = "127.0.0.1:4222";
+/// A cluster without a leader does not answer, so requests are repeated.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+const ATTEMPTS_MAX: u32 = 100;
+
+pub(crate) struct JetStream<'a> {
+    site: &'a Site,
+    testbed: &'a Testbed,
+    pub(crate) servers: Children,
+    connections: u32,
+}
+
+impl<'a> JetStream<'a> {
+    /// The stream retains as much as a node does by default.
+    pub(crate) fn form(site: &'a Site, testbed: &'a Testbed) -> Outcome<Self> {
+        let directory = site.state_home.join("jetstream");
+        if directory.exists() {
+            std::fs::remove_dir_all(&directory)?;
+        }
+
+        let hosts = 1..=testbed.host_count();
+        let route = |host| format!("nats://{}:6222", address(host));
+        let routes = Vec::from_iter(hosts.clone().map(route)).join(",");
+        let mut cluster = Self { site, testbed, servers: Children::default(), connections: 0 };
+        for host in hosts {
+            let name = host.to_string();
+            let mut server = testbed.host(host).command(PROGRAM);
+            server.args(["--addr", "127.0.0.1", "--name", &name, "--cluster_name", "bench"]);
+            server.args(["--cluster", &route(host), "--routes", &routes]);
+            server.args(["--jetstream", "--store_dir"]).arg(directory.join(&name));
+            cluster.servers.0.push(server.stderr(Stdio::null()).spawn()?);
+            site.wait_until("a NATS server answers", || Ok(cluster.connect(host).is_ok()))?;
+        }
+
+        let limits = Limits::default();
+        let stream = json!({
+            "name": "bench",
+            "subjects": ["t"],
+            "storage": "memory",
+            "num_replicas": testbed.host_count(),
+            "max_msgs": limits.messages_max,
+            "max_bytes": limits.retained_bytes_max,
+        });
+        cluster.request("STREAM.CREATE.bench", &stream.to_string())?;
+        Ok(cluster)
+    }
+
+    /// Returns the host of the stream's leader.
+    pub(crate) fn leader(&mut self) -> Outcome<u8> {
+        leader_in(&self.request("STREAM.INFO.bench", "")?)
+    }
+
+    pub(crate) fn publisher(&mut self, host: u8) -> Outcome<Client> {
+        let (socket, inbox) = self.connect(host)?;
+        Client::of_socket(socket, Protocol::Nats { inbox })
+    }
+
+    /// Creates an ordered consumer that reads the host's own replica. The cluster places a consumer
+    /// at random, so this takes several attempts.
+    pub(crate) fn consumer(&mut self, host: u8) -> Outcome<Client> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (socket, inbox) = self.connect(host)?;
+            let consumer = json!({
+                "stream_name": "bench",
+                "config": {
+                    "name": inbox,
+                    "deliver_subject": inbox,
+                    "ack_policy": "none",
+                    "flow_control": true,
+                    "idle_heartbeat": Duration::from_secs(5).as_nanos(),
+                    "mem_storage": true,
+                    "num_replicas": 1,
+                },
+            });
+
+            let created =
+                self.request(&format!("CONSUMER.CREATE.bench.{inbox}"), &consumer.to_string())?;
+            if leader_in(&created)? == host {
+                return Client::of_socket(socket, Protocol::Nats { inbox });
+            }
+            self.request(&format!("CONSUMER.DELETE.bench.{inbox}"), "")?;
+        }
+        Err(format!("JetStream placed no consumer on host {host}").into())
+    }
+
+    /// Returns a connection, and the new subject to which it has subscribed.
+    fn connect(&mut self, host: u8) -> Outcome<(TcpStream, String)> {
+        self.connections += 1;
+        let inbox = format!("in{}", self.connections);
+
+        let mut socket = self.testbed.host(host).enter(|| TcpStream::connect(CLIENT_ADDR))?;
+        socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+        let options = json!({ "verbose": false, "headers": true });
+        exchange(&mut socket, &format!("CONNECT {options}\r\nSUB {inbox} 1\r\n"))?;
+        Ok((socket, inbox))
+    }
+
+    fn request(&mut self, subject: &str, body: &str) -> Outcome<Value> {
+        let mut answer = Value::Null;
+        for _ in 0..ATTEMPTS_MAX {
+            let (mut socket, inbox) = self.connect(1)?;
+            write!(socket, "PUB $JS.API.{subject} {inbox} {}\r\n{body}\r\n", body.len())?;
+
+            let mut lines = BufReader::new(socket).lines().map_while(Result::ok);
+            answer = lines.find_map(|line| serde_json::from_str(&line).ok()).unwrap_or_default();
+            if answer.is_object() && answer["error"].is_null() {
+                return Ok(answer);
+            }
+            self.site.sleep(RETRY_DELAY)?;
+        }
+        Err(format!("JetStream answered {subject} with {answer}").into())
+    }
+}
+
+fn leader_in(info: &Value) -> Outcome<u8> {
+    Ok(info["cluster"]["leader"].as_str().ok_or("JetStream named no leader")?.parse()?)
+}

@@ -1,0 +1,226 @@
+//! Confirmed sends beside JetStream: each of three hosts stores and consumes, and two confirm.
+
+use std::net::TcpStream;
+use std::process::Stdio;
+use std::time::Duration;
+
+use gossip_node::runtime::clock;
+use rand::SeedableRng;
+use rand::distr::{Alphanumeric, SampleString};
+use rand::rngs::Xoshiro256PlusPlus;
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::hosts::Variant;
+use crate::counting_client::{Client, Protocol, exchange};
+use crate::environment::Site;
+use crate::jetstream_cluster::JetStream;
+use crate::load::SEED;
+use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
+use crate::system::Children;
+use crate::testbed::{self, Testbed};
+use crate::{namespace, nats_cluster};
+
+const HOSTS: u8 = 3;
+const TOKEN: &str = "a-token-for-the-benchmark";
+const STREAM_TIME: Duration = Duration::from_secs(3);
+/// What a publisher may leave unacknowledged.
+const WINDOW_MESSAGES: usize = 4_000;
+const WINDOW_BYTES: usize = 8_000_000;
+/// Payloads repeat only after this many bytes, because JetStream compresses what it replicates.
+const DISTINCT_BYTES: usize = 4_000_000;
+/// While a host dies, messages are sent at this interval, for at least this time.
+const CRASH_INTERVAL: Duration = Duration::from_millis(5);
+const CRASH_TIME: Duration = Duration::from_secs(7);
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Work {
+    Stream { bytes: usize },
+    OneAtATime,
+    Crash,
+}
+
+const WORKS: [(&str, Work); 5] = [
+    ("confirmed/100", Work::Stream { bytes: 100 }),
+    ("confirmed/1000", Work::Stream { bytes: 1_000 }),
+    ("confirmed/16000", Work::Stream { bytes: 16_000 }),
+    ("confirmed/one-at-a-time", Work::OneAtATime),
+    ("confirmed/crash", Work::Crash),
+];
+
+pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
+    let is_wanted = |name: &str| site.options.wants_slow(&format!("{name}/plain"));
+    let works = Vec::from_iter(WORKS.into_iter().filter(|(name, _)| is_wanted(name)));
+    if works.is_empty() || !nats_cluster::is_installed("confirmed") {
+        return Ok(());
+    }
+    if site.options.inside.is_none() {
+        return namespace::run_inside("confirmed", testbed::PROBE, report);
+    }
+
+    for (name, work) in works {
+        eprintln!("{name}");
+        report.add_rounds(site.options.rounds_or(3, 1), |report| {
+            let trial = Trial { site, testbed: Testbed::bridged(HOSTS)?, work };
+            let unit = if work == Work::Crash { "ms" } else { MESSAGES_PER_SECOND };
+
+            let ours = vec![vec![trial.gossip("--replicas 1")?]];
+            report.add(name.into(), unit, ours.clone(), vec![vec![trial.jetstream()?]]);
+            if let Work::Stream { .. } = work {
+                report.add(format!("{name}/plain"), unit, ours, vec![vec![trial.gossip("")?]]);
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs one work on new servers. In a list of clients, the publisher comes first, and host N's
+/// consumer is at index N.
+struct Trial<'a> {
+    site: &'a Site,
+    testbed: Testbed,
+    work: Work,
+}
+
+impl Trial<'_> {
+    fn gossip(&self, send_options: &str) -> Outcome<f64> {
+        std::fs::write(self.site.state_home.join("api.token"), TOKEN)?;
+        let variant = Variant::Options("--api 7080 --api-token-file ../api.token");
+        let nodes = variant.start(self.site, &self.testbed)?;
+
+        let mut commands = Children::default();
+        let mut start = |host, line: &str| -> Outcome<Client> {
+            let mut command = nodes.command(host, line)?;
+            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+            let client = Client::of_command(&mut child);
+            commands.0.push(child);
+            client
+        };
+
+        let mut clients = vec![match self.work {
+            Work::OneAtATime => self.http_publisher(HOSTS)?,
+            _ => start(HOSTS, &format!("send-message local - -q {send_options}"))?,
+        }];
+        for host in 1..=HOSTS {
+            clients.push(start(host, "follow-messages local -q")?);
+        }
+
+        let seed_host = 1;
+        self.run(clients, seed_host, nodes.pids()[0])
+    }
+
+    fn http_publisher(&self, host: u8) -> Outcome<Client> {
+        let socket = self.testbed.host(host).enter(|| TcpStream::connect("127.0.0.1:7080"))?;
+        let head = format!(
+            "POST /v1/messages?replicas=1 HTTP/1.1\r\nHost: localhost\r\n\
+             Authorization: Bearer {TOKEN}\r\n"
+        );
+        Client::of_socket(socket, Protocol::Http { head })
+    }
+
+    fn jetstream(&self) -> Outcome<f64> {
+        let mut cluster = JetStream::form(self.site, &self.testbed)?;
+        let consumers = (1..=HOSTS).map(|host| cluster.consumer(host));
+        let mut clients = consumers.collect::<Outcome<Vec<_>>>()?;
+
+        // Publishing at the leader saves a hop, but the publisher must survive the crash.
+        let leader = cluster.leader()?;
+        let host = if self.work == Work::Crash { leader % HOSTS + 1 } else { leader };
+        clients.insert(0, cluster.publisher(host)?);
+
+        self.run(clients, leader, cluster.servers.0[usize::from(leader) - 1].id())
+    }
+
+    /// `victim` is the host that dies in a crash, and `pid` its server.
+    fn run(&self, mut clients: Vec<Client>, victim: u8, pid: u32) -> Outcome<f64> {
+        let first = clients[0].frame("ready");
+        clients[0].offer(&first);
+        self.until(&mut clients, |clients| clients.iter().all(|client| client.count == 1))?;
+        clients.iter_mut().for_each(|client| client.count = 0);
+
+        match self.work {
+            Work::Stream { bytes } => {
+                self.rate(&mut clients, bytes, WINDOW_MESSAGES.min(WINDOW_BYTES / bytes))
+            }
+            Work::OneAtATime => self.rate(&mut clients, 100, 1),
+            Work::Crash => {
+                clients.remove(victim.into());
+                self.pause(&mut clients, victim, pid)
+            }
+        }
+    }
+
+    /// Returns the messages a second that are acknowledged and reach every consumer.
+    fn rate(&self, clients: &mut [Client], bytes: usize, window: usize) -> Outcome<f64> {
+        let frames = random_frames(&clients[0], bytes);
+        let start = clock::monotonic();
+        let mut sent = 0;
+
+        self.until(clients, |clients| {
+            let publisher = &mut clients[0];
+            while sent < publisher.count + window && publisher.offer(&frames[sent % frames.len()]) {
+                sent += 1;
+            }
+            clock::monotonic().since(start) >= STREAM_TIME
+        })?;
+        self.until(clients, |clients| clients.iter().all(|client| client.count == sent))?;
+
+        Ok(sent as f64 / clock::monotonic().since(start).as_secs_f64())
+    }
+
+    /// Returns the longest time in milliseconds for which a surviving consumer gets no message, or
+    /// the publisher no acknowledgement.
+    fn pause(&self, clients: &mut [Client], victim: u8, pid: u32) -> Outcome<f64> {
+        let frames = random_frames(&clients[0], 1_000);
+
+        // The host is unplugged first, so that its sockets close unseen, as in a power failure.
+        self.testbed.cut_off(victim, || {
+            kill_process(Pid::from_raw(pid.cast_signed()).ok_or("invalid pid")?, Signal::KILL)?;
+            let start = clock::monotonic();
+            for client in &mut *clients {
+                client.counted_at = start;
+                client.longest_pause = Duration::ZERO;
+            }
+
+            let mut sent = 0;
+            self.until(clients, |clients| {
+                let is_due = start + CRASH_INTERVAL * sent as u32 <= clock::monotonic();
+                if is_due && clients[0].offer(&frames[sent % frames.len()]) {
+                    sent += 1;
+                }
+                clients.iter().all(|client| client.counted_at >= start + CRASH_TIME)
+            })
+        })?;
+
+        let longest = clients.iter().map(|client| client.longest_pause).max();
+        Ok(longest.unwrap_or_default().as_secs_f64() * 1e3)
+    }
+
+    /// Drives the clients until `step` returns true.
+    fn until(
+        &self,
+        clients: &mut [Client],
+        mut step: impl FnMut(&mut [Client]) -> bool,
+    ) -> Outcome<()> {
+        let deadline = clock::monotonic() + TIMEOUT;
+        while !step(clients) {
+            if clock::monotonic() > deadline {
+                let counts = Vec::from_iter(clients.iter().map(|client| client.count));
+                return Err(
+                    format!("timeout; the publisher and consumers counted {counts:?}").into()
+                );
+            }
+            // This notices Ctrl-C.
+            self.site.sleep(Duration::ZERO)?;
+            exchange(clients)?;
+        }
+        Ok(())
+    }
+}
+
+fn random_frames(publisher: &Client, bytes: usize) -> Vec<String> {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(SEED);
+    let frame = |_| publisher.frame(&Alphanumeric.sample_string(&mut rng, bytes));
+    (0..DISTINCT_BYTES / bytes).map(frame).collect()
+}
