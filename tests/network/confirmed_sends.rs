@@ -61,11 +61,11 @@ fn pipe_confirms_more_lines_than_the_retention_holds() {
     assert!(sent["count"] == 2_000 && sent["replicas"] == 2, "{sent}");
 }
 
-/// Without confirmations, it sends a quarter of the retention and then reads no more.
+/// Without confirmations, it sends its first window and then reads no more.
 #[test]
 fn endless_pipe_stops_at_its_window() {
     let lab = Lab::new();
-    lab.start("circular -n 2 --limit messages-max=400");
+    lab.start("circular -n 2");
     let mut command = lab.command("send-message 1 - --replicas 2 --timeout 1s --json");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();

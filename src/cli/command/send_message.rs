@@ -13,6 +13,7 @@ mod restart;
 mod stdin_lines;
 mod unconfirmed;
 mod wait_note;
+mod window;
 
 use gossip_node::control::payloads::SendError;
 use gossip_node::runtime::clock;

@@ -123,7 +123,7 @@ impl Wait<'_> {
             }
         };
         let line = lines.map(|[first, _]| format!(" (line {first})")).unwrap_or_default();
-        let resume = lines.map(|[_, last]| format!("; the first unsent line is {}", last + 1));
+        let resume = lines.map(|[_, last]| format!("; nothing after line {last} was sent"));
         Error::failed(
             format!(
                 "message {id}{line} is confirmed by {replicas} of {}",

@@ -304,7 +304,7 @@ impl Sending<'_> {
         };
 
         if self.is_pipelined {
-            self.unconfirmed.extend(&ids, backlog.lines());
+            self.unconfirmed.extend(clock::monotonic(), &ids, backlog.lines());
         }
         self.last_line = backlog.on_accepted(ids.len(), offered).unwrap_or(self.last_line);
         Ok(Some((ids, refused)))
@@ -398,7 +398,7 @@ impl Sending<'_> {
             self.unprinted.push(b'\n');
         }
         self.print().map_err(|error| {
-            let later = self.unconfirmed.take(self.unconfirmed.ids().len());
+            let later = self.unconfirmed.abandon();
             self.count += later.len() as u64;
             error.after_sending(&[ids, &later].concat())
         })

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use gossip_protocol::{Limits, MessageId, Monotonic};
 
+use super::window::Window;
+
 /// The most lines that wait, which bounds the command's memory.
 const LINES_MAX: usize = 32_768;
-/// They take at most a quarter of the node's retention, so that later lines do not evict them.
-const RETENTION_DIVISOR: usize = 4;
+/// They take at most a sixteenth of the node's retention, so that later messages do not evict them.
+const RETENTION_DIVISOR: usize = 16;
 /// About how many bytes a stored message needs beside its payload.
 const RECORD_BYTES: usize = 512;
 /// A longer pause between requests does not count as waiting, because the node may stop probing.
@@ -24,8 +26,9 @@ pub(super) struct Line {
 #[derive(Debug, Default)]
 pub(super) struct Unconfirmed {
     ids: Vec<MessageId>,
-    /// The line of each id.
-    lines: VecDeque<Line>,
+    /// The line of each id, and when it was accepted.
+    lines: VecDeque<(Line, Monotonic)>,
+    window: Window,
     /// What they take of the node's retention.
     bytes: usize,
     /// How long the command has waited for the first line since the last confirmation.
@@ -42,13 +45,13 @@ impl Unconfirmed {
     }
 
     pub(super) fn first_line(&self) -> Option<u64> {
-        self.lines.front().map(|line| line.number)
+        self.lines.front().map(|(line, _)| line.number)
     }
 
     /// Returns how many of the `next` lines may be sent now. A lone line of any size may.
     pub(super) fn room(&self, limits: &Limits, next: impl Iterator<Item = Line>) -> usize {
         let lines_max = LINES_MAX.min(limits.messages_max / RETENTION_DIVISOR);
-        let bytes_max = limits.retained_bytes_max / RETENTION_DIVISOR;
+        let bytes_max = self.window.bytes().min(limits.retained_bytes_max / RETENTION_DIVISOR);
 
         let mut bytes = self.bytes;
         let fitting = next.take(lines_max.saturating_sub(self.ids.len())).take_while(|line| {
@@ -59,10 +62,15 @@ impl Unconfirmed {
     }
 
     /// Adds the first of the `offered` lines, which the node has accepted under `ids`.
-    pub(super) fn extend(&mut self, ids: &[MessageId], offered: impl Iterator<Item = Line>) {
+    pub(super) fn extend(
+        &mut self,
+        now: Monotonic,
+        ids: &[MessageId],
+        offered: impl Iterator<Item = Line>,
+    ) {
         for (id, line) in ids.iter().zip(offered) {
             self.ids.push(*id);
-            self.lines.push_back(line);
+            self.lines.push_back((line, now));
             self.bytes += RECORD_BYTES + line.bytes;
         }
     }
@@ -75,9 +83,23 @@ impl Unconfirmed {
         self.replicas = replicas;
     }
 
-    /// Removes the first `count` lines, and returns their ids.
-    pub(super) fn take(&mut self, count: usize) -> Vec<MessageId> {
-        for line in self.lines.drain(..count) {
+    /// Removes the first `count` lines, which are confirmed, and returns their ids.
+    pub(super) fn on_confirmed(&mut self, now: Monotonic, count: usize) -> Vec<MessageId> {
+        let accepted_at = self.lines.front().map_or(now, |(_, at)| *at);
+        let waiting = self.bytes;
+
+        let ids = self.take(count);
+        self.window.on_confirmed(waiting - self.bytes, waiting, now.since(accepted_at));
+        ids
+    }
+
+    /// Removes all lines, and returns their ids.
+    pub(super) fn abandon(&mut self) -> Vec<MessageId> {
+        self.take(self.ids.len())
+    }
+
+    fn take(&mut self, count: usize) -> Vec<MessageId> {
+        for (line, _) in self.lines.drain(..count) {
             self.bytes -= RECORD_BYTES + line.bytes;
         }
         self.waited = Duration::ZERO;
@@ -98,18 +120,21 @@ mod tests {
     #[test]
     fn endless_input_fills_a_bounded_window() {
         let id: MessageId = "1.1@1".parse().unwrap();
+        let now = Monotonic(0);
         for (messages_max, bytes, expected) in
-            [(1_000, 10, 250), (usize::MAX, 0, LINES_MAX), (1_000, 1 << 20, 15), (1, 10, 1)]
+            [(1_600, 10, 100), (usize::MAX, 0, LINES_MAX), (1_600, 4 << 20, 15), (1, 10, 1)]
         {
-            let limits = Limits { messages_max, ..Limits::default() };
+            let limits = Limits { messages_max, retained_bytes_max: 1 << 30, ..Limits::default() };
             let lines = || repeat(Line { number: 1, bytes });
             let mut unconfirmed = Unconfirmed::default();
-            assert_eq!(unconfirmed.room(&limits, lines()), expected);
 
-            unconfirmed.extend(&vec![id; expected], lines());
-            assert_eq!(unconfirmed.room(&limits, lines()), 0);
-            unconfirmed.take(1);
-            assert_eq!(unconfirmed.room(&limits, lines()), 1);
+            for _ in 0..12 {
+                let room = unconfirmed.room(&limits, lines());
+                unconfirmed.extend(now, &vec![id; room], lines());
+                assert_eq!(unconfirmed.room(&limits, lines()), 0);
+                unconfirmed.on_confirmed(now, room);
+            }
+            assert_eq!(unconfirmed.room(&limits, lines()), expected);
         }
     }
 }

@@ -86,7 +86,8 @@ impl Sending<'_> {
         };
         if confirmed.messages > 0 {
             self.note_replicas(confirmed.replicas as u64);
-            let ids = self.unconfirmed.take(confirmed.messages as usize);
+            let ids =
+                self.unconfirmed.on_confirmed(clock::monotonic(), confirmed.messages as usize);
             return self.note(&ids);
         }
 
@@ -105,7 +106,7 @@ impl Sending<'_> {
     fn give_up(&mut self, wanted: u64, failure: Option<client::Error>) -> Error {
         let lines = self.unconfirmed.first_line().map(|first| [first, self.last_line]);
         let replicas = self.unconfirmed.replicas;
-        let ids = self.unconfirmed.take(self.unconfirmed.ids().len());
+        let ids = self.unconfirmed.abandon();
 
         self.note_replicas(replicas);
         // If stdout fails, the error still has the ids.
