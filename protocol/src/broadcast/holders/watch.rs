@@ -72,8 +72,15 @@ impl Watch {
         let backoff = PROBE_INTERVAL_MIN.saturating_mul(2u32.saturating_pow(self.rounds));
         let mut interval = backoff.min(PROBE_INTERVAL_MAX);
         for link in cx.links.alive().filter(|link| asks_all || took_copy(link)) {
+            // A far neighbour that has answered must not delay the next probe of a near one.
+            let stored = replicas.stored_at(link.node);
+            if stored.is_some_and(|stored| stored.ids().missing_in(self.ids).next().is_none()) {
+                continue;
+            }
+
             let rtt = fx.sessions.likely_rtt(link.node);
-            interval = interval.max(rtt.timeout(PROBE_INTERVAL_MIN).unwrap_or_default());
+            let timeout = rtt.timeout(fx.config.timing.ack_timeout_min);
+            interval = interval.max(timeout.unwrap_or_default());
 
             if let Some(sent) = without_queued(cx.store, link.id, self.ids) {
                 send_probe(fx, cx.store, replicas, link.node, sent);
