@@ -152,11 +152,14 @@ impl Broadcast {
             let handshake = fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 2;
             (handshake.min(timeout / 4)..wait_max - timeout).contains(&fx.now.since(*since))
         };
-        self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
+
+        let (token, sought) = self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         if !self.may_answer_be_queued(fx) {
             let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
             self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
         }
+        self.send_question(fx, token, sought);
+
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.tick(&mut cx);
     }
@@ -172,8 +175,14 @@ impl Broadcast {
             && unechoed.any(|(node, asked)| fx.sessions.heard_at(*node) > Some(*asked + echo_time))
     }
 
-    /// Asks for what no peer offers. Unless the node `could_ask`, it presumes that all can be had.
-    fn search_awaited(&mut self, fx: &mut Effects, round: Duration, could_ask: bool) {
+    /// Returns this round's token, and the awaited ids that no peer offers. Unless the node
+    /// `could_ask`, it presumes that all can be had.
+    fn search_awaited(
+        &mut self,
+        fx: &mut Effects,
+        round: Duration,
+        could_ask: bool,
+    ) -> (u64, Vec<IdRange>) {
         // The strategy gets its own time to deliver a message first.
         let delay = self.strategy_delay(fx);
         let mut timed = self.store.ledger.timed_ranges(fx.now - round - delay);
@@ -193,12 +202,25 @@ impl Broadcast {
         timed.rotate_left(first as usize);
         let ids = one_packet(timed.iter().map(|range| self.store.ledger.unsupplied(*range)));
         let is_asking = !ids.is_empty() && fx.config.spreading.repair;
-        self.flood(fx, None, token, SearchStep::Sought(ids));
         let unechoed = &mut self.search.get_or_insert_default().unechoed;
         let before = std::mem::take(unechoed);
         for node in self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|link| link.node) {
             if is_asking && fx.sessions.supports(node, SEARCHES) == Some(true) {
                 unechoed.insert(node, before.get(&node).copied().unwrap_or(fx.now));
+            }
+        }
+        (token, ids)
+    }
+
+    /// Floods the question, without the ids that this round has given up: no answer could save them.
+    fn send_question(&mut self, fx: &mut Effects, token: u64, mut sought: Vec<IdRange>) {
+        let given_up = |origin| self.store.ledger.entry(origin).map(|entry| entry.given_up);
+        sought.retain(|ids| ids.last() > given_up(ids.origin));
+        self.flood(fx, None, token, SearchStep::Sought(sought));
+
+        let unechoed = &self.search.get_or_insert_default().unechoed;
+        for node in self.links.alive().map(|link| link.node) {
+            if unechoed.contains_key(&node) {
                 fx.send_for(
                     Purpose::Repair,
                     node,
