@@ -361,15 +361,8 @@ impl Downloads {
         timer.earliest().into_iter().for_each(|at| self.timer.at(at));
         let id = self.waiting.remove(index?)?;
         self.may_start = !self.waiting.is_empty();
-        let download = self.by_id.get_mut(&id)?;
-        (download.body, download.progress_at) = (Some(Body::new(download.manifest)), fx.now);
-        let earlier = self.abandoned.iter().position(|(other, _)| *other == id);
-        download.stalled_at = earlier.and_then(|index| Some(self.abandoned.remove(index)?.1));
+        let download = self.activate(fx.now, id)?;
         let manifest = download.manifest;
-        for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
-            used.active += 1;
-            used.bytes += manifest.length as usize;
-        }
         let first = download.sources.first().map(|source| source.node);
         let pusher = pushed.filter(|(pushed, _)| *pushed == id).map(|(_, node)| node);
         let origin = Some(id.origin.node)
@@ -378,8 +371,37 @@ impl Downloads {
         // an incomplete source therefore cannot form a cycle.
         let source = pusher.or(origin).or_else(|| self.fastest_source(id, None)).or(first);
         source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
-        self.timer.at(fx.now + PERIOD_MIN);
         Some((id, manifest, source.filter(|_| pusher.is_none())))
+    }
+
+    /// Starts a waiting download even if it lies beyond the window, provided that there is memory.
+    pub(super) fn start_now(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+        let can_start = self.by_id.get(&id).is_some_and(|download| {
+            download.body.is_none()
+                && download.has_complete_source()
+                && self.has_memory(fx, download)
+        });
+        if can_start {
+            self.waiting.retain(|waiting| *waiting != id);
+            self.activate(fx.now, id);
+            self.request_if_idle(fx, links, id);
+        }
+    }
+
+    /// Allocates the payload of a download that has stopped waiting.
+    fn activate(&mut self, now: Monotonic, id: MessageId) -> Option<&Download> {
+        let download = self.by_id.get_mut(&id)?;
+        let earlier = self.abandoned.iter().position(|(other, _)| *other == id);
+        download.stalled_at = earlier.and_then(|index| Some(self.abandoned.remove(index)?.1));
+        download.body = Some(Body::new(download.manifest));
+        download.progress_at = now;
+
+        for used in [&mut self.used, &mut self.peers.entry(download.owner).or_default().used] {
+            used.active += 1;
+            used.bytes += download.manifest.length as usize;
+        }
+        self.timer.at(now + PERIOD_MIN);
+        Some(download)
     }
 
     fn has_memory(&self, fx: &Effects, Download { owner, manifest, .. }: &Download) -> bool {

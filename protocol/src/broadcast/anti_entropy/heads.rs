@@ -131,7 +131,8 @@ impl Heads {
         if peer.requested.take_if(|(after, _)| *after == page.after).is_none() {
             return overdue;
         }
-        let (mut is_lacking, now, limits) = (false, cx.fx.now, &cx.fx.config.limits);
+        let mut is_lacking = false;
+        let now = cx.fx.now;
         let is_in_pass = !peer.pass.is_complete && page.after <= peer.pass.up_to.max(peer.settled);
         if is_in_pass {
             peer.pass.heads_read += page.heads.len();
@@ -142,6 +143,7 @@ impl Heads {
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
             }
+            let limits = &cx.fx.config.limits;
             let can_fetch = cx.store.can_fetch(head, limits);
             if !can_fetch {
                 peer.pass.lacking.remove(topic);
@@ -171,6 +173,10 @@ impl Heads {
             // The comparison of ids finds any other message, unless its id was forgotten.
             if can_fetch && (is_gone || is_overdue) {
                 cx.repair.add_offer(limits, from, IdRange::one(stamp.id));
+            }
+            // One version of a topic per pass, or a topic that keeps changing would fill the link.
+            if let (Some(wanted), Some(bytes)) = (peer.pass.lacking.get(topic), head.bytes) {
+                fetch_value(cx, from, wanted.id, bytes as usize);
             }
             is_lacking |= can_fetch;
         }
@@ -204,6 +210,16 @@ impl Peer {
     fn request(&mut self, fx: &mut Effects, to: NodeId, after: u64) {
         self.requested = Some((after, fx.now + fx.config.timing.listing_timeout));
         fx.send_repair(to, &Extension::WantHeads(after));
+    }
+}
+
+/// Fetches a current value outside the receive window. That window keeps a message from being evicted
+/// before it is read, and a value outlasts eviction anyway.
+fn fetch_value(cx: &mut Context<'_>, from: NodeId, id: MessageId, bytes: usize) {
+    match &mut cx.downloads {
+        Some(downloads) if cx.store.is_arriving(id) => downloads.start_now(cx.fx, cx.links, id),
+        _ if cx.store.knows(id) => {}
+        _ => cx.repair.request_now(cx.fx, cx.links, from, id, bytes),
     }
 }
 

@@ -114,6 +114,19 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
+    fn new(now: Monotonic, asked: NodeId, retry_at: Monotonic, reserved_bytes: usize) -> Self {
+        Self {
+            asked,
+            first_requested: now,
+            last_requested: now,
+            retry_at,
+            attempts: 0,
+            is_overtaken: false,
+            reserved_bytes: Some(reserved_bytes),
+            other_sources: SmallVec::new(),
+        }
+    }
+
     /// Frees the request's place at its source. That may have been removed and added again since.
     fn release(&mut self, sources: &mut BTreeMap<NodeId, Source>) {
         if let Some(peer) = sources.get_mut(&self.asked) {
@@ -424,18 +437,7 @@ impl Repair {
                 continue;
             }
             // This is the first request for the message.
-            let other_sources = SmallVec::new();
-            let wanted = Wanted {
-                asked: from,
-                first_requested: now,
-                last_requested: now,
-                retry_at,
-                attempts: 0,
-                is_overtaken: false,
-                reserved_bytes: Some(bytes),
-                other_sources,
-            };
-            self.wanted.insert(id, wanted);
+            self.wanted.insert(id, Wanted::new(now, from, retry_at, bytes));
             peer.asked += 1;
             requests.push(id);
         }
@@ -443,6 +445,32 @@ impl Repair {
             self.timer.at(retry_at);
         }
         requests
+    }
+
+    /// Requests a message of `bytes` ahead of the backlog that a peer offers. If there is no backlog,
+    /// the message is probably in transit, and is not requested.
+    pub(in crate::broadcast) fn request_now(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        from: NodeId,
+        id: MessageId,
+        bytes: usize,
+    ) {
+        let Some(peer) = self.sources.get_mut(&from) else { return };
+        let has_backlog = !peer.offers.is_empty() || peer.downloading > 0;
+        // The backlog keeps the link's window full, so allow a smallest window beyond it.
+        let window = peer.replies.window().max(WINDOW_MIN) + WINDOW_MIN;
+        let has_room = peer.asked < (peer.downloading + window).min(fx.config.limits.request_max());
+        if !has_backlog || !has_room || self.wanted.contains_key(&id) {
+            return;
+        }
+
+        let retry_at = fx.now + request_timeout(fx, links, from);
+        self.wanted.insert(id, Wanted::new(fx.now, from, retry_at, bytes));
+        self.timer.at(retry_at);
+        peer.asked += 1;
+        send_request(fx, from, vec![id]);
     }
 
     /// Notes that a download has begun, which answers any request for its message.
