@@ -22,6 +22,7 @@ mod large_messages;
 mod retention;
 mod sites;
 mod slow_peers;
+mod slow_sources;
 mod streams;
 mod subscriptions;
 

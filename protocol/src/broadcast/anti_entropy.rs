@@ -33,7 +33,7 @@ use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Instance;
 use super::transport::form;
-use crate::datagram::extension::HEADS;
+use crate::datagram::extension::{CHUNKS, HEADS};
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
@@ -190,8 +190,10 @@ impl Context<'_> {
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let mut offers = Vec::new();
-        if let Some(downloads) = &mut self.downloads {
-            ranges.iter().for_each(|range| downloads.on_listed(self.links, from, *range));
+        if let Some(downloads) = &mut self.downloads
+            && self.fx.sessions.supports(from, CHUNKS) == Some(true)
+        {
+            ranges.iter().for_each(|range| downloads.on_have(from, *range));
         }
         for range in self.relevant(from, ranges) {
             if !self.defer_offer(from, &range) {

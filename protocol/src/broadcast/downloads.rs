@@ -254,23 +254,11 @@ impl Downloads {
         true
     }
 
-    /// Notes that a peer has probed for these messages, and so can replace a slower source.
+    /// Notes that a peer has listed these messages or probed for them, and so can replace a slower source.
     pub(super) fn on_have(&mut self, from: NodeId, range: IdRange) {
         let downloads = self.by_id.range_mut(range.first_id()..);
         for (_, download) in downloads.take_while(|(id, _)| Some(**id) <= range.last_id()) {
             if download.has_complete_source() {
-                download.add_source(from, true);
-            }
-        }
-    }
-
-    /// Makes a peer that lists messages a source of those that only non-neighbours supply. Failure
-    /// detection does not watch those, so a crash would close the window until [`ABANDON_AFTER`].
-    pub(super) fn on_listed(&mut self, links: &Links, from: NodeId, range: IdRange) {
-        let downloads = self.by_id.range_mut(range.first_id()..);
-        for (_, download) in downloads.take_while(|(id, _)| Some(**id) <= range.last_id()) {
-            let mut holders = download.sources.iter().filter(|it| it.is_complete);
-            if download.has_complete_source() && holders.all(|it| links.to(it.node).is_none()) {
                 download.add_source(from, true);
             }
         }
