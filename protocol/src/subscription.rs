@@ -461,14 +461,18 @@ impl Subscription {
         let mut heads: BinaryHeap<_> = heads.collect();
         // One step is reserved for the unnamed gap.
         let (mut steps, mut bytes) = (usize::from(ledger.has_overflowed()), 0);
-        let fits = |bytes: usize, slot: u64| {
-            bytes < BATCH_BYTES
-                || store.at(Slot(slot)).is_some_and(|it| bytes + it.payload().len() <= fill_bytes)
+        // A batch does not end between a retained value and the gap after it; see `losses`.
+        let fits = |steps: usize, bytes: usize, slot: u64| {
+            let record = || store.at(Slot(slot));
+            let is_value = || record().is_some_and(|it| it.first_copy().retained().is_some());
+            let fills = || record().is_some_and(|it| bytes + it.payload().len() <= fill_bytes);
+            (steps + 1 < STEPS_MAX || !is_value()) && (bytes < BATCH_BYTES || fills())
         };
         while steps < STEPS_MAX
             && heads.peek().is_some_and(|Reverse(next)| match next {
-                Next::Message { slot, .. } => fits(bytes, *slot),
-                _ => bytes < BATCH_BYTES,
+                Next::Message { slot, .. } => fits(steps, bytes, *slot),
+                Next::Gap { .. } => true,
+                Next::Skip { .. } => bytes < BATCH_BYTES,
             })
             && let Some(Reverse(next)) = heads.pop()
         {
@@ -500,7 +504,7 @@ impl Subscription {
                         heads.peek().is_none_or(|Reverse(other)| next < *other)
                     };
                     match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
-                        Some(next) if steps < STEPS_MAX && fits(bytes, slot + 1) => {
+                        Some(next) if steps < STEPS_MAX && fits(steps, bytes, slot + 1) => {
                             (stamp, slot, steps) = (next, slot + 1, steps + 1);
                         }
                         _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),

@@ -9,6 +9,7 @@
 use gossip_protocol::{Gap, Item, Message};
 use gossip_sim::simulator::{Application, Simulation};
 
+mod alerts;
 mod clocks;
 mod confirmations;
 mod gaps;

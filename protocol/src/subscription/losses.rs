@@ -55,9 +55,15 @@ impl Losses {
                 // After a wrong clock, stamps run ahead of send times.
                 let is_new = store.known().contains(last)
                     && store.last_sent_before(began, now, last).is_none();
-                ((first.sequence > 1 || was_here) && !follows_value)
-                    || sender.date.sent_at.0 >= stamp
-                    || is_new
+                let is_after_cursor = sender.date.sent_at.0 >= stamp;
+                if follows_value {
+                    // A value shares its batch with the gap after it. So if the consumer read the
+                    // value before it resumed, these messages had not been evicted yet.
+                    let has_read_value = previous.is_some_and(|value| value.stamp() <= stamp);
+                    is_new || (is_after_cursor && was_here && has_read_value)
+                } else {
+                    is_new || is_after_cursor || was_here || first.sequence > 1
+                }
             }
             (Since::FirstBatch(began, version), Some(sender)) => {
                 let is_new = store.last_sent_before(began, now, last).is_none();

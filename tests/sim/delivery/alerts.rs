@@ -1,0 +1,71 @@
+//! With default limits, a node counts what a consumer loses, but not the history between retained values.
+
+use gossip_protocol::{Cursor, Item, Limits, StartAt};
+use gossip_sim::simulator::{Checks, Simulation};
+use gossip_sim::topology::Kind;
+
+use crate::harness::{millis, secs, started_with};
+
+fn pair() -> Simulation {
+    started_with(Kind::Line, 2, 1, |options| options.checks = Checks::Deliveries)
+}
+
+fn set_value(simulation: &mut Simulation, number: usize, bytes: usize) {
+    let topic = format!("v/{number}").parse().unwrap();
+    simulation.send_retained(1, &topic, &vec![1; bytes]).unwrap();
+    simulation.run_for(millis(5)).unwrap();
+}
+
+fn overflow_retention(simulation: &mut Simulation) {
+    const BYTES: usize = 1 << 20;
+    simulation.feed_bytes(1, (Limits::default().retained_bytes_max / BYTES + 2) as u32, BYTES);
+    simulation.run_for(secs(10)).unwrap();
+}
+
+/// Reads all that node 1 has, and resumes for each batch, as a consumer of the HTTP API does. Returns
+/// the number of gaps that it read, and the number that the node has counted.
+fn read_all(simulation: &mut Simulation, cursor: &mut Cursor) -> (usize, u64) {
+    let mut gaps = 0;
+    let counted = simulation.ask(1, |node, now| {
+        loop {
+            let mut subscription = node.subscribe(None, StartAt::Cursor(cursor.clone()));
+            let batch = node.read(now, &mut subscription);
+            node.count_losses(&mut subscription);
+            if batch.is_empty() {
+                break node.delivery_status().gaps;
+            }
+            gaps += batch.items.iter().filter(|item| matches!(item, Item::Gap(_))).count();
+            batch.items.iter().for_each(|item| cursor.advance(item));
+            cursor.extend(batch.skipped);
+        }
+    });
+    (gaps, counted.unwrap())
+}
+
+/// The short values end batches by their number, and the long ones by their size.
+#[test]
+#[ignore = "slow"]
+fn history_between_values_is_not_counted() {
+    let mut simulation = pair();
+    // The cursor keeps this stamp when a batch ends with a gap.
+    simulation.send_retained(2, &"first".parse().unwrap(), b"x").unwrap();
+    simulation.run_for(millis(5)).unwrap();
+    for number in 0..700 {
+        simulation.send(1, "evicted", 1).unwrap();
+        set_value(&mut simulation, number, if number < 600 { 1 } else { 10_000 });
+    }
+    overflow_retention(&mut simulation);
+    assert_eq!(read_all(&mut simulation, &mut Cursor::default()), (701, 0));
+}
+
+#[test]
+#[ignore = "slow"]
+fn loss_after_a_value_is_counted() {
+    let mut simulation = pair();
+    let mut cursor = Cursor::default();
+    set_value(&mut simulation, 0, 1);
+    assert_eq!(read_all(&mut simulation, &mut cursor), (0, 0));
+
+    overflow_retention(&mut simulation);
+    assert_eq!(read_all(&mut simulation, &mut cursor), (1, 1));
+}
