@@ -23,6 +23,7 @@ mod retention;
 mod sites;
 mod slow_peers;
 mod slow_sources;
+mod stepping;
 mod streams;
 mod subscriptions;
 

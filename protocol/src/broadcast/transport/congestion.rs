@@ -182,6 +182,10 @@ impl Controller {
         self.has_queued |= self.delay.latest() > self.delay.rtt_at(0.5);
         let Some(rtt) = self.delay.current() else { return };
         self.delay.test_saturation(self.was_filled_since(sent));
+        // A stream that its path carries has nothing to compete for, and a check would stall it.
+        if self.delay.reveals_queue(rtt) && !self.was_filled_since(sent) {
+            self.delay.on_shorter_route();
+        }
         let (is_checking, is_over_target) =
             (self.is_checking(now, sent), self.delay.load(rtt) > 1.0);
         // Delay that persists at the smallest window comes from the route or from other traffic.
@@ -193,8 +197,10 @@ impl Controller {
             // Drop straight to the floor. A factor of 1 only records the reduction.
             self.window = self.floor();
             self.reduce(now, 1.0, self.floor());
+            self.delay.drop_lift();
         } else if is_over_target {
             self.reduce(now, self.delay.reduction(rtt), self.floor());
+            self.delay.drop_lift();
         }
     }
 
@@ -314,6 +320,11 @@ impl Controller {
             let window_before = self.window as f64;
             // Shrink to 90% of what got through, allowing for the usual loss, and by at least 20%.
             self.reduce(now, (0.9 * (1.0 - lost_fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
+            // A loss while the window had room does not show that the delay is a queue after all.
+            let was_filled = self.filled_at + self.rtt.smoothed().unwrap_or_default() >= began;
+            if was_filled {
+                self.delay.drop_lift();
+            }
             // If congestion caused the loss, the smaller window delivers the same bytes per round,
             // and so a larger fraction. If the loss is random, it delivers the same fraction. Put
             // the threshold for the next round at the geometric mean of these two delivered

@@ -139,11 +139,14 @@ impl Delay {
         if self.samples == SAMPLES { factor.min(STEP) } else { factor }
     }
 
-    /// Also drops the lift. Flows that share a queue would otherwise raise each other's step by step,
-    /// and a queue that overflows would pass for the path's own delay.
     pub(super) fn on_reduction(&mut self) {
-        self.saturation.unqueued_rtt = Duration::ZERO;
         self.samples = 0;
+    }
+
+    /// Ends the lift after a sign of congestion. Flows that share a queue would otherwise raise each
+    /// other's step by step, and a queue that overflows would pass for the path's own delay.
+    pub(super) fn drop_lift(&mut self) {
+        self.saturation.unqueued_rtt = Duration::ZERO;
     }
 
     /// Makes the current RTT the baseline. Then starts or continues to compete with other flows,
@@ -168,6 +171,11 @@ impl Delay {
     pub(super) fn reveals_queue(&self, rtt: Duration) -> bool {
         self.initial_base.is_some_and(|base| rtt + FALL_MIN + self.jitter * 2 <= base)
             && rtt >= COMPETITION_FROM
+    }
+
+    /// Attributes such a fall of the RTT to the route instead.
+    pub(super) fn on_shorter_route(&mut self) {
+        self.initial_base = None;
     }
 
     pub(super) fn is_competing(&self) -> bool {

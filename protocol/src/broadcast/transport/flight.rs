@@ -42,7 +42,7 @@ const OUTAGE_PROBES: u8 = 3;
 const BATCHES_MAX: usize = 1_024;
 
 /// The most unanswered pings that are remembered.
-const PINGS_MAX: u8 = 64;
+const PINGS_MAX: usize = 64;
 /// The most repairs that are remembered, to notice that one is repeated.
 const REPAIRED_MAX: usize = 1_024;
 /// The bytes that a datagram takes apart from its frames.
@@ -148,11 +148,14 @@ impl Flight {
         self.bytes() < self.controller.window() && self.controller.paced_until(now).is_none()
     }
 
-    /// Whether a short message may be sent now. Up to one packet of short messages may bypass a
-    /// window that chunks have filled.
+    /// Whether a short message may be sent now.
     pub(super) fn may_send_short(&self, now: Monotonic) -> bool {
-        self.has_room(now)
-            || (self.packet_bytes > 0 && self.open_batch_bytes + self.batch_bytes < PACKET_BYTES)
+        self.has_room(now) || self.may_bypass_chunks()
+    }
+
+    /// Up to one packet of short messages may bypass a window that chunks have filled.
+    fn may_bypass_chunks(&self) -> bool {
+        self.packet_bytes > 0 && self.open_batch_bytes + self.batch_bytes < PACKET_BYTES
     }
 
     /// Whether a chunk frame may be sent now. Short messages cannot starve chunks completely.
@@ -208,7 +211,10 @@ impl Flight {
     pub(super) fn close_batch_if_due(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
         let is_large_enough =
             self.open_batch_bytes >= self.controller.batch_bytes().max(LIGHT_BYTES);
-        if is_large_enough || (is_blocked && self.open_batch_bytes > 0) {
+        // Short messages that bypass the chunks get one timestamp per RTT. With one each, the RTT
+        // samples would lie so close together that a moment of jitter passed for a standing queue.
+        let can_wait = self.may_bypass_chunks() && !self.batches.is_empty();
+        if is_large_enough || (is_blocked && self.open_batch_bytes > 0 && !can_wait) {
             self.close_batch(fx, to);
         }
     }
@@ -457,7 +463,7 @@ impl Flight {
             self.probes = self.probes.saturating_add(1);
             // Probe for chunks with a ping, and for batches with a timestamp.
             if !self.packets.is_empty() {
-                if self.probes > PINGS_MAX
+                if self.packets.iter().filter(|packet| packet.chunks.is_none()).count() >= PINGS_MAX
                     && let Some(oldest) = self.packets.iter().position(|it| it.chunks.is_none())
                 {
                     self.packets.remove(oldest);
@@ -476,6 +482,10 @@ impl Flight {
     fn probe_at(&self, timeout: Duration) -> Monotonic {
         let silence = if self.probes > 0 { self.silence(self.active_at) } else { Duration::ZERO };
         let wait = back_off(timeout, self.probes).max(silence / 8);
-        self.active_at + wait.min(OUTAGE_AFTER.max(timeout))
+
+        // As in RFC 9002, the wait runs from the last packet. An echo acknowledges no chunks, so a
+        // stream of short messages must not postpone the ping that takes lost ones out of the window.
+        let since = self.packets.back().map_or(self.active_at, |packet| packet.sent.at);
+        since + wait.min(OUTAGE_AFTER.max(timeout))
     }
 }
