@@ -228,6 +228,8 @@ pub struct Simulation {
     exited_counters: Counters,
     /// The summed traffic of nodes that have exited.
     exited_traffic: TrafficCounters,
+    /// The copies that those nodes announced.
+    exited_announced: u64,
     /// The number of running and paused nodes.
     live_nodes: u64,
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
@@ -311,6 +313,7 @@ impl Simulation {
             node_faults: Vec::new(),
             exited_counters: Counters::default(),
             exited_traffic: TrafficCounters::default(),
+            exited_announced: 0,
             live_nodes: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
@@ -523,6 +526,7 @@ impl Simulation {
         if let Some(node) = &self.members[index].node {
             self.exited_counters.add(&node.counters());
             self.exited_traffic = self.exited_traffic + node.traffic();
+            self.exited_announced += node.copies_announced();
             self.live_nodes -= 1;
             self.checker.ended(&self.members[index]);
         }

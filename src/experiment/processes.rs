@@ -446,6 +446,7 @@ impl<'a> Network<'a> {
         let mut accounting = Accounting::default();
         accounting.traffic = sent.traffic();
         accounting.is_complete = sent.is_complete;
+        accounting.copies_announced = sent.is_complete.then(|| sent.copies_announced());
         accounting.payload_load = costs().map(|cost| cost.payloads).max().unwrap_or(0);
         accounting.repaired_share = repaired_share(traces);
         (account, accounting)

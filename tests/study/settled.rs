@@ -77,6 +77,20 @@ fn leaving_the_topology_is_reported_with_working_advice() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn announcing_flood_is_reported_with_working_advice() {
+    let lab = Lab::new();
+    let stream = "full -n 5 --from 1 -m 100 --size 1kB --delay 10ms --downlink 2Mbit --seed 1";
+    let advice = "`--repair off` sends";
+    for command in
+        ["simulate", "simulate --seeds 2", "compare-strategies --strategies flood --runs 1"]
+    {
+        assert!(lab.ok(&format!("{command} {stream}")).contains(advice), "{command}");
+        assert!(!lab.ok(&format!("{command} {stream} --repair off")).contains(advice), "{command}");
+    }
+}
+
+#[test]
 fn faults_and_times_count_from_the_end_of_settling() {
     let command = "simulate line -n 3 --from 1 --repair off --settle 90s --seed 1";
     let json = Lab::new().json(command);

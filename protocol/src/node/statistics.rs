@@ -4,6 +4,13 @@ use super::Node;
 use crate::report::statistics::{Reports, Statistics};
 
 impl Node {
+    /// Returns that one statistic, without the cost of collecting all. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copies_announced(&self) -> u64 {
+        self.fx.counters.copies_announced
+    }
+
     /// Returns all of the node's counters and gauges.
     #[must_use]
     pub fn statistics(&self) -> Statistics {

@@ -66,6 +66,8 @@ with_statistics! {
         pub failed_members: u64 as Gauge,
         /// Records of members that were dropped because the member table was full.
         pub members_dropped: u64 as Counter,
+        /// Copies that the flood sent without their payload, because the path was full or the peer behind.
+        pub copies_announced: u64 as Counter,
     }
 }
 

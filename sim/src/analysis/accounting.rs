@@ -38,6 +38,8 @@ pub struct Accounting {
     pub off_topology_share: Option<f64>,
     /// How well failures were detected; `None` unless simulated.
     pub detection: Option<Detection>,
+    /// The copies that the flood announced, instead of sending their payloads on a full path.
+    pub copies_announced: Option<u64>,
 }
 
 /// The speed and accuracy of failure detection. A node's neighbours *detect* its crash by declaring

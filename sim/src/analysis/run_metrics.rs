@@ -20,7 +20,7 @@ use super::summary::{
 type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
 
 /// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 28] = [
+const ADDED: [(Figure, Formula); 29] = [
     (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
         accounting.repaired_share
     }),
@@ -114,6 +114,9 @@ const ADDED: [(Figure, Formula); 28] = [
     }),
     (figure("off_topology_share", "delivered off the topology", Unit::Share), |_, accounting| {
         accounting.off_topology_share
+    }),
+    (figure("copies_announced", "copies announced", Unit::Number(1)), |_, accounting| {
+        Some(accounting.copies_announced? as f64)
     }),
 ];
 

@@ -234,8 +234,7 @@ fn run_once(
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
         let conditions = setup.description.clone();
         let groupings = nodes::groupings(by_node());
-        let remarks =
-            Vec::from_iter(description::off_topology(running.accounting().off_topology_share));
+        let remarks = description::remarks(&running.accounting());
         let annotations = Annotations { conditions, groupings, remarks, ..Annotations::default() };
         args.pictures.write(&topology.scene(), &annotations, &traces)?;
     }

@@ -149,18 +149,23 @@ impl Comparison<'_> {
             let (name, parameters) = text.split_once(':')?;
             Some(format!("{name}: {}", parameters.replace(',', ", ")))
         });
-        std::iter::once(LEGEND.to_owned()).chain(parameters).chain(self.off_topology()).collect()
+        std::iter::once(LEGEND.to_owned()).chain(parameters).chain(self.remarks()).collect()
     }
 
-    /// Names the cases in which copies left the topology.
-    pub(crate) fn off_topology(&self) -> Vec<String> {
-        let share = |case| Some(self.summary(case, "off_topology_share")?.estimate.mean);
-        let remark = |case| Vec::from_iter(description::off_topology(share(case)));
-        let remarks: Vec<_> = (0..self.cases.len()).map(remark).collect();
-        let mut notes = description::attributed(self.axes, self.cases, &remarks);
+    /// Names the cases in which copies left the topology, or were only announced.
+    pub(crate) fn remarks(&self) -> Vec<String> {
+        let about = |metric, remark: fn(Option<f64>) -> Option<String>| {
+            let mean = |case| Some(self.summary(case, metric)?.estimate.mean);
+            let of_case = |case| Vec::from_iter(remark(mean(case)));
+            let remarks: Vec<_> = (0..self.cases.len()).map(of_case).collect();
+            description::attributed(self.axes, self.cases, &remarks)
+        };
+
+        let mut notes = about("off_topology_share", description::off_topology);
         if !notes.is_empty() && self.cases.iter().any(|it| it.backend == Backend::Processes) {
             notes.push("whether they did so on processes is not measured".into());
         }
+        notes.extend(about("copies_announced", description::announced));
         notes
     }
 

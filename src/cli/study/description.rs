@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use gossip_sim::analysis::accounting::Accounting;
+
 use super::clauses::{self, Clause, Place};
 use super::grouping::grouped;
 use crate::cli::Error;
@@ -21,6 +23,19 @@ pub(crate) fn off_topology(share: Option<f64>) -> Option<String> {
     let remark =
         "copies left the topology, by new links or repair; `--overlay fixed` keeps them on it";
     (share? > 0.0).then(|| remark.into())
+}
+
+/// The remark on runs in which the flood announced this many copies, if any.
+pub(crate) fn announced(copies: Option<f64>) -> Option<String> {
+    let remark =
+        "the flood only announced some copies, on paths that seemed full; `--repair off` sends all";
+    (copies? > 0.0).then(|| remark.into())
+}
+
+/// Both of these remarks, for a single run.
+pub(crate) fn remarks(accounting: &Accounting) -> Vec<String> {
+    let copies = accounting.copies_announced.map(|copies| copies as f64);
+    off_topology(accounting.off_topology_share).into_iter().chain(announced(copies)).collect()
 }
 
 /// Describes `runs` runs of each of `cases`, which is not empty.

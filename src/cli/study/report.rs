@@ -42,7 +42,7 @@ pub(crate) fn text(
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
     } else {
-        text.extend(comparison.off_topology().into_iter().map(|note| note + "\n"));
+        text.extend(comparison.remarks().into_iter().map(|note| note + "\n"));
     }
     if !verdicts.is_empty() {
         let row = |verdict: &Verdict| {
@@ -106,7 +106,7 @@ pub(crate) fn markdown(
         }
     } else {
         blocks.push(markdown::table(&verdict_table(file, verdicts)));
-        blocks.extend(comparison.off_topology().iter().map(|note| markdown::paragraphs(note)));
+        blocks.extend(comparison.remarks().iter().map(|note| markdown::paragraphs(note)));
     }
     blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
     blocks.retain(|block| !block.is_empty());

@@ -15,6 +15,7 @@ pub(super) struct NodeSnapshot {
     /// The number of messages that it holds.
     pub(super) messages: u64,
     traffic: TrafficCounters,
+    announced: u64,
     /// Whether it has a copy to send or awaits an acknowledgement.
     is_busy: bool,
 }
@@ -43,6 +44,7 @@ impl Snapshot {
             let Some(earlier) = earlier.nodes.get(key) else { continue };
             node.counters.subtract(&earlier.counters);
             node.traffic = node.traffic - earlier.traffic;
+            node.announced = node.announced.saturating_sub(earlier.announced);
         }
         self
     }
@@ -59,6 +61,11 @@ impl Snapshot {
         self.nodes.values().fold(TrafficCounters::default(), |sum, node| sum + node.traffic)
     }
 
+    /// The copies that all nodes have announced on full paths.
+    pub(super) fn copies_announced(&self) -> u64 {
+        self.nodes.values().map(|node| node.announced).sum()
+    }
+
     /// Whether any node has a copy to send or awaits an acknowledgement.
     pub(super) fn is_busy(&self) -> bool {
         self.nodes.values().any(|node| node.is_busy)
@@ -68,9 +75,15 @@ impl Snapshot {
 fn ask(client: &mut Client) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
     let Some(status) = query::status(client)? else { return Ok(None) };
     let Some(traffic) = client.traffic()? else { return Ok(None) };
+    let Some(announced) = client.statistics()?.get("copies_announced") else { return Ok(None) };
     let is_awaited = |peer: &PeerInfo| peer.state == PeerState::Alive && peer.in_flight > 0;
     let is_busy = status.owes_copies || status.peers.iter().any(is_awaited);
-    let node =
-        NodeSnapshot { counters: status.counters, messages: status.messages, traffic, is_busy };
+    let node = NodeSnapshot {
+        counters: status.counters,
+        messages: status.messages,
+        traffic,
+        announced,
+        is_busy,
+    };
     Ok(Some(((status.node, status.incarnation), node)))
 }

@@ -131,6 +131,7 @@ impl Broadcast {
         };
         let is_announced =
             is_late || (expects_ack && channel.duplicates.announces(fx.now, copy.id));
+        let needs_payload = form.is_some_and(Form::has_payload);
         let form = match form {
             // The form depends on the peer's features, so wait until they are known.
             None => return None,
@@ -170,6 +171,9 @@ impl Broadcast {
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return DROP_FIRST };
         let has_payload = form.has_payload() || is_pushed;
+        if needs_payload && !has_payload && self.recovery.acks.are_implicit {
+            fx.counters.copies_announced += count as u64;
+        }
         fx.outbox.put_first(to, frames.of_copies(count, has_payload));
         channel.on_sent(fx.now, frames.len());
         if is_pushed {

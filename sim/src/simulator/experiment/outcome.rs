@@ -53,6 +53,7 @@ pub(super) struct Baseline {
     pub(super) at: u64,
     counters: Counters,
     queue_drops: u64,
+    announced: u64,
     pub(super) traffic: TrafficCounters,
     /// What each node had sent.
     costs: Vec<Cost>,
@@ -64,7 +65,8 @@ impl Baseline {
         let at = simulation.at;
         let (counters, traffic) = (simulation.counters(), simulation.traffic_by_purpose());
         let queue_drops = simulation.queue_drops;
-        Self { at, counters, queue_drops, traffic, costs: costs(simulation).collect() }
+        let announced = copies_announced(simulation);
+        Self { at, counters, queue_drops, announced, traffic, costs: costs(simulation).collect() }
     }
 
     /// The load of the busiest node: the largest increase since this snapshot, at any one node, of
@@ -94,12 +96,18 @@ impl Baseline {
             is_complete: simulation.is_quiet(),
             payload_load: self.load(simulation, |cost| cost.payloads),
             repaired_share: (deliveries > 0).then(|| repaired as f64 / deliveries as f64),
+            copies_announced: Some(copies_announced(simulation).saturating_sub(self.announced)),
             idle: None,
             queue_drops: Some(simulation.queue_drops - self.queue_drops),
             misses: Some(DeliveryReport::new(simulation, self.at, incidents).misses()),
             is_extinct: simulation.is_extinct(self.at),
         }
     }
+}
+
+fn copies_announced(simulation: &Simulation) -> u64 {
+    let running = simulation.members.iter().filter_map(|member| member.node.as_ref());
+    running.fold(simulation.exited_announced, |sum, node| sum + node.copies_announced())
 }
 
 /// What each node has sent since it last started.

@@ -143,8 +143,8 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
     };
     let (curves, ending) = (curves(outcome), ending(outcome, sent));
     let traffic = sent.text(outcome);
-    let remark = description::off_topology(sent.accounting.off_topology_share);
-    let remark = remark.map_or(String::new(), |it| it + "\n");
+    let remark: String =
+        description::remarks(&sent.accounting).into_iter().map(|line| line + "\n").collect();
     format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{remark}{ending}\n", setup.text())
 }
 
