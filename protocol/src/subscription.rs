@@ -210,11 +210,15 @@ impl Subscription {
             StartAt::Retained => Self { next_value_slot: Some(0), ..new },
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
-                let newest = cursor.positions().filter_map(|position| position.stamp_time).max();
+                let stamp_of = |position: Position| {
+                    Some(Stamp { time: position.stamp_time?, id: position.id })
+                };
+                let newest = cursor.positions().filter_map(stamp_of).max();
                 let began = Moment::before(now, Duration::ZERO);
                 new.losses.since = newest.map_or(Since::New, |stamp| Since::Stamp(stamp, began));
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
-                let missed_stamp = forgotten.filter(|stamp| newest.is_some_and(|it| it < *stamp));
+                let missed_stamp =
+                    forgotten.filter(|stamp| newest.is_some_and(|it| it.time < *stamp));
                 let read_version = store.ledger.forgotten_version();
                 Self { cursor, unverified, read_version, missed_stamp, ..new }
             }

@@ -2,10 +2,10 @@
 
 use super::STEPS_MAX;
 use crate::broadcast::ledger::Moment;
-use crate::broadcast::store::Store;
+use crate::broadcast::store::{Record, Store};
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
-use crate::report::delivery::Gap;
+use crate::report::delivery::{Gap, Stamp};
 use crate::time::Now;
 
 /// Since when a consumer has been following.
@@ -16,8 +16,8 @@ pub(super) enum Since {
     New,
     /// Its first batch, at this version of the ledger.
     FirstBatch(Moment, u64),
-    /// It has resumed a cursor with this highest stamp, at this moment.
-    Stamp(u64, Moment),
+    /// It has resumed a cursor whose newest message has this stamp, at this moment.
+    Stamp(Stamp, Moment),
     /// It skips all history, so each gap is a loss.
     Start,
 }
@@ -45,7 +45,8 @@ impl Losses {
         let was_here = store.known().contains(first);
         // A retained value outlives the history after it.
         let previous = store.get(MessageId { sequence: first.sequence.saturating_sub(1), ..first });
-        let follows_value = previous.is_some_and(|it| it.first_copy().retained().is_some());
+        let is_value = |record: &Record| record.first_copy().retained().is_some();
+        let follows_value = previous.is_some_and(is_value);
         match (self.since, store.ledger.entry(first.origin)) {
             (Since::New, _) => false,
             (Since::Start, _) | (_, None) => true,
@@ -55,12 +56,15 @@ impl Losses {
                 // After a wrong clock, stamps run ahead of send times.
                 let is_new = store.known().contains(last)
                     && store.last_sent_before(began, now, last).is_none();
-                let is_after_cursor = sender.date.sent_at.0 >= stamp;
+                let is_after_cursor = sender.date.sent_at.0 >= stamp.time;
                 if follows_value {
-                    // A value shares its batch with the gap after it. So if the consumer read the
-                    // value before it resumed, these messages had not been evicted yet.
-                    let has_read_value = previous.is_some_and(|value| value.stamp() <= stamp);
-                    is_new || (is_after_cursor && was_here && has_read_value)
+                    // The values that outlive their history come first, and each shares its batch
+                    // with the gap after it. So a consumer that has read this value, or has got beyond
+                    // such values, was following before these messages were evicted.
+                    let has_read_value = previous.is_some_and(|value| value.stamp() <= stamp.time);
+                    let is_beyond_values = !store.get(stamp.id).is_some_and(is_value);
+                    is_new
+                        || (is_after_cursor && (is_beyond_values || (was_here && has_read_value)))
                 } else {
                     is_new || is_after_cursor || was_here || first.sequence > 1
                 }

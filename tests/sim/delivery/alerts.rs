@@ -69,3 +69,17 @@ fn loss_after_a_value_is_counted() {
     overflow_retention(&mut simulation);
     assert_eq!(read_all(&mut simulation, &mut cursor), (1, 1));
 }
+
+#[test]
+#[ignore = "slow"]
+fn loss_after_an_unread_value_is_counted() {
+    let mut simulation = pair();
+    let mut cursor = Cursor::default();
+    simulation.send(1, "read", 1).unwrap();
+    assert_eq!(read_all(&mut simulation, &mut cursor), (0, 0));
+
+    simulation.run_for(millis(5)).unwrap();
+    set_value(&mut simulation, 0, 1);
+    overflow_retention(&mut simulation);
+    assert_eq!(read_all(&mut simulation, &mut cursor), (1, 1));
+}
