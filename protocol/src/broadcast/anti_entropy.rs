@@ -43,6 +43,7 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 mod dates;
+mod early_values;
 pub(super) mod heads;
 
 /// The most ranges in one listing, offer, or list of recent ids: about 5 KB. A listing holds two

@@ -63,6 +63,8 @@ const PUSH_WAIT_PER_CHUNK: Duration = Duration::from_millis(2);
 const PUSH_WAIT_MAX: Duration = Duration::from_millis(20);
 /// This much of a sender's backlog may be requested, however few chunks arrive.
 const WINDOW_MIN_BYTES: usize = 32 << 10;
+/// A new source is in slow start, so it averages at most about this much per RTT, even over 4 MiB.
+const SLOW_START_BYTES_PER_RTT: f64 = 512_000.0;
 /// The resolution of the timer.
 const GRANULARITY: Duration = Duration::from_millis(2);
 
@@ -357,13 +359,14 @@ impl Downloads {
             .filter(|it| download.push_due.is_some() && download.has_source(*it));
         // This node has not announced the message yet, so no source is fetching it from here. Even
         // an incomplete source therefore cannot form a cycle.
-        let source = pusher.or(origin).or_else(|| self.fastest_source(id, None)).or(first);
+        let source = pusher.or(origin).or_else(|| self.fastest_source(fx, id, None)).or(first);
         source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
         Some((id, manifest, source.filter(|_| pusher.is_none())))
     }
 
     /// Starts a waiting download even if it lies beyond the window, provided that there is memory.
-    pub(super) fn start_now(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+    /// Returns whether it has done so.
+    pub(super) fn start_now(&mut self, fx: &mut Effects, links: &Links, id: MessageId) -> bool {
         let can_start = self.by_id.get(&id).is_some_and(|download| {
             download.body.is_none()
                 && download.has_complete_source()
@@ -374,6 +377,7 @@ impl Downloads {
             self.activate(fx.now, id);
             self.request_if_idle(fx, links, id);
         }
+        can_start
     }
 
     /// Allocates the payload of a download that has stopped waiting.
@@ -430,12 +434,27 @@ impl Downloads {
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was
-    /// never measured counts as the fastest.
-    fn fastest_source(&self, id: MessageId, except: Option<NodeId>) -> Option<NodeId> {
+    /// never measured counts as the fastest, unless it is too far away to beat a measured one.
+    fn fastest_source(
+        &self,
+        fx: &Effects,
+        id: MessageId,
+        except: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let sources = self.by_id.get(&id)?.sources.iter();
+        let complete = sources.filter(|source| source.is_complete).map(|source| source.node);
+
+        let measured = |node| self.peers.get(&node).and_then(|peer| peer.rate);
+        let best_rate = complete.clone().filter_map(measured).max().unwrap_or(0);
+        let is_too_far = |node| {
+            let rtt = fx.sessions.rtt(node).smoothed().unwrap_or_default();
+            measured(node).is_none()
+                && best_rate as f64 * rtt.as_secs_f64() > SLOW_START_BYTES_PER_RTT
+        };
+
         // `max_by_key` returns the last of equals, so reversing prefers the earliest source.
-        let sources = self.by_id.get(&id)?.sources.iter().rev();
-        let complete = sources.filter(|it| it.is_complete && Some(it.node) != except);
-        complete.map(|source| source.node).max_by_key(|node| self.rate(*node))
+        let candidates = complete.rev().filter(|node| Some(*node) != except && !is_too_far(*node));
+        candidates.max_by_key(|node| self.rate(*node))
     }
 
     /// Returns a peer's bytes per second, or `u64::MAX` if it was never measured.
@@ -448,7 +467,7 @@ impl Downloads {
         let is_idle =
             |it: &Download| it.body.is_some() && it.request.is_none() && !it.has_all_chunks();
         if self.by_id.get(&id).is_some_and(|download| is_idle(download))
-            && let Some(source) = self.fastest_source(id, None)
+            && let Some(source) = self.fastest_source(fx, id, None)
         {
             self.request(fx, links, id, source);
         }
@@ -731,7 +750,7 @@ impl Downloads {
             let may_change =
                 !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);
             // Switch only to a source that is at least twice as fast.
-            let other = self.fastest_source(id, Some(node)).filter(|_| may_change);
+            let other = self.fastest_source(fx, id, Some(node)).filter(|_| may_change);
             if let Some(other) = other.filter(|other| self.rate(*other) / 2 >= rate) {
                 return self.request(fx, links, id, other);
             }

@@ -136,6 +136,40 @@ fn old_backlog_is_read_before_it_is_evicted() {
     }
 }
 
+/// The values that follow the backlog exceed the room for held-back messages, and are replaced while
+/// the backlog drains.
+#[test]
+#[ignore = "slow"]
+fn replaced_values_behind_a_backlog_are_read() {
+    let set_values = |simulation: &mut Simulation, bytes| {
+        for topic in 0..30 {
+            let topic = format!("v{topic}").parse().unwrap();
+            simulation.send_retained(3, &topic, &vec![1; bytes]).unwrap();
+        }
+    };
+    let mut setup = Setup::new(Kind::Full, 3, LAN).behind(3, Shaper::access_link(3_000_000));
+    setup.options.limits = Arc::new(Limits { retained_bytes_max: 4 * MIB, ..Limits::default() });
+    let mut simulation = setup.start();
+    cut_off(&mut simulation, 3);
+    for _ in 0..20 {
+        send(&mut simulation, 3, 120_000);
+    }
+    set_values(&mut simulation, 20_000);
+    simulation.run_for(secs(1)).unwrap();
+    simulation.feed_bytes(1, 90, 50_000);
+    simulation.run_for(secs(5)).unwrap();
+
+    follow(&mut simulation, 1);
+    simulation.act(&Action::Heal);
+    simulation.run_for(secs(7)).unwrap();
+    set_values(&mut simulation, 1);
+    simulation.run_for(secs(60)).unwrap();
+
+    let items = simulation.take_items(1);
+    assert_eq!(items.iter().find(|item| matches!(item, Item::Gap(_))), None);
+    assert_eq!(items.len(), 80);
+}
+
 /// Node 2 fetches all that is left, long before it gives up on what node 1 has evicted.
 #[test]
 fn hole_without_a_holder_closes_no_window() {

@@ -45,6 +45,27 @@ fn joiner_replaces_a_slow_source() {
     times.into_iter().for_each(|took| assert_within(took, secs(5)));
 }
 
+/// Nodes 2 and 3 are 300 ms away, and would each need ten RTTs for a message that node 1 sends in one.
+#[test]
+#[ignore = "slow"]
+fn joiner_stays_with_a_fast_source() {
+    let mut setup = Setup::new(Kind::Full, 4, LAN).behind(4, FAST);
+    for node in [2, 3] {
+        setup.hosts.exceptions.entry(node).or_default().delay = millis(150);
+    }
+    setup.options.checks = Checks::Deliveries;
+    let mut simulation = setup.start();
+    simulation.crash(4);
+    simulation.run_for(secs(10)).unwrap();
+    simulation.feed_bytes(1, 12, 4_000_000);
+    simulation.run_for(secs(40)).unwrap();
+    assert_eq!(delivered(&simulation, 2), 12);
+
+    // The payloads alone take 3.8 s.
+    simulation.start(4);
+    assert_within(time_until(&mut simulation, secs(60), |now| delivered(now, 4) == 12), secs(5));
+}
+
 /// Node 3 returns with 12 MB, which take over 20 s on its link, and a value that it set after them.
 #[test]
 #[ignore = "slow"]

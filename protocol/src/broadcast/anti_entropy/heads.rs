@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Context;
+use super::early_values::EarlyValues;
 use crate::broadcast::store::Store;
 use crate::datagram::extension::{Extension, HEADS, Head, HeadsPage, StoreSummary};
 use crate::effects::Effects;
@@ -31,7 +32,10 @@ const PASS_HEADS_MAX: usize = 20_000;
 
 /// The state of the comparison with each neighbour, once either side has values.
 #[derive(Debug, Default)]
-pub(crate) struct Heads(BTreeMap<NodeId, Peer>);
+pub(crate) struct Heads {
+    peers: BTreeMap<NodeId, Peer>,
+    early: EarlyValues,
+}
 
 /// Positions in a neighbour's changes, in its versions.
 #[derive(Debug, Default)]
@@ -64,17 +68,17 @@ struct Pass {
 
 impl Heads {
     pub(in crate::broadcast) fn on_link_down(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        self.peers.remove(&node);
     }
 
     /// Returns the latest version of a neighbour's heads that the node knows of.
     pub(in crate::broadcast) fn latest(&self, node: NodeId) -> u64 {
-        self.0.get(&node).map_or(0, |peer| peer.latest)
+        self.peers.get(&node).map_or(0, |peer| peer.latest)
     }
 
     /// Returns whether the node has dealt with the heads that a neighbour had at `version`.
     pub(in crate::broadcast) fn has_reached(&self, node: NodeId, version: u64) -> bool {
-        self.0.get(&node).is_none_or(|peer| peer.reached >= version)
+        self.peers.get(&node).is_none_or(|peer| peer.reached >= version)
     }
 
     /// Sends a neighbour the summary of the store, unless it has that.
@@ -82,14 +86,14 @@ impl Heads {
         let (summary, fx) = (cx.store.summary(), &mut *cx.fx);
         let is_needed = summary != StoreSummary::default()
             && cx.links.to(to).is_some()
-            && summary != self.0.entry(to).or_default().acknowledged;
+            && summary != self.peers.entry(to).or_default().acknowledged;
         if is_needed && fx.supports_or_probes(to, HEADS) {
             fx.send_repair(to, &Extension::StoreSummary(summary));
         }
     }
 
     pub(in crate::broadcast) fn on_ack(&mut self, from: NodeId, summary: StoreSummary) {
-        self.0.entry(from).and_modify(|peer| peer.acknowledged = summary);
+        self.peers.entry(from).and_modify(|peer| peer.acknowledged = summary);
     }
 
     pub(in crate::broadcast) fn on_summary(
@@ -101,7 +105,7 @@ impl Heads {
         if theirs.has_overflowed {
             cx.store.ledger.on_peer_overflow();
         }
-        let peer = self.0.entry(from).or_default();
+        let peer = self.peers.entry(from).or_default();
         peer.latest = peer.latest.max(theirs.version);
         peer.end_pass(cx.store);
         if theirs.fingerprint == cx.store.summary().fingerprint {
@@ -127,7 +131,7 @@ impl Heads {
         timeout: Duration,
     ) -> Vec<Head> {
         let mut overdue = Vec::new();
-        let Some(peer) = self.0.get_mut(&from) else { return overdue };
+        let Some(peer) = self.peers.get_mut(&from) else { return overdue };
         if peer.requested.take_if(|(after, _)| *after == page.after).is_none() {
             return overdue;
         }
@@ -139,6 +143,7 @@ impl Heads {
             peer.pass.up_to = page.up_to;
             peer.pass.is_complete = !page.has_more || peer.pass.heads_read >= PASS_HEADS_MAX;
         }
+        self.early.release(cx);
         for head @ Head { topic, stamp, .. } in &page.heads {
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
@@ -174,9 +179,8 @@ impl Heads {
             if can_fetch && (is_gone || is_overdue) {
                 cx.repair.add_offer(limits, from, IdRange::one(stamp.id));
             }
-            // One version of a topic per pass, or a topic that keeps changing would fill the link.
-            if let (Some(wanted), Some(bytes)) = (peer.pass.lacking.get(topic), head.bytes) {
-                fetch_value(cx, from, wanted.id, bytes as usize);
+            if let Some(bytes) = head.bytes.filter(|_| can_fetch) {
+                self.early.fetch(cx, from, stamp.id, bytes as usize);
             }
             is_lacking |= can_fetch;
         }
@@ -210,16 +214,6 @@ impl Peer {
     fn request(&mut self, fx: &mut Effects, to: NodeId, after: u64) {
         self.requested = Some((after, fx.now + fx.config.timing.listing_timeout));
         fx.send_repair(to, &Extension::WantHeads(after));
-    }
-}
-
-/// Fetches a current value outside the receive window. That window keeps a message from being evicted
-/// before it is read, and a value outlasts eviction anyway.
-fn fetch_value(cx: &mut Context<'_>, from: NodeId, id: MessageId, bytes: usize) {
-    match &mut cx.downloads {
-        Some(downloads) if cx.store.is_arriving(id) => downloads.start_now(cx.fx, cx.links, id),
-        _ if cx.store.knows(id) => {}
-        _ => cx.repair.request_now(cx.fx, cx.links, from, id, bytes),
     }
 }
 

@@ -448,7 +448,7 @@ impl Repair {
     }
 
     /// Requests a message of `bytes` ahead of the backlog that a peer offers. If there is no backlog,
-    /// the message is probably in transit, and is not requested.
+    /// the message is probably in transit, and is not requested. Returns whether it was.
     pub(in crate::broadcast) fn request_now(
         &mut self,
         fx: &mut Effects,
@@ -456,14 +456,14 @@ impl Repair {
         from: NodeId,
         id: MessageId,
         bytes: usize,
-    ) {
-        let Some(peer) = self.sources.get_mut(&from) else { return };
+    ) -> bool {
+        let Some(peer) = self.sources.get_mut(&from) else { return false };
         let has_backlog = !peer.offers.is_empty() || peer.downloading > 0;
         // The backlog keeps the link's window full, so allow a smallest window beyond it.
         let window = peer.replies.window().max(WINDOW_MIN) + WINDOW_MIN;
         let has_room = peer.asked < (peer.downloading + window).min(fx.config.limits.request_max());
         if !has_backlog || !has_room || self.wanted.contains_key(&id) {
-            return;
+            return false;
         }
 
         let retry_at = fx.now + request_timeout(fx, links, from);
@@ -471,6 +471,7 @@ impl Repair {
         self.timer.at(retry_at);
         peer.asked += 1;
         send_request(fx, from, vec![id]);
+        true
     }
 
     /// Notes that a download has begun, which answers any request for its message.
