@@ -127,6 +127,12 @@ impl Controller {
         self.window
     }
 
+    /// Whether the window is less than one burst, as on a narrow link. A few packets fill the queue of
+    /// such a link, so the sender heeds every RTT sample and every loss.
+    pub(super) fn is_window_small(&self) -> bool {
+        self.window < BURST_BYTES
+    }
+
     /// Whether packets wait on the path or in a busy host. Slow start and random loss also close the window.
     pub(super) fn has_queue(&self, now: Monotonic) -> bool {
         now.since(self.sampled_at) < SAMPLE_LIFE
@@ -322,7 +328,7 @@ impl Controller {
             self.reduce(now, (0.9 * (1.0 - lost_fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
             // A loss while the window had room does not show that the delay is a queue after all.
             let was_filled = self.filled_at + self.rtt.smoothed().unwrap_or_default() >= began;
-            if was_filled {
+            if was_filled || self.is_window_small() {
                 self.delay.drop_lift();
             }
             // If congestion caused the loss, the smaller window delivers the same bytes per round,

@@ -213,7 +213,9 @@ impl Flight {
             self.open_batch_bytes >= self.controller.batch_bytes().max(LIGHT_BYTES);
         // Short messages that bypass the chunks get one timestamp per RTT. With one each, the RTT
         // samples would lie so close together that a moment of jitter passed for a standing queue.
-        let can_wait = self.may_bypass_chunks() && !self.batches.is_empty();
+        let can_wait = self.may_bypass_chunks()
+            && !self.batches.is_empty()
+            && !self.controller.is_window_small();
         if is_large_enough || (is_blocked && self.open_batch_bytes > 0 && !can_wait) {
             self.close_batch(fx, to);
         }
