@@ -28,6 +28,8 @@ const WINDOW_MIN: usize = 2 * PACKET_BYTES;
 /// 64 kbit/s uplink for long enough to be declared dead.
 const WINDOW_INITIAL: usize = 4 * PACKET_BYTES;
 const WINDOW_MAX: usize = 8 << 20;
+/// A smaller window suggests a narrow link, whose queue can overflow while the window has room.
+const NARROW_BELOW: usize = 16 * PACKET_BYTES;
 /// Once queueing delay exceeds this fraction of its target, loss is attributed to congestion.
 const QUEUEING_FROM: f64 = 0.3;
 /// Loss is judged once per RTT, but over at least this time and this many packets.
@@ -125,12 +127,6 @@ impl Controller {
 
     pub(super) fn window(&self) -> usize {
         self.window
-    }
-
-    /// Whether the window is less than one burst, as on a narrow link. A few packets fill the queue of
-    /// such a link, so the sender heeds every RTT sample and every loss.
-    pub(super) fn is_window_small(&self) -> bool {
-        self.window < BURST_BYTES
     }
 
     /// Whether packets wait on the path or in a busy host. Slow start and random loss also close the window.
@@ -328,7 +324,7 @@ impl Controller {
             self.reduce(now, (0.9 * (1.0 - lost_fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
             // A loss while the window had room does not show that the delay is a queue after all.
             let was_filled = self.filled_at + self.rtt.smoothed().unwrap_or_default() >= began;
-            if was_filled || self.is_window_small() {
+            if was_filled || self.window < NARROW_BELOW {
                 self.delay.drop_lift();
             }
             // If congestion caused the loss, the smaller window delivers the same bytes per round,

@@ -211,12 +211,7 @@ impl Flight {
     pub(super) fn close_batch_if_due(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
         let is_large_enough =
             self.open_batch_bytes >= self.controller.batch_bytes().max(LIGHT_BYTES);
-        // Short messages that bypass the chunks get one timestamp per RTT. With one each, the RTT
-        // samples would lie so close together that a moment of jitter passed for a standing queue.
-        let can_wait = self.may_bypass_chunks()
-            && !self.batches.is_empty()
-            && !self.controller.is_window_small();
-        if is_large_enough || (is_blocked && self.open_batch_bytes > 0 && !can_wait) {
+        if is_large_enough || (is_blocked && self.open_batch_bytes > 0) {
             self.close_batch(fx, to);
         }
     }
