@@ -272,6 +272,7 @@ impl Runtime {
         let wake = socket.try_clone().map_err(|error| Error::Io("clone the socket", error))?;
         let (queue, commands) =
             CommandQueue::new(wake, reachable(socket.local_addr()), &options.config.limits);
+
         let now = clock.now();
         let mut faults = Faults::new(&options.config);
         faults.set(&options.faults);
@@ -279,6 +280,7 @@ impl Runtime {
         if options.listen.port() == 0 {
             node.set_ephemeral_port();
         }
+
         Ok(Self {
             socket,
             number: options.config.node,
@@ -453,9 +455,11 @@ impl Runtime {
     ) -> Result<(), Error> {
         let mut buffer = vec![0; DATAGRAM_BUFFER_BYTES];
         let mut out = Outputs::default();
-        let (mut now, mut ended) = (self.clock.now(), Ok(()));
+        let mut now = self.clock.now();
+        let mut ended = Ok(());
         let mut debug_log = debug_log::DebugLog::default();
         self.node.start_running(now);
+
         while self.state != State::Ended {
             // Message events copy their payloads, so enable them only if there is a subscriber.
             self.node.tell_messages(!self.subscribers.is_empty());
@@ -463,22 +467,26 @@ impl Runtime {
             if self.serve_commands() {
                 now = self.clock.now();
             }
+
             self.queue.sends().take_turn(now, &mut self.node, &mut self.admission);
             self.admission.admit_waiting(now, &mut self.node);
             now = self.coalesce_sends(now);
             self.queue.sends().serve(now, &mut self.node, &mut self.admission);
+
             self.replica_waits.serve(now, &mut self.node);
             self.check_handover(now);
             self.expire_former_peers(now);
             if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
                 self.node.tick(now);
             }
+
             self.flush(now, &mut out);
             // Reply after flushing: waking a client first would delay the outgoing datagrams.
             self.reply(now, &out.events);
             self.finish_surveys();
             #[cfg(feature = "async")]
             self.calls.serve(now.monotonic);
+
             // The address of an older node that has the same number, if one was found.
             let mut duplicate_addr = None;
             for event in &out.events {
@@ -487,6 +495,7 @@ impl Runtime {
                     duplicate_addr = Some(*addr);
                 }
             }
+
             self.log.on_events(&self.node, &out.events);
             let has_waiting_sends =
                 self.admission.is_blocked || self.admission.deadline().is_some();
@@ -499,16 +508,20 @@ impl Runtime {
                 tracing::warn!("missed {gap}");
                 self.subscribers.notify_gap(now.wall, gap);
             }
+
             if let Some(addr) = duplicate_addr
                 && !self.redraw_number(now)
             {
-                (self.state, ended) = (State::Ended, Err(Error::NumberTaken(addr)));
+                self.state = State::Ended;
+                ended = Err(Error::NumberTaken(addr));
             }
             self.subscribers.notify(now.wall, &mut out.events);
             out.clear();
+
             if std::mem::take(&mut self.fanned_out) && self.yields {
                 yield_cpu();
             }
+
             if self.confirm_by.is_some_and(|by| by <= now.monotonic) {
                 return Err(Error::NotConfirmed);
             }
@@ -570,7 +583,8 @@ impl Runtime {
             State::HandingOver { until } => Some(until),
             _ => None,
         };
-        let (admission, replicas) = (self.admission.deadline(), self.replica_waits.deadline());
+        let admission = self.admission.deadline();
+        let replicas = self.replica_waits.deadline();
         let waits = Monotonic::earliest([
             self.member_waits.deadline(),
             self.catch_up_waits.deadline(),
@@ -596,16 +610,19 @@ impl Runtime {
     /// therefore skips the check for up to [`BLOCKING_RECEIVES_MAX`] receives.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
         if self.blocking_receives == 0 {
-            let (mut drained, mut last) = (0, None);
+            let mut drained = 0;
+            let mut last = None;
             while drained < DRAIN_MAX
                 && let Some((now, count)) = self.recv_one(RecvFlags::DONTWAIT, buffer, None)
             {
-                (drained, last) = (drained + count, Some(now));
+                drained += count;
+                last = Some(now);
             }
             if let Some(now) = last {
                 return now;
             }
         }
+
         // Relay at once only if the loop was idle. Otherwise more work is due, so batch the output
         // with the rest of this iteration.
         let (flags, early_out) = match self.prepare_wait(before.monotonic) {
@@ -613,6 +630,7 @@ impl Runtime {
             None => (RecvFlags::DONTWAIT, None),
         };
         let arrived_at = self.recv_one(flags, buffer, early_out).map(|(now, _)| now);
+
         let was_blocking = flags.is_empty();
         self.timed_out = was_blocking && arrived_at.is_none();
         self.blocking_receives = if arrived_at.is_none() {
@@ -666,7 +684,8 @@ impl Runtime {
             }
             Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
             Err(_) => {
-                let (send_errors, receive_errors) = (0, 1);
+                let send_errors = 0;
+                let receive_errors = 1;
                 self.node.count_socket_errors(send_errors, receive_errors);
                 thread::park_timeout(ERROR_BACKOFF);
                 None
@@ -677,7 +696,8 @@ impl Runtime {
     /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
     /// stored.
     fn on_single_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
-        let (mut fault_counts, mut send_errors) = (FaultCounts::default(), 0);
+        let mut fault_counts = FaultCounts::default();
+        let mut send_errors = 0;
         let Self { node, socket, faults, fanned_out, .. } = self;
         node.receive_alone(now, from, bytes, out, &mut |out| {
             fault_counts = faults.treat(now.monotonic, out);
@@ -695,14 +715,17 @@ impl Runtime {
         self.node.count_faults(counts);
         let send_errors = self.socket.send(now.monotonic, out);
         self.node.count_socket_errors(send_errors, /* receiving */ 0);
+
         self.node.report_lasting_loss(|to| self.socket.on_lasting_loss(now.monotonic, to));
         if let Some(sources) = self.socket.sources() {
             sources.on_flushed();
         }
+
         #[cfg(feature = "control")]
         if self.recorder.as_mut().is_some_and(|it| !it.on_flush(now, &self.node, out)) {
             // No client has asked for a while, so stop recording.
-            (self.recorder, out.observer) = (None, None);
+            self.recorder = None;
+            out.observer = None;
         }
     }
 
@@ -713,18 +736,21 @@ impl Runtime {
     /// `poll` is precise but costs about 10 % of throughput, so it is used only while datagrams are
     /// lost or delayed. In that case this function does the waiting, and returns `DONTWAIT`.
     fn prepare_wait(&mut self, now: Monotonic) -> Option<RecvFlags> {
-        let (node, faults) = (self.node.deadline(), self.faults.deadline());
+        let node = self.node.deadline();
+        let faults = self.faults.deadline();
         let due = Monotonic::earliest([node, faults, self.runtime_deadline()]);
         let time = due.map_or(WAIT_MAX, |due| due.since(now)).min(WAIT_MAX);
         if time.is_zero() || self.queue.has_waiting() {
             return None;
         }
+
         if time < PRECISE_TIMER_WITHIN && (self.node.sees_losses() || self.faults.holds_any()) {
             let time = Timespec::try_from(time).ok();
             // Whatever the result, the socket is read next.
             let _ = poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], time.as_ref());
             return Some(RecvFlags::DONTWAIT);
         }
+
         let time = time.max(READ_TIMEOUT_MIN);
         // Setting the timeout is a system call, so do it only if the old timeout is more than 10 %
         // too long, or proved too short by expiring.

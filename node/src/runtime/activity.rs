@@ -48,7 +48,8 @@ impl Recorder {
         self.datagrams.extend(observer.datagrams.drain(..).map(|it| (self.sent, now.wall, it)));
         self.datagrams.drain(..self.datagrams.len().saturating_sub(DATAGRAMS_MAX));
         if self.refill_at <= now.monotonic {
-            (observer.frame_budget, self.refill_at) = (FRAME_BUDGET, now.monotonic + BUDGET_PERIOD);
+            observer.frame_budget = FRAME_BUDGET;
+            self.refill_at = now.monotonic + BUDGET_PERIOD;
             self.idle_periods += 1;
         }
         self.idle_periods <= IDLE_PERIODS_MAX
@@ -58,10 +59,12 @@ impl Recorder {
     /// and no datagrams.
     pub(super) fn activity(&mut self, node: &Node, cursor: Option<ActivityCursor>) -> Activity {
         self.idle_periods = 0;
+
         let from = cursor.unwrap_or(ActivityCursor { datagrams: self.sent, messages: 0 });
         let new = self.datagrams.iter().filter(|(sent, ..)| *sent > from.datagrams);
         let datagrams: Vec<_> = new.map(|(_, at, datagram)| (*at, datagram.clone())).collect();
         let (arrivals, messages) = node.arrivals(from.messages, ARRIVALS_MAX);
+
         Activity {
             // Whatever happened after the cursor but is not listed counts as missed.
             missed_datagrams: self

@@ -137,11 +137,13 @@ impl QueuedRequest {
         if requester.is_some_and(|client| client.may_have_left(self.has_waited)) {
             return Some(Refused::Full);
         }
+
         let mut is_first_iteration = true;
         let end = self.ids.len() + count;
         while let Some(payload) = self.submission.first().filter(|_| self.ids.len() < end) {
             let Submission { payloads, topic, relays, retain, .. } = &self.submission;
             let is_first = std::mem::take(&mut is_first_iteration);
+
             // On success, `sent` is the first id and the number of messages accepted.
             let sent = if let Some(errors) = retain {
                 if !is_first && node.send_window_for(now, payload.len()) == 0 {
@@ -176,6 +178,7 @@ impl QueuedRequest {
                 Err(Refused::Full) => return None,
                 Err(why) => return Some(why),
             };
+
             let sequences = (0..count as u64).map(|n| first.sequence + n);
             self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..first }));
             self.submission.payloads.drain(..count.min(self.submission.payloads.len()));
@@ -251,6 +254,7 @@ impl Admission {
         reply: Sender<Admitted>,
     ) {
         submission.is_taken.store(true, Ordering::SeqCst);
+
         if !self.is_durable {
             let mut bytes = 0;
             let fitting =
@@ -261,6 +265,7 @@ impl Admission {
             submission.payloads.truncate(fitting.count().max(1));
             submission.payloads.shrink_to_fit();
         }
+
         let until = match submission.policy {
             WaitPolicy::Timeout(timeout) => now + timeout,
             _ => now + ADMISSION_TIMEOUT,
@@ -284,7 +289,8 @@ impl Admission {
     pub(super) fn admit_waiting(&mut self, now: Now, node: &mut Node) {
         // Once a request has to wait, `is_blocked` makes all later requests wait too, except those
         // that have timed out. A large message that waits does not block short ones.
-        let (mut index, mut is_blocked) = (0, false);
+        let mut index = 0;
+        let mut is_blocked = false;
         while let Some(request) = self.waiting.get_mut(index) {
             let has_timed_out = request.until <= now.monotonic;
             let refused = if self.is_leaving || node.is_leaving() {
@@ -314,6 +320,7 @@ impl Admission {
                     index += 1;
                     continue;
                 }
+
                 let accepted_before = request.ids.len();
                 let refused = if window == 0 {
                     request.expire(now, node)
@@ -338,6 +345,7 @@ impl Admission {
                 }
                 refused
             };
+
             if let Some(QueuedRequest { reply, ids, .. }) = self.waiting.remove(index) {
                 let admitted = match &self.storage_error {
                     Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
@@ -346,6 +354,7 @@ impl Admission {
                 self.done.push((reply, admitted));
             }
         }
+
         self.is_blocked = is_blocked;
         self.waiting.iter_mut().for_each(|request| request.has_waited = true);
     }

@@ -24,7 +24,8 @@ pub(crate) async fn wait(
     let waiting = Arc::new(());
     let waiter = Arc::downgrade(&waiting);
     let answer = caller.ask(timeout.saturating_add(ANSWER_TIMEOUT), move |runtime, reply| {
-        let (now, waits) = (runtime.clock.now().monotonic, &mut runtime.catch_up_waits);
+        let now = runtime.clock.now().monotonic;
+        let waits = &mut runtime.catch_up_waits;
         let mut wait = Wait { goal, until: now + timeout, then: Outcome::TimedOut, reply, waiter };
         if goal == Goal::MayRetain {
             let waived_at =
@@ -35,6 +36,7 @@ pub(crate) async fn wait(
         }
         waits.waits.push(wait);
     });
+
     match (goal, answer.await) {
         // The send itself reports this, which ends its client's retries.
         (Goal::KnowsStamps | Goal::MayRetain, Err(Unanswered::Closed)) => Ok(Outcome::Reached),

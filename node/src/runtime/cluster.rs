@@ -101,6 +101,7 @@ impl Runtime {
         if cluster.seeds.len() > SEEDS_MAX {
             return Err(invalid(format!("a node can have at most {SEEDS_MAX} seeds")));
         }
+
         let mut runtime = Self::bind_with(options, clock, |now| {
             Node::with_cluster(&options.config, &cluster.options, now)
         })?;
@@ -140,10 +141,12 @@ impl Runtime {
                     .upgrade()
                     .is_some_and(|queue| queue.submit(command).is_ok() && !queue.is_stopped())
             };
+
             let resolver = Resolver::start(&cluster.settings.seeds, local, report);
             cluster.resolver =
                 Some(resolver.map_err(|error| Error::Io("start a resolver thread", error))?);
         }
+
         self.update_seeds();
         Ok(())
     }
@@ -230,6 +233,7 @@ impl Runtime {
         };
         let Some(cluster) = self.cluster.as_mut().filter(may_redraw) else { return false };
         cluster.redraws += 1;
+
         let config = &mut cluster.config;
         // Derive the number from the nonce, because the other node may have the same RNG seed.
         let random = blake3::derive_key("gossip-network 2026 redraw v1", &config.start.nonce);
@@ -250,6 +254,7 @@ impl Runtime {
         if let Some(error) = self.node.security_status().key_error {
             node.report_key_error(error);
         }
+
         // Start the new store at the old store's next index, because subscriptions and the data
         // directory expect indexes to keep rising.
         let no_messages = std::iter::empty::<(&[u8], bool)>();
@@ -261,6 +266,7 @@ impl Runtime {
         node.set_listen_addr(self.socket.local_addr());
         // This fails only if the member table is off.
         let _ = node.replace_tags(self.node.tags());
+
         #[cfg(feature = "storage")]
         if let Some(journal) = &mut self.journal {
             journal.on_node_replaced(&mut node);
@@ -275,6 +281,7 @@ impl Runtime {
         self.faults = Faults::new(config);
         self.faults.set(&rules);
         self.number = config.node;
+
         for watcher in &cluster.watchers {
             // The channel has room for every redraw, but its receiver may have been dropped.
             let _ = watcher.try_send(self.number);
@@ -299,12 +306,14 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);
     let (unsent, sent): (Vec<_>, Vec<_>) =
         own.into_iter().partition(|it| !had_session || it.copies_sent + it.repairs_sent == 0);
+
     for message in unsent {
         match new.resend(now, old, message.id) {
             Ok(id) => warn!(before = %message.id, %id, "sent a message again with a new id"),
             Err(why) => error!(id = %message.id, %why, "lost a message with the old number"),
         }
     }
+
     // Warn about the transmitted and evicted messages, unless the neighbours have everything.
     let is_settled = had_session && old.is_ready() && old.in_flight() == 0 && !old.owes_copies();
     if !is_settled && (evicted > 0 || !sent.is_empty()) {
@@ -320,7 +329,8 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
 /// Values from earlier incarnations are left out. Resending one would give it a new stamp, with
 /// which it could replace a newer value.
 fn own_evicted_values(node: &Node) -> Vec<MessageInfo> {
-    let (me, mut values) = (node.member_info(), node.subscribe(None, StartAt::Retained));
+    let me = node.member_info();
+    let mut values = node.subscribe(None, StartAt::Retained);
     let origin = Origin { node: me.node, incarnation: me.incarnation };
     let batches = std::iter::repeat_with(|| node.read(END_OF_TIME, &mut values).items);
     let ids = batches.take_while(|items| !items.is_empty()).flatten().filter_map(|it| match it {
@@ -335,12 +345,14 @@ fn own_evicted_values(node: &Node) -> Vec<MessageInfo> {
 /// The stored messages that `node` itself accepted under `number`, in order, preceded by its
 /// evicted retained values.
 fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
-    let (mut own, mut after) = (own_evicted_values(node), None);
+    let mut own = own_evicted_values(node);
+    let mut after = None;
     loop {
         let page = node.messages(&MessageQuery { which: Which::All, last: None, after });
         own.extend(
             page.messages.into_iter().filter(|it| it.hops == 0 && it.id.origin.node == number),
         );
+
         after = page.next;
         if after.is_none() {
             // A value that has left the log is still listed until its eviction.

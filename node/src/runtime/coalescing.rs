@@ -35,9 +35,11 @@ impl Streak {
 
     fn on_waited(&mut self, has_gained: bool) {
         if has_gained {
-            (self.prompt, self.sends) = (PROMPT_MIN, PROMPT_MIN);
+            self.prompt = PROMPT_MIN;
+            self.sends = PROMPT_MIN;
         } else {
-            (self.prompt, self.sends) = ((self.prompt * 2).clamp(PROMPT_MIN, PROMPT_MAX), 0);
+            self.prompt = (self.prompt * 2).clamp(PROMPT_MIN, PROMPT_MAX);
+            self.sends = 0;
         }
     }
 }
@@ -48,11 +50,13 @@ impl Runtime {
         if !self.has_single_sends() || !self.streak.on_send(now.monotonic) {
             return now;
         }
+
         let until = now.monotonic + COLLECT_MAX;
         let mut has_gained = false;
         // Callers need not wake the loop now, and its next turn takes the commands that are left.
         self.queue.note_waiting();
         let mut next_due = now.monotonic;
+
         while now.monotonic < until && self.admission.deadline().is_none() {
             if self.has_single_sends() {
                 self.reply_to_senders();
@@ -60,6 +64,7 @@ impl Runtime {
                 self.calls.serve(now.monotonic);
                 next_due = self.streak.replied_at + GAP_MAX;
             }
+
             let Some(command) = self.commands.take_within(next_due.since(now.monotonic)) else {
                 break;
             };
@@ -68,6 +73,7 @@ impl Runtime {
             self.admission.admit_waiting(now, &mut self.node);
             has_gained |= self.has_single_sends();
         }
+
         self.streak.on_waited(has_gained || self.admission.deadline().is_some());
         // Datagrams have piled up meanwhile.
         self.blocking_receives = 0;

@@ -201,6 +201,7 @@ impl CommandQueue {
                 Err(RecvTimeoutError::Timeout) => {}
                 result => return result.map_err(|_| Unanswered::Closed),
             }
+
             timeout = timeout.saturating_sub(step);
             if timeout.is_zero() {
                 return Err(Unanswered::Busy);

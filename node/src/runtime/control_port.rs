@@ -105,6 +105,7 @@ impl Runtime {
             Error::PortTaken(addr) => Error::ControlPortTaken(addr),
             error => error,
         })?;
+
         let (exit_guard, released) = unbounded();
         let exit_guard = Arc::new(exit_guard);
         let port = Arc::new(ControlPort {
@@ -121,10 +122,12 @@ impl Runtime {
             cluster: Some(Arc::clone(&port) as _),
             payloads: Some(port),
         };
+
         let tokens = [Token::of(&config.key)].into();
         let (token_sender, new_tokens) = unbounded();
         let accepting = server::spawn_services(listener, tokens, new_tokens, services);
         let accepting = accepting.map_err(|error| Error::Io("start the control thread", error))?;
+
         self.control = Some(OpenPort { accepting, token_sender, exit_guard, released });
         Ok(())
     }
@@ -328,7 +331,8 @@ impl PayloadService for ControlPort {
     }
 
     fn check(&self, bytes: u64) -> Result<(), Refused> {
-        let (bytes, bytes_max) = (bytes.try_into().unwrap_or(usize::MAX), self.message_bytes_max);
+        let bytes = bytes.try_into().unwrap_or(usize::MAX);
+        let bytes_max = self.message_bytes_max;
         if bytes <= bytes_max {
             return Ok(());
         }
@@ -385,6 +389,7 @@ impl PayloadService for ControlPort {
         if options.reports_connectivity {
             reader.report_connectivity();
         }
+
         // Return the first batch without waiting, because the client needs it to save its position.
         let read = move || {
             let start = reader.take_start().map(Into::into);
@@ -404,12 +409,14 @@ impl PayloadService for ControlPort {
             let Some((set, remove)) = fields.decode() else { return Ok(None) };
             return Ok(Some(Fields::of(&Some(self.queue.persist_tags(set, remove)?))));
         }
+
         if name == CONFIRM {
             let request = fields.decode().filter(ConfirmRequest::is_within_limits);
             let Some(request) = request else { return Ok(None) };
             let confirmed = self.queue.block(|it| replicas::wait_for_any(it, request))?;
             return Ok(Some(Fields::of(&confirmed)));
         }
+
         // This request waits for a change, which must not block the loop.
         if name == MEMBER_CHANGES {
             let Some(cursor) = fields.decode() else { return Ok(None) };
@@ -418,6 +425,7 @@ impl PayloadService for ControlPort {
                 .block(|it| members::changes(it, cursor))
                 .map(|changes| Some(Fields::of(&Some(changes))));
         }
+
         let refused = self.refused.swap(0, Ordering::Relaxed);
         self.queue.call(move |runtime| {
             runtime.node.count_refused_connections(refused);
@@ -436,6 +444,7 @@ impl PayloadService for ControlPort {
         if added.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
             return;
         }
+
         lower_priority();
         loop {
             // If there is no event in time, send `Done` as a keep-alive.
@@ -451,6 +460,7 @@ impl PayloadService for ControlPort {
                 bytes += queued.notification.payload_bytes() + EVENT_BYTES;
                 batch.push(to_excerpt(queued));
             }
+
             if send(batch).is_err() {
                 return;
             }

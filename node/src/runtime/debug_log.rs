@@ -31,10 +31,12 @@ impl DebugLog {
             return;
         }
         self.due = now + INTERVAL;
+
         let status = node.status();
         if self.statistics.is_none() {
             debug!(incarnation = status.incarnation, stored = status.messages, "started");
         }
+
         let wait = node.catch_up_wait();
         match &wait {
             Some(wait) => debug!(missing = status.missing, "not caught up: {wait}"),
@@ -43,6 +45,7 @@ impl DebugLog {
             None => {}
         }
         self.was_caught_up = wait.is_none();
+
         self.log_flow(node, has_waiting_sends);
         self.log_counters(node.statistics());
     }
@@ -52,6 +55,7 @@ impl DebugLog {
         let is_held = has_waiting_sends || !transport.waiting_for.is_empty();
         let senders =
             if node.holds_short_messages() { "senders" } else { "senders of large messages" };
+
         if let Some(slow) = transport.waiting_for.first() {
             debug!(peer = slow.node.0, addr = %slow.addr, "{senders} are held for a slow neighbour");
         } else if let Some(source) = node.back_pressure_source().filter(|_| has_waiting_sends) {
@@ -100,13 +104,15 @@ impl DebugLog {
         let read = |all: &Statistics| {
             ["delivered", "retained_messages"].map(|it| all.get(it).unwrap_or(0))
         };
-        let ([delivered, stored], [delivered_before, stored_before]) =
-            (read(&statistics), read(&before));
+
+        let [delivered, stored] = read(&statistics);
+        let [delivered_before, stored_before] = read(&before);
         // No counter covers expiry.
         let count = (stored_before + delivered).saturating_sub(delivered_before + stored);
         if count > 0 {
             debug!(count, stored, "evicted messages");
         }
+
         let logged = statistics.iter().map(|(statistic, value)| (statistic.name(), value));
         let logged = logged.filter(|(name, _)| COUNTERS.iter().any(|it| name.starts_with(it)));
         let changes = Vec::from_iter(logged.filter_map(|(name, value)| {
@@ -116,6 +122,7 @@ impl DebugLog {
         if !changes.is_empty() {
             debug!("counted {}", changes.join(" "));
         }
+
         self.statistics = Some(statistics);
     }
 }

@@ -66,7 +66,8 @@ impl Runtime {
 
 impl Exporter {
     fn serve(&self, request: Request) -> io::Result<()> {
-        let (method, path) = (&*request.method, &*request.path);
+        let method = &*request.method;
+        let path = &*request.path;
         let (code, body) = match (method, path) {
             ("GET" | "HEAD", "/metrics" | "/health" | "/ready" | "/caught-up") => self.answer(path),
             ("GET" | "HEAD", _) => {

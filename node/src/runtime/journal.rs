@@ -164,6 +164,7 @@ impl Journal {
         let (written, results) = bounded(1);
         let path = directory.path().to_owned();
         let run = move || commit_batches(directory, &to_write, &written, &queue);
+
         Ok(Self {
             path,
             batches,
@@ -198,7 +199,8 @@ impl Journal {
         let alive = info.peers.iter().filter(|peer| peer.state == PeerState::Alive);
         let identity = self.identity.updated(info.node, info.incarnation, node.save_clock(), alive);
         if identity != self.identity {
-            (self.identity, self.is_identity_saved) = (identity, false);
+            self.identity = identity;
+            self.is_identity_saved = false;
         }
     }
 
@@ -217,9 +219,11 @@ impl Journal {
         };
         // Only replies that report accepted messages have to wait for the disk.
         let accepted = admission.done.extract_if(.., has_ids);
-        let (end, until) = (node.stored().end, now + SAVE_TIMEOUT);
+        let end = node.stored().end;
+        let until = now + SAVE_TIMEOUT;
         let replies = accepted.map(|(sender, admitted)| Reply { end, until, sender, admitted });
         self.replies.extend(replies);
+
         if self.writing.is_some() {
             match self.results.try_recv() {
                 Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
@@ -232,10 +236,12 @@ impl Journal {
             admission.storage_error.clone_from(&self.error);
         }
         self.send_replies(now);
+
         if self.identity_checked_at + SLOW_INTERVAL <= now {
             self.identity_checked_at = now;
             self.update_identity(node);
         }
+
         if self.writing.is_none() && self.has_unsaved(node) {
             self.unsaved_since.get_or_insert(now);
         }
@@ -293,8 +299,10 @@ impl Journal {
 
     /// Passes the next transaction to the worker.
     fn start_write(&mut self, now: Monotonic, node: &Node) {
-        let (stored, mut saved) = (node.stored(), self.saved.clone());
+        let stored = node.stored();
+        let mut saved = self.saved.clone();
         let mut batch = Batch::default();
+
         let evicted = stored.start - saved.start;
         // Without pruning, messages that were evicted unsaved would leave a hole in the log.
         let has_evicted_unsaved = stored.start > saved.end;
@@ -304,8 +312,10 @@ impl Journal {
         if self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_prune_due() {
             batch.prune = Some((stored.start, node.save_evicted()));
             self.pruned_revision = node.store_revision();
-            (saved, self.pruned_at) = (stored.start..saved.end.max(stored.start), now);
+            saved = stored.start..saved.end.max(stored.start);
+            self.pruned_at = now;
         }
+
         batch.first = saved.end;
         let mut bytes = 0;
         while batch.messages.len() < BATCH_MESSAGES
@@ -319,16 +329,19 @@ impl Journal {
         if batch.prune.is_some() {
             self.values.add_changes(node, &saved, &mut batch);
         }
+
         // The marks of messages that are not saved yet wait for a later transaction.
         let later = self.unsaved_marks.split_off(&saved.end);
         batch.read = std::mem::replace(&mut self.unsaved_marks, later).into_iter().collect();
         if !std::mem::replace(&mut self.is_identity_saved, true) {
             batch.identity = Some(self.identity.encode());
         }
+
         // A backlog that did not fit is written next, without another wait.
         if saved.end == stored.end {
             self.unsaved_since = None;
         }
+
         let waiters = std::mem::take(&mut self.waiters);
         self.writing = Some(Transaction { saved, marks: batch.read.clone(), waiters });
         self.write_started_at = now;
@@ -408,6 +421,7 @@ impl Journal {
                 break;
             }
         }
+
         drop(self.batches);
         if !is_stalled {
             // Closing the database syncs too, so it can hang like a commit.
@@ -436,6 +450,7 @@ impl Journal {
                 }
             }
         }
+
         self.send_replies(clock::monotonic());
         self.writing.is_none()
     }

@@ -10,8 +10,10 @@ use prometheus_client::registry::Registry;
 pub(super) fn text(node: NodeId, statistics: &Statistics) -> String {
     let label = ("node".into(), node.to_string().into());
     let mut registry = Registry::with_prefix_and_labels("gossip", [label].into_iter());
+
     for (statistic, value) in statistics.iter() {
-        let (name, help) = (series_name(statistic.name()), statistic.help());
+        let name = series_name(statistic.name());
+        let help = statistic.help();
         // The registry adds the full stop, and `_total` to the name of a counter.
         let help = help.trim_end_matches('.');
         let seconds = statistic.name().ends_with("_us").then(|| value as f64 / 1e6);
@@ -22,6 +24,7 @@ pub(super) fn text(node: NodeId, statistics: &Statistics) -> String {
             (false, Some(seconds)) => registry.register(name, help, ConstGauge::new(seconds)),
         }
     }
+
     let mut text = String::new();
     encode(&mut text, &registry).expect("writing to a string cannot fail");
     text

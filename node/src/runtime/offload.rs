@@ -72,7 +72,8 @@ impl Offload {
         mut send: impl FnMut(SocketAddr, &[IoSlice<'a>]) -> Result<(), Errno>,
         mut on_lost: impl FnMut(SocketAddr, Errno),
     ) {
-        let (mut datagrams, mut burst) = (datagrams.peekable(), Vec::new());
+        let mut datagrams = datagrams.peekable();
+        let mut burst = Vec::new();
         while let Some((to, first)) = datagrams.next() {
             let follows = |(next, bytes): &(_, &[u8])| *next == to && bytes.len() <= first.len();
             let fits = (1..=SEGMENT_BYTES_MAX).contains(&first.len());
@@ -80,6 +81,7 @@ impl Offload {
                 send(to, &[IoSlice::new(first)]).unwrap_or_else(|error| on_lost(to, error));
                 continue;
             }
+
             if let Some(fallback) = self.fallbacks.get_mut(&to) {
                 fallback.bursts_since = fallback.bursts_since.saturating_add(1);
             }
@@ -91,6 +93,7 @@ impl Offload {
             {
                 burst.push(IoSlice::new(bytes));
             }
+
             // Drivers, tunnels and small MTUs refuse with different errors, so any leads to a retry.
             let Err(refusal) = send(to, &burst) else { continue };
             for datagram in burst.chunks(1) {

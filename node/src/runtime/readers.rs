@@ -83,17 +83,21 @@ impl Reader {
         let subscribed = caller.call(move |runtime| {
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
+
             // The uptime is read second, so that a delay between the two readings moves the cutoff
             // back and skips fewer messages.
-            let (now, uptime) = (runtime.clock.now(), clock::uptime());
+            let now = runtime.clock.now();
+            let uptime = clock::uptime();
             if let Some(since) = since.or(is_from_now.then_some(uptime)) {
                 subscription.skip_older_than(now, uptime.saturating_sub(since));
             }
+
             let read = || runtime.node.read(now, &mut subscription);
             let first_batch = is_from_now.then(read);
             (Some(subscription), first_batch)
         });
         let (subscription, first_batch) = subscribed.await?;
+
         let (return_to, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
@@ -145,7 +149,8 @@ impl Reader {
         if let Some(batch) = self.take_start() {
             return Some(batch);
         }
-        let (loan, caller) = (self.lend(false)?, Caller::Task(&self.queue));
+        let loan = self.lend(false)?;
+        let caller = Caller::Task(&self.queue);
         let returned =
             caller.run(|it| it.readers.0.push(loan), &self.returned, Duration::MAX).await;
         self.on_returned(returned.ok()?).map(|raw| self.filtered(raw.batch))
@@ -162,8 +167,10 @@ impl Reader {
         if self.reports_connectivity {
             subscription.report_connectivity();
         }
-        let (return_to, reader) = (self.return_to.clone(), Arc::downgrade(&self.alive));
-        let (reports_unknown, raw) = (self.reports_unknown, RawBatch::default());
+        let return_to = self.return_to.clone();
+        let reader = Arc::downgrade(&self.alive);
+        let reports_unknown = self.reports_unknown;
+        let raw = RawBatch::default();
         let pool = self.pool.clone();
         Some(Loan { subscription, encodes, pool, reports_unknown, raw, return_to, reader })
     }

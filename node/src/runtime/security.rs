@@ -78,6 +78,7 @@ impl Runtime {
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
         }
+
         if let Some(before) = self.security_state.keys.as_ref().filter(|before| **before != keys) {
             let fingerprints: Vec<_> =
                 keys.iter().map(|key| key.fingerprint().to_string()).collect();
@@ -109,8 +110,8 @@ impl Runtime {
             return Ok(());
         }
         let io = |error| Error::Io("watch the key file", error);
-        let (path, keys) =
-            (std::path::absolute(path).map_err(io)?, self.security_state.keys.clone());
+        let path = std::path::absolute(path).map_err(io)?;
+        let keys = self.security_state.keys.clone();
         let queue = Arc::downgrade(&self.queue);
         let (reloading, stopped) = bounded(0);
         let reload = move || reload(&path, keys, &queue, &stopped);
@@ -129,7 +130,8 @@ fn reload(
 ) {
     // Both hold keys or a read error: `applied` is what the node was last given, and `last_read` is
     // what the previous poll found.
-    let (mut applied, mut last_read) = (keys.map(Ok), None);
+    let mut applied = keys.map(Ok);
+    let mut last_read = None;
     while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let read = reread_keys(path).map_err(|error| error.to_string());
         // A file that is being written may look valid with a key missing, so act only after two
@@ -139,6 +141,7 @@ fn reload(
         if !is_stable || applied.as_ref() == Some(&read) {
             continue;
         }
+
         let Some(queue) = queue.upgrade() else { return };
         let change = read.clone();
         let submitted = queue.submit(|runtime| match change {

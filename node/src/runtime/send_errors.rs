@@ -28,7 +28,8 @@ impl SendErrors {
     #[cold]
     pub(super) fn log(&mut self, now: Monotonic, local: SocketAddr, to: SocketAddr, errno: Errno) {
         if let Some(suppressed) = self.admit(now, to, errno) {
-            let (error, hint) = (io::Error::from(errno), hint(OS, local, to, errno));
+            let error = io::Error::from(errno);
+            let hint = hint(OS, local, to, errno);
             warn!(%to, %error, hint, suppressed, "cannot send a datagram");
         }
     }

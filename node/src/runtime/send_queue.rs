@@ -57,7 +57,8 @@ impl SendQueue {
 
     /// Queues a message, and returns whether it is the only one.
     pub(crate) fn push(&mut self, topic: &Topic, payload: &[u8]) -> Result<bool, Refused> {
-        let (bytes, bytes_max) = (payload.len(), self.payload_bytes_max);
+        let bytes = payload.len();
+        let bytes_max = self.payload_bytes_max;
         match self.groups.back_mut() {
             _ if self.is_closed => return Err(Refused::Leaving),
             _ if bytes == 0 => return Err(Refused::Empty),
@@ -70,6 +71,7 @@ impl SendQueue {
             Some((last, payloads)) if last == topic => payloads.push_back(payload.to_vec()),
             _ => self.groups.push_back((topic.clone(), [payload.to_vec()].into())),
         }
+
         self.bytes += RECORD_BYTES + bytes;
         self.queued += 1;
         Ok(self.queued - self.accepted == 1)
@@ -110,6 +112,7 @@ impl SendQueue {
             self.accept(now, node, usize::MAX);
             admission.is_blocked = self.accepted < self.queued;
         }
+
         self.waiters.retain(|(wait, until, reply)| {
             // A reply with an id waits for the disk.
             let ids = self.last_id.filter(|_| wait.is_flush);

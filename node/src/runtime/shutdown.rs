@@ -153,6 +153,7 @@ impl Runtime {
             self.node.hand_over(now);
             self.unshared = Unshared::of(&self.node);
         }
+
         // This is `None` if the node has no data directory.
         let saved = self.close_storage();
         let unshared = std::mem::take(&mut self.unshared);

@@ -82,12 +82,14 @@ impl Socket {
             setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
         }
         rustix::net::bind(&socket, &addr)?;
+
         request_buffer(RECEIVE_BUFFER_BYTES, |bytes| set_socket_recv_buffer_size(&socket, bytes));
         request_buffer(SEND_BUFFER_BYTES, |bytes| set_socket_send_buffer_size(&socket, bytes));
         let udp = UdpSocket::from(socket);
         let local = udp.local_addr()?;
         // Without timestamps, congestion control is more cautious on a busy host.
         let _ = setsockopt(&udp, sockopt::ReceiveTimestamp, &true);
+
         let sources = is_wildcard.then(|| Sources::new(fresh_for));
         let control = nix::cmsg_space!(in6_pktinfo, TimeVal, i32);
         Ok(Self {
@@ -142,10 +144,12 @@ impl Socket {
         flags: RecvFlags,
     ) -> Result<Arrival, Errno> {
         let flags = if flags.is_empty() { MsgFlags::empty() } else { MsgFlags::MSG_DONTWAIT };
-        let (mut buffers, control) = ([IoSliceMut::new(buffer)], Some(&mut *self.control));
+        let mut buffers = [IoSliceMut::new(buffer)];
+        let control = Some(&mut *self.control);
         let message =
             recvmsg::<SockaddrStorage>(self.udp.as_raw_fd(), &mut buffers, control, flags)
                 .map_err(errno)?;
+
         let from = message.address.and_then(|from| match from.as_sockaddr_in() {
             Some(v4) => Some(SocketAddr::from(*v4)),
             None => from.as_sockaddr_in6().map(|v6| canonical((*v6).into())),
@@ -183,6 +187,7 @@ impl Socket {
                 sent => sent,
             }
         };
+
         let mut failed = 0;
         offload.send(now, out.datagrams(), send, |to, error| {
             errors.log(now, *local, to, error);
@@ -260,6 +265,7 @@ fn send_from(
         let to = SockaddrStorage::from(to);
         sendmsg(udp.as_raw_fd(), burst, controls, flags, Some(&to)).map_err(errno)
     };
+
     // For an IPv4 peer of a dual-stack socket, macOS ignores IPv6 packet info. Linux takes either.
     let sent = match source.map(|source| (source.ip.to_canonical(), source.interface)) {
         None => send(None),

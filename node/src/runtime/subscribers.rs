@@ -148,6 +148,7 @@ impl Subscriber {
         let queued_bytes = Arc::default();
         let (_closed, closed) = bounded(0);
         let (_done, done) = bounded(0);
+
         let events =
             Events { channel: receiver, queued_bytes: Arc::clone(&queued_bytes), closed, _done };
         (
@@ -181,6 +182,7 @@ impl Subscriber {
         let event =
             event.map(|event| if is_truncated { truncated(&event) } else { event.into_owned() });
         let notification = Told { at, event, lost: self.lost };
+
         let bytes = notification.payload_bytes();
         let queued_bytes = &self.queued_bytes[size_class(bytes)];
         // `fetch_add` returns the previous total, so the payload that crosses the limit still fits.
@@ -192,6 +194,7 @@ impl Subscriber {
         } else {
             Err(TrySendError::Full(queued))
         };
+
         match sent {
             Ok(()) => {
                 self.lost = 0;
@@ -203,6 +206,7 @@ impl Subscriber {
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
+
         // Nothing was queued, so undo the addition above.
         queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
@@ -262,6 +266,7 @@ impl Subscribers {
         if self.0.is_empty() {
             return;
         }
+
         if events.is_empty() {
             for subscriber in self.0.iter_mut().filter(|subscriber| subscriber.lost > 0) {
                 subscriber.notify(at, None, None);
@@ -275,6 +280,7 @@ impl Subscribers {
             }
             last.notify(at, Some(Cow::Owned(event)), None);
         }
+
         self.0.retain(|subscriber| !subscriber.is_gone);
     }
 }

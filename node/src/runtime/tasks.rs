@@ -34,7 +34,8 @@ pub(super) async fn run<T: Send + 'static>(
     answer: &Receiver<T>,
     timeout: Duration,
 ) -> Result<T, Unanswered> {
-    let ((task, dropped), watched) = (oneshot::channel(), answer.clone());
+    let (task, dropped) = oneshot::channel();
+    let watched = answer.clone();
     // As one value, so that a discarded command is dropped before its task wakes.
     let both =
         (command, Call { is_answered: Box::new(move || !watched.is_empty()), timeout, task });

@@ -41,17 +41,21 @@ impl Runtime {
         waiter: Sender<Result<(), String>>,
     ) -> Result<Tags, PersistError> {
         let journal = self.journal.as_ref().ok_or(PersistError::NoDataDir)?;
-        let (mut saved, configured) = (journal.identity.tags.clone(), &journal.configured_tags);
+        let mut saved = journal.identity.tags.clone();
+        let configured = &journal.configured_tags;
         saved.0.extend(remove.iter().map(|key| (key.clone(), None)));
         saved.0.extend(set.clone().into_iter().map(|(key, value)| (key, Some(value))));
         if saved.0.values().filter(|value| value.is_none()).count() > REMOVALS_MAX {
             saved.0.retain(|key, value| value.is_some() || configured.contains_key(key));
         }
+
         // The next start must not fail.
         validate_tags(&saved.applied_to(configured)).map_err(PersistError::Table)?;
         let tags = self.update_tags(set, remove).map_err(PersistError::Table)?;
         let journal = self.journal.as_mut().ok_or(PersistError::NoDataDir)?;
-        (journal.identity.tags, journal.is_identity_saved) = (saved, false);
+        journal.identity.tags = saved;
+        journal.is_identity_saved = false;
+
         // Failing at once bounds the waiters behind a stalled write.
         journal.error.clone().map_or(Ok(()), Err).map_err(PersistError::Unsaved)?;
         journal.waiters.push(waiter);
