@@ -74,7 +74,8 @@ impl<S: Write> Write for Channel<S> {
             return self.socket.write(data);
         };
         let data = &data[..data.len().min(DATA_BYTES_MAX)];
-        let (length, tag) = ((data.len() as u32).to_le_bytes(), records.outgoing.next_tag(data));
+        let length = (data.len() as u32).to_le_bytes();
+        let tag = records.outgoing.next_tag(data);
         self.socket.write_all(&[&length, data, &tag].concat()).map(|()| data.len())
     }
 
@@ -103,12 +104,15 @@ impl Records {
         if self.filled < self.expected_bytes()? {
             return Err(ErrorKind::Interrupted.into());
         }
+
         let data = LENGTH_BYTES..end - TAG_BYTES;
         let tag = self.incoming.next_tag(&self.buffer[data.clone()]);
         if !constant_time_eq(&tag, &self.buffer[data.end..end]) {
             return Err(ErrorKind::InvalidData.into());
         }
-        (self.filled, self.unread) = (0, data);
+
+        self.filled = 0;
+        self.unread = data;
         Ok(())
     }
 

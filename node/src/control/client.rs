@@ -151,6 +151,7 @@ impl Client {
         };
         let connect =
             || Ok(Self { stream: open_stream().map_err(classify(addr, timeout))?, addr, timeout });
+
         let mut client = connect()?;
         if !client.prove(hello)? {
             // An older node has refused the handshake, so reconnect and send the token itself.
@@ -158,6 +159,7 @@ impl Client {
             client = connect()?;
             client.write(hello)?;
         }
+
         let response = client.read_frame()?;
         match client.check_response(response)? {
             Response::Done => Ok(client),
@@ -173,6 +175,7 @@ impl Client {
             .map_err(classify(addr, self.timeout))?;
         self.write(&opening)?;
         let response = self.read_frame()?;
+
         // This is how an older node answers. If this port is known to support the handshake, the
         // answer may instead come from another program that wants the token.
         if response == Response::NotAllowed {
@@ -186,6 +189,7 @@ impl Client {
         let Response::Done = self.check_response(response)? else {
             return Err(Error::Rubbish(addr));
         };
+
         let challenge = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
         let responded = transcript.respond(&mut self.stream, addr.port(), challenge, hello.version);
         responded.map(|()| true).map_err(classify(addr, self.timeout))

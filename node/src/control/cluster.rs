@@ -162,7 +162,10 @@ impl Client {
 
     /// Reads the frames of one survey, and gives up if it is still pending after `within`.
     fn read_survey(&mut self, within: Duration) -> Result<Survey, Error> {
-        let (mut survey, expired, addr) = (Survey::default(), after(within), self.addr);
+        let mut survey = Survey::default();
+        let expired = after(within);
+        let addr = self.addr;
+
         loop {
             match self.read_frame()? {
                 ClusterResponse::Pending if expired.try_recv().is_ok() => {
@@ -216,6 +219,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn ClusterService) -> io::R
                 Ok(frame::write(stream, &ClusterResponse::StrategyRefusal(reason)))
             }
         };
+
         match answered {
             Ok(written) => written?,
             Err(Unanswered::Busy) => frame::write(stream, &ClusterResponse::Busy)?,
@@ -226,7 +230,8 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn ClusterService) -> io::R
 
 /// Writes one frame per member, because a whole survey may exceed the limit of a frame.
 fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
-    let (mut stream, mut truncated) = (BufWriter::new(stream), survey.truncated);
+    let mut stream = BufWriter::new(stream);
+    let mut truncated = survey.truncated;
     for member in survey.members {
         let mut response = ClusterResponse::Member(Box::new(member));
         match (frame::write(&mut stream, &response), &mut response) {
@@ -234,12 +239,15 @@ fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
             (Err(error), ClusterResponse::Member(member))
                 if error.kind() == ErrorKind::InvalidInput =>
             {
-                (member.state, member.answer, truncated) = (MemberState::NoAnswer, None, true);
+                member.state = MemberState::NoAnswer;
+                member.answer = None;
+                truncated = true;
                 frame::write(&mut stream, &response)?;
             }
             (written, _) => written?,
         }
     }
+
     frame::write(&mut stream, &ClusterResponse::End { truncated })?;
     stream.flush()
 }

@@ -48,6 +48,7 @@ pub(super) fn read_bytes(from: &mut impl Read, bytes_max: u32) -> io::Result<Vec
     if length > bytes_max {
         return Err(ErrorKind::InvalidData.into());
     }
+
     bytes.clear();
     while bytes.len() < length as usize {
         let start = bytes.len();

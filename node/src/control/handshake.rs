@@ -185,6 +185,7 @@ impl Opening {
             let is_valid = tokens.iter().any(is_given);
             return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
         }
+
         let addresses = Some([stream.socket.peer_addr()?, stream.socket.local_addr()?]);
         // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);

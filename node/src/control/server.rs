@@ -85,14 +85,17 @@ pub(crate) fn spawn_services(
     let mut pending = VecDeque::new();
     // The reference counts of these two serve as counters. Each connection holds a clone of `open`
     // until it closes, and a clone of `authenticated` while it is served.
-    let (open, authenticated) = (Arc::new(()), Arc::new(()));
+    let open = Arc::new(());
+    let authenticated = Arc::new(());
     // The factor of two leaves room for the threads of evicted connections, which are about to
     // exit.
     let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
+
     let on_connection = move |stream| {
         if let Some(latest) = new_tokens.try_iter().last() {
             tokens = latest;
         }
+
         // Beyond the thread limit, drop the new connection. Evicted threads exit soon, and the
         // client retries.
         if Arc::strong_count(&open) <= threads_max {
@@ -105,6 +108,7 @@ pub(crate) fn spawn_services(
             }
         }
     };
+
     Ok(Accepting { _listening: listen("control", listener, on_connection)? })
 }
 
@@ -146,11 +150,14 @@ fn spawn_connection(
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_nodelay(true)?;
+
     let unauthenticated =
         Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
     let is_decided = Arc::clone(&unauthenticated.is_decided);
-    let (services, open, authenticated) =
-        (services.clone(), Arc::clone(open), Weak::clone(authenticated));
+    let services = services.clone();
+    let open = Arc::clone(open);
+    let authenticated = Weak::clone(authenticated);
+
     let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     builder.spawn(move || {
         let mut stream = Channel::plain(stream);
@@ -160,10 +167,12 @@ fn spawn_connection(
             Ok(it @ Opening::Forwarded(_)) => Some(it.answer(&mut stream)).filter(|_| keep()),
             opening => keep().then(|| opening?.answer(&mut stream)),
         };
+
         // On any error the connection closes, which the client reports.
         if let Some(Ok(Some(version))) = answered {
             let _ = serve_authenticated(&mut stream, version, &services, &authenticated);
         }
+
         // Dropping the stream would not close it, because the accepting thread may still hold a
         // clone.
         let _ = stream.socket.shutdown(Shutdown::Both);
@@ -185,12 +194,14 @@ fn serve_authenticated(
     if version != VERSION && cluster.is_none() && payloads.is_none() {
         return frame::write(stream, &Response::OtherVersion(VERSION));
     }
+
     // Count this connection while it is served. The accepting thread holds one more reference.
     let _slot = authenticated.upgrade();
     if authenticated.strong_count() > services.node.connections_max() + 1 {
         services.node.refused();
         return frame::write(stream, &Response::Busy);
     }
+
     stream.socket.set_read_timeout(Some(IDLE_TIMEOUT))?;
     // Accept the `Hello`.
     frame::write(stream, &Response::Done)?;
@@ -210,6 +221,7 @@ fn serve(stream: &mut Channel, services: &Services) -> io::Result<()> {
             services.node.subscribe(&mut |it| frame::write_up_to(stream, it, RESPONSE_BYTES_MAX));
             return Ok(());
         }
+
         let answer = match (&services.payloads, &request) {
             // These responses may contain large payloads, so they need a permit, which limits how
             // many such payloads are in memory. It is held until the response is written.

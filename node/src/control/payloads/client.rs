@@ -111,7 +111,8 @@ impl PayloadClient {
             }
             client => (client?, VERSION),
         };
-        let (is_release_0_1_0, topic) = (version != VERSION, Topic::default());
+        let is_release_0_1_0 = version != VERSION;
+        let topic = Topic::default();
         Ok(Self {
             client,
             version: Some(version),
@@ -280,6 +281,7 @@ impl PayloadClient {
         relays: u8,
     ) -> Result<(Vec<MessageId>, Option<Refused>), SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
+
         if self.is_release_0_1_0 && (self.retains || !self.topic.is_empty()) {
             return Err(SendError::Unsupported);
         }
@@ -290,6 +292,7 @@ impl PayloadClient {
                 _ => Err(self.unexpected_response().into()),
             };
         }
+
         // This tuple encodes like `PayloadRequest::SendTexts`, without copying the texts.
         match self.submit(&(super::SEND_TEXTS, texts, relays, self.topic.clone()))? {
             PayloadResponse::SentTexts { ids, refused } => Ok((ids, refused)),
@@ -314,6 +317,7 @@ impl PayloadClient {
         if self.is_release_0_1_0 {
             return Ok(None);
         }
+
         let until = clock::monotonic() + timeout;
         loop {
             let timeout = until.since(clock::monotonic()).min(REPLICAS_WAIT_MAX);
@@ -414,12 +418,14 @@ impl PayloadClient {
         if self.is_release_0_1_0 {
             return Ok(None);
         }
+
         let is_retained = *start == StartAt::Retained;
         let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
         let needs_options = is_retained || options.is_prefix || options.reports_connectivity;
         if self.ask_named::<()>(FOLLOW_OPTIONS, &options)?.is_none() && needs_options {
             return Ok(None);
         }
+
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
             StartAt::Cursor(cursor) => cursor.positions().collect(),
@@ -452,6 +458,7 @@ impl PayloadClient {
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<MessageId, SendError> {
         self.client.raise_timeout(SEND_TIMEOUT_MIN)?;
+
         // A short text fits in one request, which every release understands.
         if payload.len() <= EXCERPT_BYTES_MAX
             && let Ok(text) = std::str::from_utf8(payload)
@@ -465,12 +472,14 @@ impl PayloadClient {
                 }
             }
         }
+
         if self.is_release_0_1_0 {
             return Err(SendError::Unsupported);
         }
         let topic = self.topic.clone();
         let request = PayloadRequest::Send { bytes: payload.len() as u64, relays, topic };
         let mut response = self.submit(&request)?;
+
         loop {
             response = match response {
                 PayloadResponse::Wait if keep_waiting() => self.submit(&request)?,
@@ -533,6 +542,7 @@ impl PayloadClient {
                 _ => Err(self.unexpected_response()),
             };
         }
+
         self.client.raise_timeout(STEP_TIMEOUT_MIN)?;
         let deadline = after(DOWNLOAD_WAIT_MAX);
         loop {
@@ -685,7 +695,8 @@ impl PayloadClient {
         if self.ask(Request::Subscribe)?.response != Response::Done {
             return Err(self.unexpected_response());
         }
-        let (addr, is_release_0_1_0) = (self.client.addr, self.is_release_0_1_0);
+        let addr = self.client.addr;
+        let is_release_0_1_0 = self.is_release_0_1_0;
         Ok(ExcerptSubscription { events: self.client.into_subscription()?, addr, is_release_0_1_0 })
     }
 

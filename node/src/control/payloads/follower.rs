@@ -22,11 +22,14 @@ impl Follower {
     /// The same as [`Client::ask`].
     pub fn read(&mut self) -> Result<Batch, Error> {
         self.0.write(&PayloadRequest::Read)?;
-        let (mut connectivity, mut unknown) = (None, None);
+
+        let mut connectivity = None;
+        let mut unknown = None;
         loop {
             match self.read_frame()? {
                 PayloadResponse::Batch(mut batch) => {
-                    (batch.connectivity, batch.unknown) = (connectivity, unknown);
+                    batch.connectivity = connectivity;
+                    batch.unknown = unknown;
                     return Ok(batch);
                 }
                 // These two are not part of a batch's encoding, so each comes in a frame before it.

@@ -120,7 +120,8 @@ pub(crate) trait PayloadService: Service {
 /// Serves requests until the connection closes or sends an invalid frame.
 pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::Result<()> {
     // `Seek` and `FOLLOW_OPTIONS` requests fill these in for a later `Follow`.
-    let (mut cursor, mut options) = (Cursor::default(), FollowOptions::default());
+    let mut cursor = Cursor::default();
+    let mut options = FollowOptions::default();
     // The ids in the previous response, if that was a storage failure; see `UNSAVED`.
     let mut unsaved: Vec<MessageId> = Vec::new();
     // Set by `RETAIN`, and applied only to the request that follows it.
@@ -128,6 +129,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
     let mut stamp = StampGate::default();
     // Held from the first send on, because the next one may already be on its way.
     let mut exit_guard = None;
+
     loop {
         let retains = std::mem::take(&mut retains_next);
         let request: PayloadRequest = frame::read(stream)?;
@@ -136,6 +138,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
         {
             exit_guard = service.exit_guard();
         }
+
         let answered = match request {
             // This wait holds neither a permit nor a place in the queue, so it delays no other send.
             PayloadRequest::Send { .. } if retains && !stamp.admits(service) => {
@@ -222,6 +225,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
                 Err(closed) => Err(closed),
             },
         };
+
         unsaved = match &answered {
             Ok(PayloadResponse::StorageFailed(failure)) => failure.ids.clone(),
             _ => Vec::new(),
@@ -251,6 +255,7 @@ impl StampGate {
         let left = self.wait.timeout.map(|timeout| timeout.saturating_sub(waited));
         // No retry is due near the end, where the client would time out instead.
         let last_step = left.filter(|left| *left <= STAMP_STEP * 2);
+
         let goal = if self.must_win { Goal::KnowsStamps } else { Goal::MayRetain };
         match service.wait_for(goal, last_step.unwrap_or(STAMP_STEP)) {
             Ok(Outcome::Reached) => true,
@@ -282,10 +287,12 @@ fn follow(
 ) -> io::Result<()> {
     stream.socket.set_read_timeout(Some(FOLLOWER_TIMEOUT))?;
     frame::write(stream, &PayloadResponse::Proceed)?;
+
     while frame::read::<PayloadRequest>(stream)? == PayloadRequest::Read {
         let Ok(RawBatch { encoded_items, mut batch, .. }) = read() else { break };
         // Sequence number 0 removes a sender from the cursor, which not every client understands.
         batch.skipped.retain(|position| options.prunes_cursor || position.id.sequence > 0);
+
         if batch.connectivity.is_some() {
             frame::write(stream, &PayloadResponse::Named(Some(Fields::of(&batch.connectivity))))?;
         }
@@ -293,6 +300,7 @@ fn follow(
             let report = PayloadResponse::Named(Some(Fields::of(unknown)));
             frame::write_up_to(stream, &[report], RESPONSE_BYTES_MAX)?;
         }
+
         if encoded_items.is_empty() {
             frame::write_up_to(stream, &[PayloadResponse::Batch(batch)], RESPONSE_BYTES_MAX)?;
         } else {
@@ -314,6 +322,7 @@ fn on_send(
     if let Err(refused) = service.check(bytes) {
         return Ok(Ok(PayloadResponse::Refused(refused)));
     }
+
     let mut upload = Upload { payload: Vec::new(), permit: None };
     if bytes > EXCERPT_BYTES_MAX as u64 {
         upload.permit = service.uploads().take(PERMIT_TIMEOUT);
@@ -321,10 +330,12 @@ fn on_send(
             return Ok(Ok(PayloadResponse::Wait));
         }
     }
+
     frame::write(stream, &PayloadResponse::Proceed)?;
     upload.payload = vec![0; bytes as usize];
     timed(stream, IDLE_TIMEOUT).read_exact(&mut upload.payload)?;
     let upload = Arc::new(upload);
+
     loop {
         let response = service.send(Arc::clone(&upload), options.clone()).map(|sent| match sent {
             Ok(Ok((ids, _))) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
