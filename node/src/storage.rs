@@ -149,6 +149,7 @@ impl DataDir {
             let directory = Directory::lock(path)?;
             let state = directory.inspect()?;
             let device = Device::new(wrap(FileBackend::new(directory.open_database(state)?)?));
+
             let (database, contents) = match state {
                 State::Vacant => (create(&directory, &device)?, Contents::default()),
                 State::Complete => {
@@ -165,6 +166,7 @@ impl DataDir {
                     (open_database(device.backend())?, contents)
                 }
             };
+
             let database = Some(database);
             Ok((Self { database, device, directory, failed_bytes: 0, commits: 0 }, contents))
         };
@@ -195,6 +197,7 @@ impl DataDir {
         if self.database.is_none() && batch.bytes() >= self.failed_bytes {
             self.device.check_space()?;
         }
+
         let database = self.database.take().map_or_else(|| self.reopen(), Ok);
         let result = database.and_then(|database| {
             // Before redb 4.2, closing a database commits once more, even if a failed commit has
@@ -202,7 +205,8 @@ impl DataDir {
             // then looks like a crash, which reopening repairs.
             transact(&database, |transaction| tables::apply(transaction, batch))
                 .inspect_err(|_| self.device.block_writes())?;
-            (self.database, self.commits) = (Some(database), self.commits + 1);
+            self.database = Some(database);
+            self.commits += 1;
             Ok(())
         });
         result.inspect_err(|_| self.failed_bytes = batch.bytes())

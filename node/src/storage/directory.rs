@@ -67,8 +67,10 @@ impl Directory {
     /// Classifies the directory by its entries. A newer format is reported before any other
     /// problem.
     pub(super) fn inspect(&self) -> Result<State, ErrorCause> {
-        let (mut version, mut has_database, mut has_draft, mut has_others) =
-            (None, false, false, false);
+        let mut version = None;
+        let mut has_database = false;
+        let mut has_draft = false;
+        let mut has_others = false;
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             match entry.file_name().to_str() {
@@ -84,6 +86,7 @@ impl Directory {
                 },
             }
         }
+
         match version {
             Some(version) if version > VERSION => Err(ErrorCause::Newer(version)),
             Some(_) if has_database => Ok(State::Complete),

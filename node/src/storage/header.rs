@@ -56,6 +56,7 @@ impl Header {
         if file_bytes < PAGE_BYTES {
             return Err(ErrorCause::corrupt("the database file is empty or truncated"));
         }
+
         let mut start = [0; SEALED_BYTES];
         file.read(0, &mut start)?;
         // A redb file with no seal at all was written by another program.
@@ -65,6 +66,7 @@ impl Header {
         if !is_sealed(&start) {
             return Err(ErrorCause::corrupt("the database header fails its checksum"));
         }
+
         let header = Self(start);
         // redb panics if the file is too short or ends within a page. A longer file is normal after
         // a crash, because the file grows before the header is updated.

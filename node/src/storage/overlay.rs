@@ -40,7 +40,8 @@ impl Log {
         // Walk to the end of the list. `set` fails on a link that is occupied, and returns the
         // entry.
         while let Err(returned) = log.0.set(entry) {
-            (log, entry) = (&log.0.wait().rest, returned);
+            log = &log.0.wait().rest;
+            entry = returned;
         }
     }
 
@@ -69,10 +70,12 @@ impl StorageBackend for Overlay {
         if bytes_below(self.len()?, offset, wanted) < wanted {
             return Err(ErrorKind::UnexpectedEof.into());
         }
+
         // Start from the real file, padded with zeros, and then replay the changes in order.
         let (in_file, beyond) = out.split_at_mut(bytes_below(self.file_len, offset, wanted));
         self.file.read(offset, in_file)?;
         beyond.fill(0);
+
         for change in self.log.iter() {
             match change {
                 // Bytes that were truncated read as zeros if the file has grown again since.

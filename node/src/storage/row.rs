@@ -51,20 +51,24 @@ fn checksum(key: u64, body: &[u8]) -> [u8; blake3::KEY_LEN] {
 /// Moves as many messages as fit, and at least one, from the front of `messages` into a body. Each
 /// is preceded by its length, a little-endian `u32`.
 pub(super) fn pack(messages: &mut &[impl AsRef<[u8]>]) -> Result<Vec<u8>, ErrorCause> {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     for message in *messages {
         let with_message = bytes + LENGTH_BYTES + message.as_ref().len();
         if count > 0 && with_message > PACKED_BYTES_MAX {
             break;
         }
-        (count, bytes) = (count + 1, with_message);
+        count += 1;
+        bytes = with_message;
     }
+
     let mut body = Vec::with_capacity(bytes + CHECKSUM_BYTES);
     for message in &messages[..count] {
         let len = u32::try_from(message.as_ref().len());
         body.extend(len.map_err(|_| ErrorCause::invalid("a message exceeds 4 GiB"))?.to_le_bytes());
         body.extend_from_slice(message.as_ref());
     }
+
     *messages = &messages[count..];
     Ok(body)
 }

@@ -80,7 +80,8 @@ pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause
         *read = bitmap[byte] & mask != 0;
     }
 
-    let (identity, evicted) = (row::get(&meta, IDENTITY_KEY)?, row::get(&meta, EVICTED_KEY)?);
+    let identity = row::get(&meta, IDENTITY_KEY)?;
+    let evicted = row::get(&meta, EVICTED_KEY)?;
     let mut retained = load_rows(transaction, PASSED_OVER)?;
     retained.append(&mut load_rows(transaction, RETAINED)?);
     Ok(Contents { identity, evicted, first: bounds.start, messages, retained })
@@ -109,6 +110,7 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
         marks: transaction.open_table(MARKS)?,
         bounds: get_bounds(&meta)?,
     };
+
     if let Some(identity) = &batch.identity {
         row::put(&mut meta, IDENTITY_KEY, identity.clone())?;
     }
@@ -118,6 +120,7 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
     }
     log.write(batch.first, &batch.messages)?;
     log.mark(&batch.read)?;
+
     if !batch.retained.is_empty() || !batch.passed_over.is_empty() {
         let mut retained = transaction.open_table(RETAINED)?;
         let mut passed_over = transaction.open_table(PASSED_OVER)?;
@@ -133,6 +136,7 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
             row::put(&mut passed_over, *index, message.clone())?;
         }
     }
+
     put_bounds(&mut meta, &log.bounds)
 }
 
