@@ -155,6 +155,7 @@ impl Server {
         let refusing = Arc::new(());
         let slots = Slots::new(limits.connections_max);
         let shared = Arc::clone(&slots);
+
         let on_connection = move |stream| {
             let slot = shared.take(policy.keep_alive.map_or(Duration::ZERO, |_| policy.timeout));
             if limits.connections_max - shared.free() > UNCAPPED_CONNECTIONS {
@@ -166,6 +167,7 @@ impl Server {
             let Ok(connection) = Connection::new(stream, write_timeout, shared.is_crowded()) else {
                 return;
             };
+
             // On any error the connection closes, which the client reports.
             let thread = thread::Builder::new().name(name.into()).stack_size(limits.stack_bytes);
             if let Some(slot) = slot {
@@ -178,6 +180,7 @@ impl Server {
                     thread.spawn(move || (policy.refuse(connection, UNAVAILABLE, &why), counted));
             }
         };
+
         listen(name, listener, on_connection).map(|listening| Self { listening, slots })
     }
 
@@ -196,8 +199,10 @@ impl Policy {
         Limits { head_bytes_max, .. }: Limits,
         handle: &dyn Fn(Request) -> io::Result<()>,
     ) -> io::Result<()> {
-        let ((reuse, reused), mut timeout) = (bounded(1), self.timeout);
+        let (reuse, reused) = bounded(1);
+        let mut timeout = self.timeout;
         let mut grace = FIRST_GRACE;
+
         loop {
             let client = Arc::clone(&connection.client);
             let (head, is_evicted) =
@@ -210,6 +215,7 @@ impl Policy {
                     "the connection was idle for too long",
                 );
             }
+
             let head = connection::parse(&head).or_else(|error| match self.keep_alive {
                 None => connection::parse_loosely(&head),
                 Some(_) => Err(error),
@@ -224,16 +230,19 @@ impl Policy {
                     return self.refuse(connection, "400 Bad Request", &error.to_string());
                 }
             }
+
             let Some(next) = reused.try_recv().ok().zip(self.keep_alive) else { return Ok(()) };
             (connection, timeout) = next;
             grace = IDLE_GRACE;
         }
+
         let why = format!("the request line and headers exceed {head_bytes_max} bytes");
         self.refuse(connection, HEAD_TOO_LARGE, &why)
     }
 
     fn refuse(self, connection: Connection, status: &str, why: &str) -> io::Result<()> {
-        let (content_type, body) = (self.refusal.0, self.refusal.1(why));
+        let content_type = self.refusal.0;
+        let body = self.refusal.1(why);
         let headers = [content_type, &content_length(&body), CLOSE];
         connection.client.write_head((head(status, headers) + &body).as_bytes())?;
         connection.linger();
@@ -267,6 +276,7 @@ impl Request {
             connection,
             reuse,
         };
+
         let is_close = |option: &str| option.trim().eq_ignore_ascii_case("close");
         if request.version < Version::HTTP_11
             || request.headers("connection").flat_map(|it| it.split(',')).any(is_close)

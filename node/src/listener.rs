@@ -31,7 +31,9 @@ pub(crate) fn listen(
     listener: TcpListener,
     mut on_connection: impl FnMut(TcpStream) + Send + 'static,
 ) -> io::Result<Listening> {
-    let (stop_flag, addr) = (Arc::new(AtomicBool::new(false)), reachable(listener.local_addr()?));
+    let stop_flag = Arc::new(AtomicBool::new(false));
+    let addr = reachable(listener.local_addr()?);
+
     let should_stop = Arc::clone(&stop_flag);
     let accept = move || {
         for accepted in listener.incoming() {
@@ -44,6 +46,7 @@ pub(crate) fn listen(
             }
         }
     };
+
     let thread = thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(accept)?;
     Ok(Listening { stop_flag, addr, thread: Some(thread) })
 }

@@ -57,6 +57,7 @@ impl Budget {
         let deadline = clock::monotonic() + TURN_TIMEOUT;
         let me = thread::current();
         lock(&self.0).waiting.push_back(me.clone());
+
         let result = loop {
             let mut state = lock(&self.0);
             if state.waiting[0].id() == me.id() && bytes <= state.free_bytes {
@@ -69,6 +70,7 @@ impl Budget {
             }
             thread::park_timeout(HANG_UP_INTERVAL);
         };
+
         let mut state = lock(&self.0);
         state.waiting.retain(|thread| thread.id() != me.id());
         state.wake_next();

@@ -83,6 +83,7 @@ impl Requester for Client {
         if !self.may_have_left(true) {
             return false;
         }
+
         let padding = lock(&self.state).padding;
         for byte in padding.unwrap_or(STATUS_START) {
             if (&self.stream).write_all(&[byte]).is_err() || self.is_reset() {
@@ -90,6 +91,7 @@ impl Requester for Client {
             }
             thread::park_timeout(PROBE_INTERVAL);
         }
+
         let mut state = lock(&self.state);
         state.is_half_closed = true;
         state.head_bytes_written = STATUS_START.len();

@@ -46,7 +46,8 @@ impl Connection {
 
     /// Waits for more input.
     fn fill(&mut self, deadline: Monotonic) -> io::Result<()> {
-        let (left, mut buffer) = (deadline.since(clock::monotonic()), [0; READ_BYTES]);
+        let left = deadline.since(clock::monotonic());
+        let mut buffer = [0; READ_BYTES];
         if left.is_zero() {
             return Err(ErrorKind::TimedOut.into());
         }
@@ -67,7 +68,8 @@ impl Connection {
         bytes_max: usize,
         timeout: Duration,
     ) -> io::Result<Option<Vec<u8>>> {
-        let (deadline, mut searched) = (clock::monotonic() + timeout, 0);
+        let deadline = clock::monotonic() + timeout;
+        let mut searched = 0;
         loop {
             let input = &self.input[..self.input.len().min(bytes_max)];
             let ends_head = |end: &usize| {
@@ -103,6 +105,7 @@ impl Connection {
         if continue_bytes > 0 {
             self.client.write_head(&part[..continue_bytes])?;
         }
+
         let expected_bytes = reader.remaining().map_or(bytes_max, |bytes| bytes as usize);
         let mut body = Body::default();
         let mut progress_at = clock::monotonic();
@@ -114,6 +117,7 @@ impl Connection {
                 progress_at = clock::monotonic();
                 deadline = progress_at + left;
             }
+
             match reader.read(&self.input, &mut part).map_err(invalid)? {
                 (0, _) if self.input.len() > READ_BYTES => return Err(invalid("invalid chunk")),
                 (0, _) => {

@@ -62,6 +62,7 @@ impl Slots {
                 state.crowded_since = now;
             }
             state.crowded_until = now + CROWDED_TIME;
+
             if now.since(state.crowded_since) >= EVICTION_DELAY
                 && let Some(longest) = state.idle.first_entry().filter(|idle| idle.key().0 <= now)
             {
@@ -72,9 +73,11 @@ impl Slots {
             {
                 return None;
             }
+
             let woken = self.freed.wait_timeout(state, EVICTION_DELAY);
             state = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
+
         state.free -= 1;
         state.taken_total += 1;
         state.taken_at = clock::monotonic();
