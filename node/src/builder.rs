@@ -380,6 +380,7 @@ impl Builder {
         let start = Start { incarnation: self.incarnation_after(0, &nonce), nonce };
         let config =
             Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
+
         config.validate()?;
         self.security.validate()?;
         let countable =
@@ -397,6 +398,7 @@ impl Builder {
         }
         options.validate()?;
         let cluster = ClusterConfig { options, seeds, redraw_number: self.number.is_none() };
+
         let listen = self.listen.unwrap_or_else(discovery::default_listen);
         Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
     }
@@ -415,6 +417,7 @@ impl Builder {
     ) -> Result<Runtime, SpawnError> {
         let bind = || Runtime::in_cluster(options, cluster.clone(), self.clock);
         let mut runtime = bind()?;
+
         #[cfg(feature = "control")]
         if self.has_control_port {
             // With port 0, the system picks a free UDP port, but that TCP port may be taken.
@@ -434,11 +437,13 @@ impl Builder {
         if let Some(addr) = self.metrics {
             runtime.serve_metrics(addr).map_err(|error| SpawnError::Metrics(addr, error))?;
         }
+
         runtime.secure(self.security.clone())?;
         runtime.set_keys(self.keys.clone());
         if let Some(path) = &self.key_file {
             runtime.watch_key_file(path)?;
         }
+
         runtime.set_options(self.options.clone());
         if !self.tags.is_empty() {
             runtime.node.replace_tags(self.tags.clone()).map_err(SpawnError::Tags)?;

@@ -75,6 +75,7 @@ impl FromStr for Seed {
         {
             return Self::of_addr(crate::addresses::canonical(addr));
         }
+
         let (name, port) = match text.rsplit_once(':') {
             // Report a URL, `NODE@ADDRESS` or a malformed IPv6 address as an invalid host, because
             // an error about the port would mislead.

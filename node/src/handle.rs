@@ -132,9 +132,12 @@ impl Runtime {
         self,
         on_end: impl FnOnce(Result<(), runtime::Error>) -> Result<(), ShutdownError> + Send + 'static,
     ) -> Result<Handle, runtime::Error> {
-        let (queue, stopper, addr) = (Arc::clone(&self.queue), self.stopper(), self.local_addr());
+        let queue = Arc::clone(&self.queue);
+        let stopper = self.stopper();
+        let addr = self.local_addr();
         #[cfg(feature = "metrics")]
         let metrics_addr = self.metrics_addr();
+
         let result = Arc::new(OnceLock::new());
         let (running, ended) = bounded(0);
         let run = {
@@ -148,6 +151,7 @@ impl Runtime {
         let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
         let spawned =
             spawned.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
+
         let (thread_sender, thread) = bounded(1);
         // The channel is new, so it has room.
         let _ = thread_sender.try_send(spawned);
@@ -286,6 +290,7 @@ impl Handle {
             let submission =
                 Submission::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
             let (accepted, refused) = self.0.queue.block(|it| it.admit(submission))??;
+
             // Limit the next batch to twice what the node accepted. A much larger one would be
             // wasteful, because payloads that the node does not accept have to be copied again.
             batch_messages = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);

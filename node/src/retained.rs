@@ -98,7 +98,8 @@ impl SeenValues {
         }
         self.unconfirmed.remove(&message.topic);
         let payload = std::mem::take(&mut message.payload);
-        let (header, is_set) = (message.clone(), !payload.is_empty());
+        let header = message.clone();
+        let is_set = !payload.is_empty();
         message.payload = payload;
         let before = self.latest.insert(message.topic.clone(), Seen { header, is_set });
         latest != Some(message.stamp) && (is_set || before.is_some_and(|seen| seen.is_set))

@@ -17,8 +17,10 @@ impl Builder {
     ) -> Result<Runtime, SpawnError> {
         let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
+
         let config = &mut options.config;
-        let (mut peers, mut stamp_clock) = (Vec::new(), Vec::new());
+        let mut peers = Vec::new();
+        let mut stamp_clock = Vec::new();
         let mut tags = SavedTags::default();
         // A directory that has been used before holds the identity from the node's previous run.
         if let Some(bytes) = &contents.identity {
@@ -27,9 +29,12 @@ impl Builder {
             if self.incarnation.is_some_and(|given| given <= stored.incarnation) {
                 return Err(SpawnError::Incarnation(stored.incarnation));
             }
+
             config.start.incarnation =
                 self.incarnation_after(stored.incarnation, &config.start.nonce);
-            (stamp_clock, tags) = (stored.clock, stored.tags);
+            stamp_clock = stored.clock;
+            tags = stored.tags;
+
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
             config.node = stored.node;
@@ -56,15 +61,18 @@ impl Builder {
             runtime.node.replace_tags(tags).map_err(SpawnError::Tags)?;
         }
         runtime.poll_former_peers();
+
         // Load the messages, the retained values and the clock that stamps messages. `open_storage`
         // needs the indexes of the messages and values, to know what is on disk already.
         let message_indexes = contents.first..contents.first + contents.messages.len() as u64;
-        let (now, evicted) = (runtime.clock.now(), contents.evicted.as_deref());
+        let now = runtime.clock.now();
+        let evicted = contents.evicted.as_deref();
         let restored = runtime.node.restore(now, evicted, contents.first, contents.messages);
         let value_indexes = contents.retained.keys().copied().collect();
         let restored = restored.and_then(|()| runtime.node.restore_retained(contents.retained));
         restored.map_err(|error| corrupt(error.to_string()))?;
         runtime.node.restore_clock(now, &identity.clock);
+
         // The incarnation must be on disk before any message uses it.
         directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
         let opened = runtime.open_storage(

@@ -68,8 +68,9 @@ impl Resolver {
                     Err(error) => warn!(seed = %addr, %error, "cannot use a seed"),
                 },
                 Target::Name(name, port) => {
-                    let (lookup, report, stopped) =
-                        (lookup.clone(), report.clone(), stopped.clone());
+                    let lookup = lookup.clone();
+                    let report = report.clone();
+                    let stopped = stopped.clone();
                     let run = move || {
                         let lookup = || usable(lookup(&name, port)?, local);
                         resolve_repeatedly(
@@ -83,6 +84,7 @@ impl Resolver {
                 }
             }
         }
+
         Ok(Self { addrs, _running })
     }
 
@@ -109,7 +111,8 @@ fn resolve_repeatedly(
     report: &dyn Fn(Vec<SocketAddr>) -> bool,
     stopped: &Receiver<Infallible>,
 ) {
-    let (mut known, mut failures) = (Vec::new(), 0);
+    let mut known = Vec::new();
+    let mut failures = 0;
     loop {
         match lookup() {
             Ok(addrs) => {
@@ -131,6 +134,7 @@ fn resolve_repeatedly(
                 failures += 1;
             }
         }
+
         let interval = if failures > 0 { RETRY_INTERVAL } else { REFRESH_INTERVAL };
         if stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout) {
             return;

@@ -26,7 +26,8 @@ impl Caller<'_> {
         payload: &[u8],
         timeout: Option<Duration>,
     ) -> Result<MessageId, Error> {
-        let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), false);
+        let until = timeout.map(|timeout| clock::monotonic() + timeout);
+        let retains = false;
         self.submit(topic.parse()?, Arc::new(payload.to_vec()), retains, until).await
     }
 
@@ -80,9 +81,12 @@ impl Caller<'_> {
         if topic.is_empty() {
             return Err(RetainError::NoTopic.into());
         }
-        let (until, retains) = (timeout.map(|timeout| clock::monotonic() + timeout), true);
+
+        let until = timeout.map(|timeout| clock::monotonic() + timeout);
+        let retains = true;
         let timeout = timeout.unwrap_or(NodeOptions::DISCOVERY_TIME_MAX);
         let outcome = catch_up::wait(self, Goal::MayRetain, timeout).await?;
+
         let payload = Arc::new(value.unwrap_or_default().to_vec());
         let id = self.submit(topic, payload, retains, until).await?;
         if outcome != Outcome::Reached {
@@ -101,6 +105,7 @@ impl Caller<'_> {
     ) -> Result<MessageId, Error> {
         let requester = self.requester();
         let is_in_doubt = || requester.is_some_and(|client| client.may_have_left(true));
+
         loop {
             let left = until.map(|until| until.since(clock::monotonic()));
             let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
@@ -110,6 +115,7 @@ impl Caller<'_> {
                 requester: requester.cloned(),
                 ..Submission::new(None::<Vec<u8>>, topic.clone(), RELAYS, policy)
             };
+
             let has_time = left.is_none_or(|it| it > ADMISSION_TIMEOUT);
             // The three errors are: no answer, a value that cannot be retained, and a disk failure.
             match self.admit_as(submission, retains).await??? {
