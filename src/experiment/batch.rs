@@ -50,6 +50,7 @@ impl Batch {
                 return Err(Error::folder(shard, error));
             }
         }
+
         let name = out.file_name().unwrap_or_default().to_string_lossy();
         // Folders of release 577b404 have no copies of their inputs.
         let has_inputs = |shard: &&PathBuf| shard.join(inputs::MANIFEST).exists();
@@ -57,8 +58,10 @@ impl Batch {
         let path = source.join(EXPERIMENT);
         let mut file = ExperimentFile::parse(text, &path, &name, Inputs::for_merging(source)?)?;
         file.check_memory(Shard::ALL)?;
+
         // All shards are read first, so that an unusable one leaves `out` untouched.
-        let (mut runs, mut notices) = (Vec::new(), file.take_notices());
+        let mut runs = Vec::new();
+        let mut notices = file.take_notices();
         // The index of each run in `runs`, by number.
         let mut indices = vec![None; file.run_count()];
         let mut add = |folder: &Path, found: Vec<Run>| {
@@ -74,6 +77,7 @@ impl Batch {
             let first = *conflicts.first()?;
             Some(Notice::ConflictingRuns { folder: folder.into(), runs: conflicts.len(), first })
         };
+
         let mut has_unverified_runs = false;
         for shard in shards {
             let stored = Stored::read(shard, &file)?;
@@ -81,11 +85,13 @@ impl Batch {
             notices.extend(add(shard, stored.runs));
             notices.extend(stored.notices);
         }
+
         let mut batch = Self::open_for(file, out, has_unverified_runs)?;
         if let Some(conflict) = add(out, std::mem::take(&mut batch.runs)) {
             notices.push(conflict);
             notices.extend(batch.folder.preserve_tables()?);
         }
+
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;
         stored_conditions::restore(&mut batch.file.cases, &runs);
@@ -146,11 +152,13 @@ impl Batch {
         if runner.observer.is_cancelled() {
             return Ok(());
         }
+
         let mut times = self.folder.hop_times(&self.file)?;
         // Cases come in pairs: a simulated case, then its twin with the same scenario on processes.
         for (index, case) in self.file.cases.iter_mut().enumerate().step_by(2) {
             case.hop_times = times.remove(&(index + 1)).unwrap_or_default().into();
         }
+
         // A run on processes that made hops, but whose twin has no hop times to sample.
         let lacks_times = |run: &Run| {
             let twin = run.planned.case.checked_sub(1).filter(|twin| twin % 2 == 0);
@@ -160,6 +168,7 @@ impl Batch {
         if !simulated.is_empty() && self.runs.iter().any(lacks_times) {
             return Err(Error::folder(self.folder.path(), FolderError::NoHopTimes));
         }
+
         self.record(&simulated, runner)
     }
 }

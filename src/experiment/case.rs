@@ -149,6 +149,7 @@ impl Case {
         if scenario.workload.regions.is_some() && scenario.timeline.has_delay() {
             return Err(WorkloadError::RegionsWithDelay.into());
         }
+
         let is_delayed = backend == Backend::Simulator || scenario.timeline.has_delay();
         Ok(Self {
             values,
@@ -202,12 +203,14 @@ impl Case {
 
     /// Plans the run with this seed, without running it.
     pub(crate) fn faults(&self, seed: u64) -> Result<Faults, Error> {
-        let (experiment, mut workload) = (self.experiment(seed)?, Workload::default());
+        let experiment = self.experiment(seed)?;
+        let mut workload = Workload::default();
         workload.churn = self.scenario.workload.churn();
         let mut faults = Faults::default();
         if experiment.incidents.is_empty() && workload.churn.is_none() {
             return Ok(faults);
         }
+
         let plan = Plan::with_workload(&experiment, &workload, self.topology.nodes());
         // The plan interleaves the scheduled events, in order, with churn. So an event that is not
         // the next scheduled one comes from churn.

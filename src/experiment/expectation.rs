@@ -119,10 +119,12 @@ impl Expectation {
         if let Some(key) = self.only.keys().find(|key| !axes.contains(key)) {
             return Err(ExpectationError::UnknownAxis { key: key.clone(), axes: axes.to_vec() });
         }
+
         let matching = self.cases(axes, cases).len();
         if matching == 0 {
             return Err(ExpectationError::NoMatchingCase);
         }
+
         let bounds = [&self.at_least, &self.at_most, &self.within].into_iter().flatten();
         let mut values =
             bounds.map(Value::number).collect::<Result<Vec<f64>, ExpectationError>>()?;
@@ -133,6 +135,7 @@ impl Expectation {
             }
             values.extend(listed);
         }
+
         let is_fraction = figure.unit == Unit::Share;
         if values.iter().any(|it| !it.is_finite() || is_fraction && !(0.0..=1.0).contains(it)) {
             return Err(ExpectationError::OutOfRange);
@@ -170,6 +173,7 @@ impl Expectation {
         let mut values: Vec<f64> = runs.iter().filter_map(|run| run.value(figure.name)).collect();
         values.sort_by(f64::total_cmp);
         let estimate = Estimate::of(&values);
+
         let of = self.of.clone().unwrap_or_else(|| "mean".into());
         let measured = match statistic(&of)? {
             // A missing fraction is unknown, so the runs cannot be ranked.
@@ -187,6 +191,7 @@ impl Expectation {
                 estimate.filter(|estimate| estimate.runs == runs.len()).map(|it| it.mean)
             }
         };
+
         let number = |value: &Option<Value>| value.as_ref().and_then(|value| value.number().ok());
         let one = |values: &Option<Values>| {
             let value = match values.as_ref()? {
@@ -195,23 +200,30 @@ impl Expectation {
             };
             value.number().ok()
         };
+
         if self.is.is_some() && self.within.is_none() && runs.len() < RUNS_MIN {
             return None;
         }
-        let (least, most, is) = (number(&self.at_least), number(&self.at_most), one(&self.is));
+
+        let least = number(&self.at_least);
+        let most = number(&self.at_most);
+        let is = one(&self.is);
         let errors = || {
             let error = estimate.map_or(0.0, |it| it.error);
             let least = is.map_or(0.0, |is| error_min(figure.name, runs, is));
             (error.max(least) * student_errors(self.within_errors, runs.len())).max(1e-9)
         };
         let within = number(&self.within).unwrap_or_else(errors);
+
         let holds = measured.is_some_and(|measured| {
             least.is_none_or(|least| measured >= least)
                 && most.is_none_or(|most| measured <= most)
                 && is.is_none_or(|is| (measured - is).abs() <= within)
         });
+
         let margin = comparison.summary(case, figure.name).filter(|_| of == "mean");
-        let (printed, runs) = (one(&self.printed), runs.len());
+        let printed = one(&self.printed);
+        let runs = runs.len();
         Some(Verdict {
             case,
             figure,

@@ -109,6 +109,7 @@ impl ExperimentFile {
             false => Inputs::beside(directory),
         };
         inputs.is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
+
         let Text { content: text, is_lossy, .. } =
             Text::read(path, bytes_max).map_err(|error| match error.kind() {
                 ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
@@ -120,6 +121,7 @@ impl ExperimentFile {
         if DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
             inputs.notices.push(Notice::EmptyExperiment { path: path.into() });
         }
+
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let Some(seeds) = seeds else { return Self::parse(text, path, &name, inputs) };
         let changed = with_seeds(&text, seeds);
@@ -144,15 +146,18 @@ impl ExperimentFile {
             let line = offset.map(|offset| line_at(&text, offset));
             Error::File { path: path.into(), line, error: Box::new(error) }
         };
+
         let header: Header = toml::from_str(&text).map_err(|error| locate(toml_error(&error)))?;
         let mut sweep = sweep(&text).map_err(locate)?;
         if let Some(actions) = &header.actions {
             sweep.set_script(actions.get_ref()).map_err(|it| locate(error_at(actions, it)))?;
         }
+
         let measured = header.hop_times.filter(|times| *times.get_ref() == HopTimes::Measured);
         if let Some(key) = measured.as_ref().filter(|_| sweep.backends.len() < 2) {
             return Err(locate(error_at(key, FileError::MeasuredHopsNeedBothWorlds)));
         }
+
         let seeds = match &header.seeds {
             None => SEEDS_DEFAULT,
             Some(seeds) if (1..=SEEDS_MAX).contains(seeds.get_ref()) => *seeds.get_ref(),
@@ -162,11 +167,14 @@ impl ExperimentFile {
         };
         let seed = header.seed.unwrap_or(1);
         check_seeds(seed, seeds)?;
+
         let in_file = |error| locate((None, error));
         let case_count = sweep.case_count() as u64;
         Limit::Runs.check(case_count * u64::from(seeds)).map_err(in_file)?;
         Limit::Checks.check(case_count * header.expect.len() as u64).map_err(in_file)?;
-        let (axes, mut cases) = (sweep.axes(), sweep.cases(seed, &mut inputs, in_file)?);
+
+        let axes = sweep.axes();
+        let mut cases = sweep.cases(seed, &mut inputs, in_file)?;
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }
@@ -174,6 +182,7 @@ impl ExperimentFile {
             case.samples_hop_times = measured.is_some() && case.backend == Backend::Simulator;
         }
         check_unused(&cases).map_err(in_file)?;
+
         // Measured hop times can stand in for the link delay only if nothing else delays a hop.
         let has_other_delays = |Case { scenario, .. }: &Case| {
             scenario.strategy.round().is_some()
@@ -186,12 +195,14 @@ impl ExperimentFile {
         if let Some(key) = measured.as_ref().filter(|_| cases.iter().any(has_other_delays)) {
             return Err(locate(error_at(key, FileError::MeasuredHopsWithWaits)));
         }
+
         for table in &header.expect {
             table.get_ref().validate(&axes, &cases).map_err(|error| {
                 let metric = table.get_ref().figure.clone();
                 locate(error_at(table, FileError::Expectation { metric, error }))
             })?;
         }
+
         Ok(Self {
             text,
             inputs,
@@ -275,6 +286,7 @@ fn sweep(text: &str) -> Result<Sweep, LocatedError> {
     let check_cases = |count| Limit::Cases.check(count).map_err(|error| (None, error));
     // Counted first, because validating every value of an oversized list takes long.
     check_cases(combinations(document.get_ref()))?;
+
     let mut sweep = Sweep { backends: vec![Backend::Simulator], ..Sweep::default() };
     for (key, value) in document.get_ref() {
         match key.get_ref().as_ref() {
@@ -290,6 +302,7 @@ fn sweep(text: &str) -> Result<Sweep, LocatedError> {
             _ => sweep.parameters.push(parameter(key, value, None)?),
         }
     }
+
     check_cases(sweep.case_count() as u64)?;
     Ok(sweep)
 }
@@ -324,6 +337,7 @@ fn backends(world: &Spanned<DeValue>) -> Result<Vec<Backend>, LocatedError> {
 fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, LocatedError> {
     let invalid = |spanned| error_at(spanned, FileError::InvalidEvent);
     let DeValue::Array(tables) = events.get_ref() else { return Err(invalid(events)) };
+
     let mut parameters = Vec::new();
     for table in tables {
         let DeValue::Table(keys) = table.get_ref() else { return Err(invalid(table)) };
@@ -332,18 +346,22 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, LocatedError> {
         if faults.is_empty() {
             return Err(invalid(table));
         }
+
         let at = time.first().map(|(_, time)| scalar("at", time)).transpose()?;
         for (key, value) in faults {
             // A workload applies to the whole run, so it cannot be an event.
             if workload::KEYS.contains(&key.get_ref().as_ref()) {
                 return Err(error_at(key, FileError::InvalidEvent));
             }
+
             let parameter = parameter(key, value, at.clone());
             // An invalid time fails each fault of its table. Blame the time, on its own line.
             if let (Err(_), Some(at)) = (&parameter, &at)
                 && let Err(error) = value::event_time(at)
             {
-                let (key, value, reason) = ("at".into(), at.clone(), error.to_string());
+                let key = "at".into();
+                let value = at.clone();
+                let reason = error.to_string();
                 return Err(error_at(time[0].1, FileError::InvalidValue { key, value, reason }));
             }
             parameters.push(parameter?);

@@ -71,6 +71,7 @@ impl ResultsFolder {
         } else {
             replace(&path.join(EXPERIMENT), |out| out.write_all(file.text.as_bytes()))?;
         }
+
         let lock = File::create(path.join(LOCK)).map_err(io_error)?;
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => return Err(Error::folder(path, FolderError::Locked)),
@@ -78,10 +79,12 @@ impl ResultsFolder {
             Err(TryLockError::Error(_)) | Ok(()) => {}
         }
         let folder = Self { path: path.into(), _lock: lock };
+
         let mut stored = Stored::read(path, file)?;
         for table in &stored.annotated {
             stored.notices.push(preserve(table)?);
         }
+
         let has_unverified_runs = stored.has_unverified_runs || gets_unverified_runs;
         let inputs = std::mem::take(&mut file.inputs);
         for (name, bytes) in inputs.into_stored(&file.settings_hash, has_unverified_runs) {

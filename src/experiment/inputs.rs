@@ -133,6 +133,7 @@ impl Inputs {
         if let Some(index) = self.files.iter().position(|file| file.record.path == name) {
             return Ok(&self.files[index]);
         }
+
         let stored = self.stored.as_ref().and_then(|manifest| manifest.record(name));
         let (path, bytes) = match stored {
             Some(record) => {
@@ -147,6 +148,7 @@ impl Inputs {
                 (path, bytes)
             }
         };
+
         let index = self.files.len();
         let record =
             Record { path: name.into(), copy: copy_name(index, name), blake3: hash(&bytes) };
@@ -160,6 +162,7 @@ impl Inputs {
         if path == Path::new("-") || beside == path {
             return Ok(path.into());
         }
+
         match (path.exists(), beside.exists()) {
             (false, false) => Err(Error::InputNotFound { kind, path: path.into(), beside }),
             (false, true) => Ok(beside),
@@ -233,17 +236,20 @@ impl Manifest {
         struct Versioned {
             version: u32,
         }
+
         let path = folder.join(MANIFEST);
         let text = match Text::read(&path, MANIFEST_BYTES_MAX) {
             Ok(text) => text.content,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(Error::io("read", path, error)),
         };
+
         let invalid = |error| Error::folder(folder, FolderError::InvalidManifest(error));
         let Versioned { version } = serde_json::from_str(&text).map_err(invalid)?;
         if version != MANIFEST_VERSION {
             return Err(Error::folder(folder, FolderError::ManifestVersion(version)));
         }
+
         let mut manifest: Self = serde_json::from_str(&text).map_err(invalid)?;
         for (index, record) in manifest.files.iter_mut().enumerate() {
             record.copy = copy_name(index, &record.path);

@@ -91,9 +91,11 @@ fn links_bytes(links: u64) -> u64 {
 
 /// The memory of `nodes` nodes, without their links.
 fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
-    let (workload, messages) = (&scenario.workload, messages(scenario, nodes));
-    let (size, retained) =
-        (workload.size.unwrap_or(0) as u64, workload.limits.retained_bytes_max as u64);
+    let workload = &scenario.workload;
+    let messages = messages(scenario, nodes);
+    let size = workload.size.unwrap_or(0) as u64;
+    let retained = workload.limits.retained_bytes_max as u64;
+
     let payloads = retained.min(messages * size);
     let (shared, own) = if size < SHARED_BYTES_MIN { (0, payloads) } else { (payloads, 0) };
     // Each node has its own copy of a large message until it is complete.
@@ -102,10 +104,12 @@ fn nodes_bytes(scenario: &Scenario, nodes: u32) -> u64 {
         false => 0,
     };
     let node = NODE_BYTES + messages * MESSAGE_BYTES + own + incomplete + incomplete / 8;
+
     let members = if workload.node_options.member_table == Some(true) { nodes.into() } else { 0 };
     // `NODE_BYTES` includes a sample of the default size.
     let addresses = workload.limits.sample_max.min(nodes as usize);
     let sample = addresses.saturating_sub(Limits::default().sample_max) * size_of::<PeerAddr>();
+
     shared + u64::from(nodes).saturating_mul(node + sample as u64 + members * MEMBER_BYTES)
 }
 
@@ -123,7 +127,8 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
 
 /// The approximate memory of one run.
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
-    let (nodes, messages) = (u64::from(topology.nodes()), messages(scenario, topology.nodes()));
+    let nodes = u64::from(topology.nodes());
+    let messages = messages(scenario, topology.nodes());
     let is_flood = scenario.strategy == StrategyChoice::default();
     let sessions = match topology.partners {
         PartnerChoice::Neighbours => 0,
@@ -146,16 +151,19 @@ fn pushed_bytes(Scenario { strategy, workload, .. }: &Scenario, topology: &Built
     if !workload.is_large() || !is_whole {
         return 0;
     }
+
     let nodes = u64::from(topology.nodes());
     let link_ends = match topology.partners {
         PartnerChoice::Neighbours => 2 * topology.graph.edge_count() as u64,
         PartnerChoice::Everybody => nodes * nodes,
     };
+
     let parameters = format!("{strategy:#}");
     let fanout = parameters.split([':', ',']).find_map(|parameter| {
         parameter.strip_prefix("degree=").or(parameter.strip_prefix("fanout="))?.parse::<u64>().ok()
     });
     let fanout = fanout.or(strategy.round().map(|_| 1)).unwrap_or(nodes);
+
     link_ends.min(nodes * fanout) / 2 * size as u64
 }
 

@@ -61,12 +61,14 @@ pub(super) fn run_each(
     if !runs.is_empty() {
         stop_leftovers()?;
     }
+
     let mut progress = observer.on_start(Backend::Processes);
     for (done, run) in (0u64..).zip(runs) {
         progress(done, runs.len() as u64);
         if observer.is_cancelled() {
             return Ok(());
         }
+
         match run_one(&cases[run.case], *run, observer, ports_origin) {
             // A cancelled run is discarded: some messages were not sent or not awaited.
             _ if observer.is_cancelled() => return Ok(()),
@@ -99,17 +101,20 @@ fn run_one(
     let workload = case.workload(&experiment);
     let mut network = Network::start(case, &experiment, &workload, observer, ports_origin)?;
     network.settle(&experiment)?;
+
     let plan = Plan::with_workload(&experiment, &workload, case.topology.nodes());
     for node in plan.warm_up.iter().filter(|_| workload.sends_warm_up(&experiment)) {
         network.send(*node, "warm-up", experiment.relays)?;
         network.wait_until_quiet(&experiment);
     }
+
     network.begin();
     for (after, action) in &plan.actions {
         network.wait_for(*after);
         network.act(action)?;
     }
     let is_quiet = network.wait_until_quiet(&experiment);
+
     let traces = network.traces()?;
     let (account, mut accounting) = network.account(&traces);
     accounting.is_complete &= is_quiet;
@@ -120,6 +125,7 @@ fn run_one(
     }
     let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
+
     let short = metrics.measured.messages.iter().find(|message| message.reached < message.nodes);
     let shortfall = short.map(|it| Shortfall::Unreached {
         after: None,
@@ -131,6 +137,7 @@ fn run_one(
     let after = clock::now().monotonic.since(network.began);
     let shortfall =
         shortfall.or((refused > 0).then_some(Shortfall::Unsent { after, messages: refused }));
+
     Ok(Run { planned, metrics, shortfall, hop_times_us, version: Run::THIS_VERSION })
 }
 
@@ -178,6 +185,7 @@ impl<'a> Network<'a> {
     ) -> Result<Self, Error> {
         let state = StateDir::from_env()?;
         let name = format!("{NAME_PREFIX}{}", std::process::id());
+
         let graph = case.topology.graph_for(experiment.seeds.graph)?;
         let mut particulars = case.topology.particulars.clone();
         // In the simulator, a link's own latency replaces the delay, but faults would add to it.
@@ -185,6 +193,7 @@ impl<'a> Network<'a> {
         if has_latencies && case.is_delayed {
             set_missing_latencies(&mut particulars, &graph, experiment.latency);
         }
+
         let spec = |ports_origin| -> Result<StartSpec, Error> {
             Ok(StartSpec {
                 name: name.clone(),
@@ -209,6 +218,7 @@ impl<'a> Network<'a> {
         };
         let regions = workload.regions.as_ref();
         let region_rules = regions.map(|it| workload::region_rules(it, case.topology.nodes()));
+
         let free = || PORTS.step_by(PORTS_STEP).collect();
         let mut tries =
             ports_origin.map_or_else(free, |origin| vec![origin]).into_iter().peekable();
@@ -220,6 +230,7 @@ impl<'a> Network<'a> {
                 started => break started?,
             }
         };
+
         Ok(Self {
             state,
             name,
@@ -366,6 +377,7 @@ impl<'a> Network<'a> {
             // A plan contains no other actions.
             _ => {}
         }
+
         self.record = self.state.load(&self.name)?;
         Ok(())
     }
@@ -383,15 +395,20 @@ impl<'a> Network<'a> {
         let began = clock::now().monotonic;
         let quiet_period = self.quiet_period(experiment);
         let _connections = KeptConnections::new();
-        let (mut last, mut differing_summaries, mut settles_at) = (None, 0, began);
+
+        let mut last = None;
+        let mut differing_summaries = 0;
+        let mut settles_at = began;
         loop {
             let now = Snapshot::of(&self.record);
             let sent = Some(now.traffic().for_messages());
-            let (time, found) = (clock::now().monotonic, now.counters().summaries_differing);
+            let time = clock::now().monotonic;
+            let found = now.counters().summaries_differing;
             if found != differing_summaries {
-                (differing_summaries, settles_at) =
-                    (found, time + self.workload.timing.summary_interval_max);
+                differing_summaries = found;
+                settles_at = time + self.workload.timing.summary_interval_max;
             }
+
             let is_quiet = !now.is_busy() && last == sent && time >= settles_at;
             let is_everywhere = now.nodes.values().all(|node| node.messages >= self.all_sent);
             if (is_quiet && (is_everywhere || !experiment.spreading.repair))
@@ -400,6 +417,7 @@ impl<'a> Network<'a> {
             {
                 return is_quiet;
             }
+
             last = sent;
             self.observer.sleep(quiet_period);
         }
@@ -431,6 +449,7 @@ impl<'a> Network<'a> {
         // Current counters supersede saved ones.
         all.nodes = self.saved.nodes.clone().into_iter().chain(all.nodes).collect();
         let sent = all.since(&self.before);
+
         let costs = || sent.nodes.values().map(|node| Cost::of(&node.counters));
         let spreads: Vec<Spread> = traces.iter().map(spread).collect();
         let sum = |of: fn(&Spread) -> u64| spreads.iter().map(of).sum();
@@ -443,6 +462,7 @@ impl<'a> Network<'a> {
             counters: sent.counters(),
             load: costs().map(|cost| cost.copies).max().unwrap_or(0),
         };
+
         let mut accounting = Accounting::default();
         accounting.traffic = sent.traffic();
         accounting.is_complete = sent.is_complete;

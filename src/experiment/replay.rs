@@ -95,6 +95,7 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
     let path = path.to_owned();
     let trace = unless_cancelled(observer, move || read(&path))?;
     let trace = trace.ok_or(Error::ReplayCancelled { done: 0, total: RUNS })??;
+
     let (graph, experiment) = trace.experiment();
     let mut simulated = Vec::new();
     for run in 0..RUNS {
@@ -112,6 +113,7 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
         }
         simulated.push(Measured::of(outcome.into(), &experiment.spreading).into());
     }
+
     Ok(Replay {
         real: trace.measured(&experiment.spreading),
         id: trace.id,
@@ -135,6 +137,7 @@ fn read(path: &Path) -> Result<Trace, Error> {
         }
         _ => Error::io("read the trace", path, error),
     })?;
+
     let text = &Text::decode(bytes).content;
     let document: Result<Document, _> = serde_json::from_str(text)
         .or_else(|error| compat::trace::upgrade(text)?.map_or(Err(error), serde_json::from_value));
@@ -174,21 +177,25 @@ impl Trace {
                 graph.add_edge(indices[*u as usize - 1], indices[*v as usize - 1], ());
             }
         }
+
         let receipts = self.receipts();
         let hop = |(node, receipt): (&u32, &&Receipt)| {
             let from = receipt.from?;
             let took = receipt.after_us - receipts.get(&from)?.after_us;
             let took = Duration::from_nanos((took.max(1.0) * 1e3) as u64);
-            let (a, b) = (*numbers.get(&from)?, *numbers.get(node)?);
+            let a = *numbers.get(&from)?;
+            let b = *numbers.get(node)?;
             Some(((a.min(b), a.max(b)), took))
         };
         let hops: Vec<((u32, u32), Duration)> = receipts.iter().filter_map(hop).collect();
+
         let sum = |of: fn(&Receipt) -> u64| receipts.values().map(|one| of(one)).sum::<u64>();
         let sent = sum(|one| one.copies_sent + one.repairs_sent);
         let lost = sent.saturating_sub(sum(|one| one.copies_received));
         let properties = |latency| LinkTraits { latency: Some(latency), ..LinkTraits::default() };
         let mut times: Vec<Duration> = hops.iter().map(|(_, took)| *took).collect();
         times.sort_unstable();
+
         let experiment = Experiment {
             from: numbers.get(&self.origin).copied(),
             relays: self.relays,
@@ -218,6 +225,7 @@ impl Trace {
             hops: receipt.hops,
         };
         let others = receipts.values().filter(|receipt| receipt.hops > 0);
+
         // A node that went down without the message does not count as unreached.
         let counts =
             |node: &&TracedNode| node.has != "no" || ["up", "paused"].contains(&&*node.state);
@@ -231,6 +239,7 @@ impl Trace {
             last_delivery_hop: spread.last_delivery_hop(),
             reached_after: STEPS.map(|share| spread.time_to(share)),
         };
+
         let counters = Counters {
             rumors_sent: receipts.values().map(|one| one.copies_sent).sum(),
             repairs_sent: receipts.values().map(|one| one.repairs_sent).sum(),

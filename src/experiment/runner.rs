@@ -66,6 +66,7 @@ impl Runner<'_> {
         for (backend, parallelism) in [(Backend::Simulator, cores()), (Backend::Processes, 1)] {
             let runs: Vec<&PlannedRun> =
                 runs.iter().filter(|run| cases[run.case].backend == backend).collect();
+
             let began = clock::now().monotonic;
             let elapsed = || clock::now().monotonic.since(began);
             let mut trials = 0;
@@ -76,6 +77,7 @@ impl Runner<'_> {
                     break;
                 }
             }
+
             let scale = runs.len() as f64 / f64::from(trials.max(1)) / parallelism as f64;
             total += elapsed().mul_f64(scale);
         }
@@ -91,11 +93,14 @@ impl Runner<'_> {
     ) -> Result<(), Error> {
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
         let workers = memory::fitting_runs(needed.max().unwrap_or(0), cores().min(runs.len()));
-        let (next, done) = (AtomicUsize::new(0), AtomicU64::new(0));
+
+        let next = AtomicUsize::new(0);
+        let done = AtomicU64::new(0);
         let (sender, results) = unbounded();
         let work = |sender: Sender<Result<Run, Error>>| {
             while !self.observer.is_cancelled() {
                 let Some(planned) = runs.get(next.fetch_add(1, Ordering::Relaxed)) else { return };
+
                 let mut reported = 0;
                 let on_progress = |now: u64| {
                     // A run's progress can fall: nodes that crash lose their messages.
@@ -104,6 +109,7 @@ impl Runner<'_> {
                 };
                 let run =
                     simulator::run(&cases[planned.case], *planned, self.observer, on_progress);
+
                 let Some(run) = run.transpose() else { return };
                 if run.is_err() {
                     next.store(runs.len(), Ordering::Relaxed);
@@ -112,6 +118,7 @@ impl Runner<'_> {
                 let _ = sender.send(run);
             }
         };
+
         thread::scope(|scope| {
             for _ in 0..workers {
                 let sender = sender.clone();
@@ -119,6 +126,7 @@ impl Runner<'_> {
                 worker.spawn_scoped(scope, || work(sender)).map_err(Error::Thread)?;
             }
             drop(sender);
+
             let mut progress = self.observer.on_start(Backend::Simulator);
             loop {
                 match results.recv_timeout(PROGRESS_INTERVAL) {

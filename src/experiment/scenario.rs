@@ -189,6 +189,7 @@ impl Scenario {
     ) -> Result<Experiment, ScenarioError> {
         let Schedule { latency, effect, incidents } =
             self.timeline.schedule(topology.known_nodes())?;
+
         if let Some((at, _)) = incidents.last().filter(|(at, _)| *at > self.time_limit) {
             return Err(ScenarioError::EventAfterLimit { at: *at, limit: self.time_limit });
         }
@@ -196,6 +197,7 @@ impl Scenario {
         if adds && topology.partners == PartnerChoice::Everybody {
             return Err(ScenarioError::AddWithGlobalPartners);
         }
+
         Ok(Experiment {
             seeds: self.seeds(seed),
             messages: self.messages,

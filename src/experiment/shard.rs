@@ -55,6 +55,7 @@ impl Shard {
             (id.saturating_sub(first), variable("SLURM_ARRAY_TASK_COUNT").filter(is_whole))
         });
         let kubernetes = || Some((variable("JOB_COMPLETION_INDEX")?, variable("JOB_COMPLETIONS")));
+
         match slurm.or_else(kubernetes) {
             None => Ok(Self::ALL),
             Some((index, Some(count))) if index < count && count < u64::MAX => {

@@ -28,9 +28,11 @@ pub(super) fn run(
 ) -> Result<Option<Run>, Error> {
     let experiment = case.experiment(planned.seed)?;
     let workload = case.workload(&experiment);
+
     let begin = {
-        let (topology, experiment, workload) =
-            (Arc::clone(&case.topology), experiment.clone(), workload.clone());
+        let topology = Arc::clone(&case.topology);
+        let experiment = experiment.clone();
+        let workload = workload.clone();
         move || {
             let graph = topology.graph_for(experiment.seeds.graph);
             graph.map(|graph| experiment.begin_with(&graph, &workload))
@@ -39,6 +41,7 @@ pub(super) fn run(
     let is_quick = case.topology.graph.edge_count() <= QUICK_SETUP_LINKS;
     let running = if is_quick { Some(begin()) } else { unless_cancelled(observer, begin)? };
     let Some(mut running) = running.transpose()? else { return Ok(None) };
+
     let outcome = drive(&mut running, planned.seed, observer, |running| {
         let (done, total) = running.progress();
         on_progress(done * PROGRESS_MAX / total.max(1));
@@ -47,6 +50,7 @@ pub(super) fn run(
     if observer.is_cancelled() {
         return Ok(abandon(running));
     }
+
     let mut accounting = running.accounting();
     let idle_window = case.idle_window(planned.seed, &experiment, &workload);
     let mut simulation = running.into_simulation();
@@ -58,6 +62,7 @@ pub(super) fn run(
     if observer.is_cancelled() {
         return Ok(abandon(simulation));
     }
+
     let shortfall = shortfall(&outcome);
     let metrics = RunMetrics::of(outcome.into(), &accounting, &experiment.spreading);
     Ok(Some(Run {

@@ -18,12 +18,14 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
         cases[run.planned.case].has_other_versions |= run.version != Run::THIS_VERSION;
         releases[run.planned.case].insert(Release::of(run.version.as_deref()));
     }
+
     // Thousands of cases may share one table, which its address identifies.
     let mut readings = BTreeMap::new();
     for (case, releases) in cases.iter_mut().zip(releases) {
         if releases.iter().any(|release| was_read_differently(&case.topology, *release)) {
             case.topology = Arc::new(BuiltTopology::unknown(&case.scenario.spreading));
         }
+
         let workload = &mut case.scenario.workload;
         let Some(RegionSource::Matrix { name, matrix, bytes }) = workload.regions.clone() else {
             continue;
@@ -37,6 +39,7 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
             };
             readings.entry((bytes.as_ptr(), release)).or_insert_with(read).clone()
         });
+
         let Some(first) = matrices.next() else { continue };
         let common = first.filter(|first| {
             matrices.all(|other| other.is_some_and(|other| other.latencies == first.latencies))

@@ -119,6 +119,7 @@ impl Sweep {
         if self.backends != [Backend::Simulator] {
             return conflict("world");
         }
+
         for parameter in &self.parameters {
             let Parameter { key, values, at } = parameter;
             let is_event = |value: &String| {
@@ -129,9 +130,11 @@ impl Sweep {
                 return conflict(key);
             }
         }
+
         if script::message_count(script) == 0 {
             return Err(FileError::ActionsWithoutMessage);
         }
+
         self.script = script.into();
         Ok(())
     }
@@ -176,6 +179,7 @@ impl Sweep {
         Limit::SettingBytes.check(self.setting_bytes()).map_err(&locate)?;
         let combinations = (0..self.combination_count()).map(|number| self.combination(number));
         let combinations = combinations.collect::<Result<Vec<_>, _>>().map_err(&locate)?;
+
         let mut generated = BTreeMap::new();
         for Combination { scenario, topology_key, .. } in &combinations {
             if !scenario.topology.is_file() {
@@ -202,6 +206,7 @@ impl Sweep {
                 }
             };
             topologies.insert(topology_key, Arc::clone(&topology));
+
             scenario.workload.table_options.is_stored = inputs.is_stored;
             if let Some(name) = scenario.workload.regions_file() {
                 let key = (name.to_owned(), scenario.workload.table_options.clone());
@@ -215,10 +220,12 @@ impl Sweep {
             } else {
                 inputs.tolerate(scenario.workload.read_regions())?;
             }
+
             for backend in &self.backends {
                 let mut values = values.clone();
                 values.extend((self.backends.len() > 1).then(|| backend.to_string()));
-                let (topology, scenario) = (Arc::clone(&topology), scenario.clone());
+                let topology = Arc::clone(&topology);
+                let scenario = scenario.clone();
                 cases.push(Case::with_topology(topology, values, scenario, *backend, seed)?);
             }
         }
@@ -237,7 +244,9 @@ impl Sweep {
     }
 
     fn combination(&self, number: usize) -> Result<Combination<'_>, FileError> {
-        let (mut entries, mut values, mut topology_key) = (Vec::new(), Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut values = Vec::new();
+        let mut topology_key = Vec::new();
         let mut stride = self.combination_count();
         for parameter in &self.parameters {
             stride /= parameter.values.len();
@@ -246,6 +255,7 @@ impl Sweep {
             values.extend(parameter.is_axis().then(|| parameter.label(value)));
             topology_key.extend(TOPOLOGY_KEYS.contains(&&*parameter.key).then_some(&**value));
         }
+
         match scenario(entries) {
             Ok(mut scenario) => {
                 if !self.script.is_empty() {

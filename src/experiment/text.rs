@@ -56,6 +56,7 @@ pub(super) fn read_file(file: File, bytes_max: u64) -> io::Result<Vec<u8>> {
     if size > bytes_max {
         return Err(too_large());
     }
+
     let mut bytes = Vec::new();
     bytes.try_reserve_exact(usize::try_from(size).unwrap_or(usize::MAX))?;
     // Pipes and devices report a size of 0.

@@ -121,9 +121,10 @@ impl Timeline {
 
     /// Sorts the events by time, and validates them for the initial number of nodes, if known.
     pub(crate) fn schedule(&self, mut nodes: Option<u32>) -> Result<Schedule, ScenarioError> {
-        let (latency, effect) = (LATENCY, Effect::default());
+        let mut latency = LATENCY;
+        let mut effect = Effect::default();
         let mut schedule = Schedule { latency, effect, incidents: Vec::new() };
-        let (mut latency, mut effect) = (latency, effect);
+
         for (after, entry) in self.timed()? {
             match entry {
                 Entry::Delay(delay) => latency = *delay,
@@ -148,9 +149,13 @@ impl Timeline {
                 }
                 Entry::At(_) => continue,
             }
+
             let links = (after, Incident::Links { latency, effect });
             match schedule.incidents.last_mut() {
-                _ if after.is_zero() => (schedule.latency, schedule.effect) = (latency, effect),
+                _ if after.is_zero() => {
+                    schedule.latency = latency;
+                    schedule.effect = effect;
+                }
                 // Simultaneous link changes make one event.
                 Some(last @ (_, Incident::Links { .. })) if last.0 == after => *last = links,
                 _ => schedule.incidents.push(links),

@@ -154,18 +154,22 @@ impl TopologySpec {
             let path = Path::new(&word[FILE_PREFIX.len()..]);
             return self.parse(path, &read_bytes(path)?, nodes, spreading);
         }
+
         let nodes = nodes.unwrap_or(default_nodes);
         let partners = spreading.partners(kind, nodes);
         let watched = watched(kind, nodes, partners, spreading.healing);
         let (graph, adapted) =
             topology::build(watched, nodes, seed).map_err(TopologyError::Build)?;
+
         let mut notes: Vec<Note> = adapted.into_iter().map(Note::Adapted).collect();
         if watched != kind {
             notes.push(Note::Sparse {
                 degree: if spreading.healing { MONITORED_DEGREE } else { 2 },
             });
         }
-        let (kind, particulars) = (kind.for_nodes(nodes), Particulars::default());
+
+        let kind = kind.for_nodes(nodes);
+        let particulars = Particulars::default();
         Ok(BuiltTopology { kind, graph, particulars, hosts: Vec::new(), partners, watched, notes })
     }
 
@@ -177,19 +181,22 @@ impl TopologySpec {
         nodes: Option<u32>,
         spreading: &SpreadingSpec,
     ) -> Result<BuiltTopology, TopologyError> {
-        let (file, partners) = (file_name(path), spreading.partners(Kind::FromFile, 0));
+        let file = file_name(path);
+        let partners = spreading.partners(Kind::FromFile, 0);
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
         let Imported { graph, particulars, hosts, dialect, changes, warnings, .. } =
             file::import(bytes, &name, &self.import_options()).map_err(|error| {
                 let reading = self.refused_reading(bytes, &name, &error).map(Box::new);
                 TopologyError::Parse { file: file.clone(), error, reading }
             })?;
+
         let mut notes =
             vec![Note::Read { file: file.clone(), reading: self.reading(dialect, &changes) }];
         let changed = |change| Note::Changed { file: file.clone(), change };
         notes.extend(changes.into_iter().map(changed));
         let warned = |warning| Note::Warning { file: file.clone(), warning };
         notes.extend(warnings.into_iter().map(warned));
+
         let kind = Kind::FromFile;
         let topology =
             BuiltTopology { kind, graph, particulars, hosts, partners, watched: kind, notes };
@@ -251,9 +258,12 @@ impl TopologySpec {
 
     fn import_options(&self) -> ImportOptions {
         let mut options = ImportOptions::default();
-        (options.undirected, options.largest_piece) = (self.undirected, self.largest_piece);
-        (options.separator, options.columns) = (self.separator, self.columns.clone());
-        (options.header, options.encoding) = (self.header, self.encoding);
+        options.undirected = self.undirected;
+        options.largest_piece = self.largest_piece;
+        options.separator = self.separator;
+        options.columns = self.columns.clone();
+        options.header = self.header;
+        options.encoding = self.encoding;
         options
     }
 }

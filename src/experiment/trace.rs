@@ -54,6 +54,7 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
     let mut last = simulation.nodes().saturating_sub(
         outcome.incidents.iter().filter(|(after, _)| *after <= outcome.elapsed).map(added).sum(),
     );
+
     for (after, incident) in &outcome.incidents {
         let now = simulation.wall(outcome.warm_up + *after);
         let ongoing = Period { from: now, until: None };
@@ -65,6 +66,7 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
                 past.away.extend(state.map(|state| (ongoing, node, state)));
             }
         };
+
         match incident {
             Incident::Kill(nodes) => set_state(nodes, Some(NodeState::Down)),
             Incident::Pause(nodes) => set_state(nodes, Some(NodeState::Paused)),
@@ -90,6 +92,7 @@ fn faults(simulation: &Simulation, outcome: &Outcome) -> Faults {
             | Incident::SetStrategy(_) => {}
         }
     }
+
     let active = past.faults.iter().filter(|(period, _)| period.until.is_none());
     let partitions = active.flat_map(|(_, faults)| faults.partitions.clone()).collect();
     Faults { partitions, past, ..Faults::default() }

@@ -81,7 +81,8 @@ pub(crate) fn integer<T>(text: &str, range: RangeInclusive<T>) -> Result<T, Valu
 where
     T: std::str::FromStr + PartialOrd + Copy + Into<u64>,
 {
-    let (min, max) = ((*range.start()).into(), (*range.end()).into());
+    let min = (*range.start()).into();
+    let max = (*range.end()).into();
     text.parse().ok().filter(|it| range.contains(it)).ok_or(ValueError::Integer { min, max })
 }
 

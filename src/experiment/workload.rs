@@ -219,6 +219,7 @@ impl WorkloadSpec {
     /// Validates the workload for an experiment that starts with `nodes` nodes.
     pub(super) fn check(&self, experiment: &Experiment, nodes: u32) -> Result<(), WorkloadError> {
         let nodes = with_added(experiment, nodes);
+
         // The defaults are valid at any size.
         if self.limits != Limits::default() {
             let is_default = self.limits.id_ranges_max == Limits::default().id_ranges_max;
@@ -229,12 +230,14 @@ impl WorkloadSpec {
         if node_options::lacks_table(&self.node_options, false) {
             return Err(WorkloadError::MinMembersWithoutTable);
         }
+
         script::check(&self.script, nodes, experiment.within).map_err(WorkloadError::Script)?;
         self.timings().validate().map_err(WorkloadError::Timing)?;
         let bytes_max = self.limits.message_bytes_max();
         if let Some(bytes) = self.size.filter(|bytes| *bytes > bytes_max) {
             return Err(WorkloadError::Size { bytes, bytes_max });
         }
+
         let placement = self.region_classes();
         for (key, last) in [
             ("uplink", self.uplink.as_ref().and_then(Classes::last_named)),
@@ -246,15 +249,18 @@ impl WorkloadSpec {
                 return Err(WorkloadError::UnknownNode { key, node, nodes });
             }
         }
+
         if let (Some(LatencyMatrix { names, .. }), Some(placement)) = (self.matrix(), placement) {
             if let Some(class) = placement.iter().find(|class| !names.contains(&class.value)) {
-                let (name, known) = (class.value.clone(), names.clone());
+                let name = class.value.clone();
+                let known = names.clone();
                 return Err(WorkloadError::UnknownRegion { name, known });
             }
             if !placement.covers(nodes) {
                 return Err(WorkloadError::UnplacedNodes);
             }
         }
+
         let Some(churn) = self.churn() else { return Ok(()) };
         let period = Churn::period(experiment);
         let crashes = (churn.rate_per_second * f64::from(nodes) * period.as_secs_f64()) as u64;
@@ -271,15 +277,22 @@ impl WorkloadSpec {
 
     /// Assigns the nodes to their classes, by the graph seed. [`Self::check`] has passed.
     pub(super) fn resolve(&self, experiment: &Experiment, topology: &BuiltTopology) -> Workload {
-        let (nodes, seed) = (with_added(experiment, topology.nodes()), experiment.seeds.graph);
+        let nodes = with_added(experiment, topology.nodes());
+        let seed = experiment.seeds.graph;
+
         let mut workload = Workload::default();
-        (workload.payload_bytes, workload.node_options) = (self.size, self.node_options.clone());
-        (workload.limits, workload.timing) = (self.limits.clone(), self.timing.clone());
-        (workload.churn, workload.script) = (self.churn(), self.script.to_vec());
+        workload.payload_bytes = self.size;
+        workload.node_options = self.node_options.clone();
+        workload.limits = self.limits.clone();
+        workload.timing = self.timing.clone();
+        workload.churn = self.churn();
+        workload.script = self.script.to_vec();
         workload.settle = self.settle;
+
         if self.bandwidth_source(topology).is_some() {
             workload.hosts = Some(self.hosts(topology, nodes, seed ^ BANDWIDTH_STREAM));
         }
+
         if let (Some(matrix), Some(classes)) = (self.matrix(), self.region_classes()) {
             let index = |name: Option<&String>| {
                 matrix.names.iter().position(|it| Some(it) == name).expect("each node is placed")
@@ -288,10 +301,12 @@ impl WorkloadSpec {
             workload.regions =
                 Some(Regions::new(Arc::clone(&matrix.latencies), of_nodes.collect()));
         }
+
         if let Some(class) = self.non_relaying_class() {
             let members = (1..).zip(class.assign(nodes, seed ^ RELAYING_STREAM));
             workload.non_relaying = members.filter_map(|(node, it)| it.map(|()| node)).collect();
         }
+
         workload
     }
 
@@ -305,8 +320,10 @@ impl WorkloadSpec {
         let mut all = vec![Host::default(); nodes as usize];
         for (node, bandwidth) in &topology.hosts {
             let host = &mut all[*node as usize - 1];
-            (host.uplink, host.downlink) = (shaper(bandwidth.up), shaper(bandwidth.down));
+            host.uplink = shaper(bandwidth.up);
+            host.downlink = shaper(bandwidth.down);
         }
+
         let mut apply = |classes: &Option<Bandwidths>,
                          link: fn(&mut Host) -> &mut Option<Shaper>| {
             let assigned = classes.iter().flat_map(|classes| classes.assign(nodes, seed));
@@ -316,6 +333,7 @@ impl WorkloadSpec {
         };
         apply(&self.uplink, |host| &mut host.uplink);
         apply(&self.downlink, |host| &mut host.downlink);
+
         let mut hosts = Hosts::default();
         hosts.host = all[0];
         hosts.exceptions = (1..).zip(all).filter(|(_, host)| *host != hosts.host).collect();
@@ -362,7 +380,8 @@ impl<'de> Visitor<'de> for WorkloadVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<WorkloadSpec, A::Error> {
-        let (mut spec, mut seen) = (WorkloadSpec::default(), BTreeSet::new());
+        let mut spec = WorkloadSpec::default();
+        let mut seen = BTreeSet::new();
         while let Some((key, value)) = map.next_entry::<String, Scalar>()? {
             let text = value.into_text();
             spec.set(&key, &text).map_err(de::Error::custom)?;

@@ -40,11 +40,14 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile) -> Result<Hops, Error> 
     let sizes = file.cases.iter().map(|it| it.topology.known_nodes().unwrap_or(u16::MAX.into()));
     let nodes = sizes.max().unwrap_or(0);
     let bytes_max = sheet::bytes_max(file.message_count().saturating_mul(nodes.into()));
+
     let mut hops = Hops::new();
     let Some(mut sheet) = Sheet::open(folder.join(NAME), bytes_max, "message", &COLUMNS)? else {
         return Ok(hops);
     };
-    let (message, hop) = (sheet.column("message")?, sheet.column("hop_us")?);
+    let message = sheet.column("message")?;
+    let hop = sheet.column("hop_us")?;
+
     sheet.for_each(|row| {
         let key = row.text(&message).and_then(|text| {
             let (run, index) = text.split_once('/')?;

@@ -61,10 +61,12 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
     let Some(mut sheet) = Sheet::open(folder.join(NAME), bytes_max, "run", &[])? else {
         return Ok(());
     };
+
     let columns = header().into_iter().map(|name| sheet.column(&name));
     let columns = columns.collect::<Result<Vec<Column>, Error>>()?;
     // Excel omits empty cells at the end of some rows.
     sheet.allow_short_rows(&columns[FIELDS.len()..]);
+
     let mut ids = BTreeSet::new();
     let runs = &mut stored.runs;
     let outcome = sheet.for_each(|row| {
@@ -72,10 +74,12 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
         let Ok(index) = runs.binary_search_by_key(&planned.number, |run| run.planned.number) else {
             return Ok(());
         };
+
         let message = parse(row, &columns)?;
         if message.id != unknown().id && !ids.insert((planned.number, message.id)) {
             return Err(row.error(&columns[1], CellError::RepeatedMessage));
         }
+
         let messages = &mut runs[index].metrics.measured.messages;
         if messages.is_empty() {
             messages.reserve_exact(file.cases[planned.case].scenario.messages as usize);
@@ -83,6 +87,7 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
         messages.push(message);
         Ok(())
     })?;
+
     for run in runs {
         run.metrics.measured.messages.sort_by_key(|message| message.sent_after);
     }
@@ -94,18 +99,21 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
 fn parse(row: &Row, columns: &[Column]) -> Result<Message, Error> {
     let ([_, id, sent_after, reached, nodes, hop], steps) =
         columns.split_first_chunk().expect("the header starts with the fields");
+
     let mut message = unknown();
     if let Some(text) = row.text(id) {
         // A spreadsheet takes an id for a number, and may give it a decimal comma.
         let parsed = text.replace(',', ".").parse();
         message.id = parsed.map_err(|_| row.error(id, CellError::MessageId))?;
     }
+
     message.sent_after = row.micros(sent_after)?.unwrap_or(message.sent_after);
     message.reached = row.integer(reached)?.unwrap_or(message.reached);
     message.nodes = row.integer(nodes)?.unwrap_or(message.nodes);
     if message.has_counts() && message.reached > message.nodes {
         return Err(row.error(reached, CellError::OutOfRange));
     }
+
     if let Some(hops) = row.integer(hop)? {
         let hops = u32::try_from(hops).map_err(|_| row.error(hop, CellError::OutOfRange))?;
         message.last_delivery_hop = hops;

@@ -37,6 +37,7 @@ fn with_mark(text: &str, mark: char) -> Option<f64> {
         // Dividing by 100 would round twice.
         return format!("{}e-2", with_mark(percent.trim_end(), mark)?).parse().ok();
     }
+
     let (sign, text) = match text.strip_prefix(['-', '−']) {
         Some(rest) => ("-", rest),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
@@ -45,6 +46,7 @@ fn with_mark(text: &str, mark: char) -> Option<f64> {
     if rest.contains(if mark == '.' { ',' } else { '.' }) {
         return None;
     }
+
     let number: f64 =
         format!("{sign}{}{}", ungrouped(whole)?, rest.replace(',', ".")).parse().ok()?;
     number.is_finite().then_some(number)

@@ -58,17 +58,21 @@ pub(super) fn read(
     let Some(mut sheet) = Sheet::open(folder.join(NAME), bytes_max, "run", &[])? else {
         return Ok(());
     };
-    let (number, seed) = (sheet.column("run")?, sheet.column("seed")?);
+
+    let number = sheet.column("run")?;
+    let seed = sheet.column("seed")?;
     let columns = metrics().map(|figure| Ok((figure, sheet.column(figure.name)?)));
     let columns = columns.collect::<Result<Vec<_>, Error>>()?;
     let versions = sheet.text_column(VERSION);
     sheet.ignore(&file.axes);
+
     // The index of each run in `stored.runs`, by number.
     let mut indices = BTreeMap::new();
     let runs = &mut stored.runs;
     let outcome = sheet.for_each(|row| {
         let planned = planned(row, &number, file)?;
         check_seed(row, &seed, planned.seed)?;
+
         let values =
             columns.iter().map(|(it, column)| Ok((it.name, row.number(column, range(it.unit))?)));
         let values = values.collect::<Result<BTreeMap<_, _>, Error>>()?;
@@ -77,6 +81,7 @@ pub(super) fn read(
             Some(column) => row.text(column).and_then(version).map(Cow::Owned),
             None => implied_version.map(Cow::Borrowed),
         };
+
         let index = *indices.entry(planned.number).or_insert(runs.len());
         match runs.get(index) {
             None => runs.push(Run {
@@ -91,6 +96,7 @@ pub(super) fn read(
         }
         Ok(())
     })?;
+
     stored.runs.sort_unstable_by_key(|run| run.planned.number);
     stored.has_truncated_run = outcome.truncated.is_some();
     sheet.report(&outcome, stored);

@@ -187,10 +187,13 @@ impl Sheet {
         &self,
         mut on_row: impl FnMut(&Row) -> Result<(), Error>,
     ) -> Result<Outcome, Error> {
-        let (mark, mut outcome) = (self.decimal_mark(), Outcome::default());
+        let mark = self.decimal_mark();
+        let mut outcome = Outcome::default();
         let cells_min =
             self.roles.iter().rposition(|role| *role == Role::Read).map_or(0, |it| it + 1);
-        let (mut reader, mut record) = (self.reader(), StringRecord::new());
+
+        let mut reader = self.reader();
+        let mut record = StringRecord::new();
         // Reading cannot fail: the text is valid UTF-8, and rows may have any length.
         while let Ok(true) = reader.read_record(&mut record) {
             let start = record.position().map_or(0, csv::Position::byte) as usize;
@@ -200,6 +203,7 @@ impl Sheet {
                 outcome.truncated = Some(key.and_then(|key| key.parse().ok()));
                 break;
             }
+
             let is_comment = record.get(0).is_some_and(|cell| cell.starts_with("# "));
             let key_name = &self.header.names[self.key];
             let is_header =
@@ -209,6 +213,7 @@ impl Sheet {
             let Some(last) = filled().next_back().filter(|_| !is_comment && !is_header) else {
                 continue;
             };
+
             if last >= self.roles.len() || record.len() < cells_min {
                 let error =
                     TableError::CellCount { cells: record.len(), columns: self.roles.len() };
@@ -241,7 +246,8 @@ impl Sheet {
     /// The decimal separator: that of the first unambiguous number, or else the one that the
     /// delimiter implies.
     fn decimal_mark(&self) -> Option<char> {
-        let (mut has_comma, mut has_point) = (false, false);
+        let mut has_comma = false;
+        let mut has_point = false;
         for record in self.reader().into_records().map_while(Result::ok) {
             for (cell, role) in record.iter().zip(&self.roles) {
                 if matches!(role, Role::Read | Role::Optional) && cell.contains(['.', ',']) {
@@ -253,6 +259,7 @@ impl Sheet {
                 }
             }
         }
+
         match self.header.delimiter {
             b',' if !has_comma => Some('.'),
             b';' if !has_point => Some(','),
@@ -280,7 +287,8 @@ impl Header {
     /// Finds the first line that has `key` among its cells, with the delimiter that gives it the
     /// most cells. A line that holds only `key` may be a title, so it is the last resort.
     fn find(text: &str, key: &str) -> Option<Self> {
-        let (mut start, mut headers) = (0, Vec::new());
+        let mut start = 0;
+        let mut headers = Vec::new();
         for line in text.split_inclusive('\n').take(HEADER_LINES_MAX) {
             let has_title = text[..start].lines().any(|above| {
                 !above.starts_with("sep=") && above.chars().any(char::is_alphanumeric)
@@ -289,11 +297,13 @@ impl Header {
             if start > HEADER_BYTES_MAX {
                 break;
             }
+
             let Self { delimiter, names, .. } = Self::split(line);
             if names.iter().any(|name| name == key) {
                 headers.push(Self { delimiter, names, end: start, has_title });
             }
         }
+
         let has_columns = |it: &Self| it.names.iter().filter(|name| !name.is_empty()).count() > 1;
         let index = headers.iter().position(has_columns).unwrap_or(0);
         headers.into_iter().nth(index)

@@ -23,15 +23,18 @@ impl Stored {
             }
             file.inputs.verify(folder, manifest)?;
         }
+
         let mut stored = Self::default();
         runs::read(folder, file, implied_version(manifest.as_ref()), &mut stored)?;
         messages::read(folder, file, &mut stored)?;
         stored.drop_incomplete(folder);
+
         if !manifest.as_ref().is_some_and(|manifest| manifest.reads_all_latencies)
             && stored.runs.iter().any(|run| has_changed_latencies(&file.cases[run.planned.case]))
         {
             stored.notices.push(Notice::ChangedLatencies { folder: folder.into() });
         }
+
         stored.has_unverified_runs =
             !stored.runs.is_empty() && manifest.is_none_or(|manifest| manifest.has_unverified_runs);
         if stored.has_unverified_runs {
@@ -47,6 +50,7 @@ impl Stored {
             check_node_counts(folder, file, &self.runs)?;
             self.notices.push(Notice::Unverified { folder: folder.into(), files });
         }
+
         let cases = || self.runs.iter().map(|run| &file.cases[run.planned.case]);
         let lacked_delay = |case: &Case| {
             case.backend == Backend::Processes
@@ -56,6 +60,7 @@ impl Stored {
         if cases().any(lacked_delay) {
             self.notices.push(Notice::UndelayedRuns { folder: folder.into() });
         }
+
         let has_auto_timeout = |case: &Case| {
             let strategy = case.scenario.strategy;
             strategy.name() == "tree" && format!("{strategy:#}").contains("=auto")
@@ -63,6 +68,7 @@ impl Stored {
         if cases().any(has_auto_timeout) {
             self.notices.push(Notice::FixedGraftTimeouts { folder: folder.into() });
         }
+
         if cases().any(|case| !case.topology.hosts.is_empty()) {
             self.notices.push(Notice::IgnoredHostBandwidths { folder: folder.into() });
         }
@@ -123,6 +129,7 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
         if has_script || case.lacks_input() || !case.experiment(file.seed)?.incidents.is_empty() {
             continue;
         }
+
         let nodes = u64::from(case.topology.nodes());
         let mut messages = runs.iter().flat_map(|run| &run.metrics.measured.messages);
         if let Some(other) = messages.find(|it| it.has_counts() && it.nodes != nodes) {

@@ -30,6 +30,7 @@ fn unsupported(Case { scenario, topology, .. }: &Case) -> Option<Unsupported> {
     if let Some(name) = workload.bandwidth_source(topology) {
         return Some(Unsupported::Bandwidth(name));
     }
+
     if let Some(regions) = workload.matrix().map(|matrix| matrix.names.len()) {
         if regions > REGIONS_MAX {
             return Some(Unsupported::RegionCount { regions, max: REGIONS_MAX });
@@ -41,8 +42,10 @@ fn unsupported(Case { scenario, topology, .. }: &Case) -> Option<Unsupported> {
             return Some(Unsupported::RegionsWithLinkLatencies);
         }
     }
+
     // Deliveries are read from the nodes' stores after the run.
-    let (limits, messages) = (&workload.limits, u64::from(scenario.messages));
+    let limits = &workload.limits;
+    let messages = u64::from(scenario.messages);
     if messages > limits.messages_max as u64 {
         return Some(Unsupported::Eviction { limit: "messages-max", needed: messages });
     }
@@ -58,6 +61,7 @@ pub(super) fn region_rules(regions: &Regions, nodes: u32) -> Vec<FaultRule> {
         merge_ranges(members.map(|node| (node, node)))
     };
     let members: Vec<NodeRanges> = (0..regions.latencies().len()).map(members).collect();
+
     let mut rules = Vec::new();
     for (from, latencies) in members.iter().zip(regions.latencies()) {
         for (to, &delay) in members.iter().zip(latencies) {

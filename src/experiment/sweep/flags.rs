@@ -11,8 +11,11 @@ const SHORT_FLAGS: [(&str, &str); 3] = [("-n", "num-nodes"), ("-m", "messages"),
 
 /// Splits the value into entries of a scenario's map.
 pub(super) fn entries(value: &str) -> Vec<(String, String)> {
-    let (mut entries, mut topology) = (Vec::new(), Vec::new());
-    let (mut rest, mut is_file) = (value.trim(), false);
+    let mut entries = Vec::new();
+    let mut topology = Vec::new();
+    let mut rest = value.trim();
+    let mut is_file = false;
+
     while !rest.is_empty() {
         if let Some((key, after)) = flag(rest) {
             rest = after.trim_start();
@@ -23,12 +26,14 @@ pub(super) fn entries(value: &str) -> Vec<(String, String)> {
             // It cannot be part of the path, so let it fail as an unknown key.
             entries.push((word(&mut rest).into(), String::new()));
         } else if let Some(after) = rest.strip_prefix(FILE_PREFIX) {
-            (rest, is_file) = (after.trim_start(), true);
+            rest = after.trim_start();
+            is_file = true;
             topology.push(format!("{FILE_PREFIX}{}", path(&mut rest)));
         } else {
             topology.push(word(&mut rest).into());
         }
     }
+
     entries.push(("topology".into(), topology.join(" ")));
     entries
 }

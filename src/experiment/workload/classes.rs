@@ -45,6 +45,7 @@ impl<T> Classes<T> {
                 ranges.extend(more);
                 continue;
             }
+
             if items.len() == CLASSES_MAX {
                 return Err(ValueError::ClassCount(CLASSES_MAX));
             }
@@ -55,12 +56,14 @@ impl<T> Classes<T> {
                 None => (parse(item)?, None),
             });
         }
+
         let given: f64 = items.iter().filter_map(|(_, nodes)| share(nodes.as_ref()?)).sum();
         let unsized_classes = items.iter().filter(|(_, nodes)| nodes.is_none()).count();
         if given > 1.0 + TOLERANCE {
             return Err(ValueError::ClassesExceedAll);
         }
         let rest = Chosen::Share((1.0 - given).max(0.0) / unsized_classes.max(1) as f64);
+
         let class = |(value, nodes): (T, Option<Chosen>)| {
             let nodes = match nodes.unwrap_or(rest.clone()) {
                 Chosen::Nodes(mut ranges) => {
@@ -71,6 +74,7 @@ impl<T> Classes<T> {
             };
             Class { value, nodes }
         };
+
         let classes = Self(items.into_iter().map(class).collect());
         match classes.named().windows(2).find(|pair| pair[1].0 <= pair[0].1) {
             Some(pair) => Err(ValueError::ClassesOverlap(pair[1].0)),
@@ -118,13 +122,16 @@ impl<T> Classes<T> {
                 values[*first as usize - 1..*last as usize].fill(Some(value));
             }
         }
+
         let mut order: Vec<usize> = (0..values.len()).collect();
         order.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(seed));
         order.retain(|index| values[*index].is_none());
+
         let shares = || self.0.iter().filter_map(|it| Some((&it.value, share(&it.nodes)?)));
         let total: f64 = shares().map(|(_, share)| share).sum();
         let scale = order.len() as f64 / if total >= 1.0 - TOLERANCE { total } else { 1.0 };
-        let (mut start, mut sum) = (0, 0.0);
+        let mut start = 0;
+        let mut sum = 0.0;
         for (value, share) in shares() {
             sum += share;
             let end = ((sum * scale).round() as usize).min(order.len());

@@ -64,6 +64,7 @@ impl LatencyMatrix {
         if !rows::fits(text) {
             return Err(MatrixError::TooLarge);
         }
+
         let mut first_error = None;
         for separator in rows::SEPARATORS {
             let rows = rows::split(text, separator);
@@ -79,6 +80,7 @@ impl LatencyMatrix {
                     Err(error) => first_error = first_error.or(Some(error)),
                 }
             }
+
             // Another separator could hide one of the columns, and so choose for the user.
             if matches!(first_error, Some(MatrixError::LatencyColumn { .. })) {
                 break;
@@ -102,12 +104,14 @@ impl LatencyMatrix {
             let line = layout.lines.iter().copied().min().unwrap_or(1);
             return Err(MatrixError::ColumnOfMatrix { line });
         }
+
         let mut reading = Reading::of(&layout, options);
         let given = one_way_latencies(&layout, &reading)?;
         // Matrices with names have always been read in milliseconds, so they only get a warning.
         if let Some(line) = reading.seconds_line.filter(|_| layout.form != Form::Matrix) {
             return Err(MatrixError::Unit { line });
         }
+
         let count = layout.names.len();
         let between = (0..count).flat_map(|from| {
             let others = given[from].iter().enumerate().filter(move |(to, _)| *to != from);
@@ -116,6 +120,7 @@ impl LatencyMatrix {
         reading.zeros = between.clone().filter(Duration::is_zero).count();
         let diagonal = between.fold(DIAGONAL_DEFAULT, Duration::min);
         reading.diagonal = (0..count).any(|it| given[it][it].is_none()).then_some(diagonal);
+
         let cell = |from: usize, to: usize| {
             let latency = given[from][to].or(given[to][from]).or((from == to).then_some(diagonal));
             latency.ok_or_else(|| MatrixError::MissingLatency {
@@ -157,7 +162,8 @@ fn one_way_latencies(
         };
         let latency = if reading.is_round_trip { latency / 2 } else { latency };
         if given[from][to].replace(latency).is_some_and(|earlier| earlier != latency) {
-            let (from, to) = (quoted(&names[from]), quoted(&names[to]));
+            let from = quoted(&names[from]);
+            let to = quoted(&names[to]);
             return Err(MatrixError::RepeatedPair { line, from, to });
         }
     }

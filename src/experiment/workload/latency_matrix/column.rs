@@ -45,6 +45,7 @@ impl LatencyColumn {
             let named = others().find(|it| table.name(*it).eq_ignore_ascii_case(name));
             named.or_else(|| others().find(|it| name.parse() == Ok(it + 1)))
         };
+
         let has = |column: usize, test: fn(&str) -> bool| {
             table.sample().any(|row| test(row.cell(column)))
         };
@@ -53,6 +54,7 @@ impl LatencyColumn {
             "" if column == 0 && table.header.is_some() => Evidence::Against,
             name => Evidence::in_release(name, options.release),
         };
+
         // A column of remarks may have a number further down, but not in the first pair.
         let first = table.sample().find(|row| others().any(|it| is_quantity(row.cell(it))));
         let is_candidate = |column: &usize| {
@@ -77,12 +79,14 @@ impl LatencyColumn {
             .copied()
             .filter(|it| evidence(*it) > Evidence::Against)
             .map(example);
+
         let line = table.line();
         let refuse =
             |cause: String| MatrixError::LatencyColumn { line, cause, example: example.clone() };
         let index = match (options.column.as_deref(), &best[..]) {
             (Some(name), _) => find(name).ok_or_else(|| {
-                let (name, all) = (quoted(name), listed(others().map(label)));
+                let name = quoted(name);
+                let all = listed(others().map(label));
                 refuse(format!("'{name}' is not among the columns beside the regions: {all}"))
             })?,
             (None, []) => return Err(refuse("no column beside the regions has numbers".into())),
@@ -94,14 +98,17 @@ impl LatencyColumn {
             }
             (None, [.., last]) => *last,
         };
+
         let is_misnamed = evidence(index) < Evidence::None;
         if evidence(index) == Evidence::Against && options.column.is_none() && !options.is_stored {
             return Err(refuse(format!("the column {} is not a latency", list(&[index]))));
         }
+
         let has_unit_column = options.release > Release::V0_1_2
             && !ends.contains(&(index + 1))
             && (table.header.is_none() || has_word(table.name(index + 1), &["unit", "units"]))
             && first.is_some_and(|row| is_time_unit(row.cell(index + 1)));
+
         let used = index..=index + usize::from(has_unit_column);
         let is_ignored = |it: &usize| !used.contains(it) && has(*it, |cell| !cell.is_empty());
         let ignored: Vec<usize> = others().filter(is_ignored).collect();

@@ -51,6 +51,7 @@ impl Evidence {
         let is_phrase = name.contains(['(', '[']) || name.split(' ').count() > 2;
         let noun = words.rsplit(' ').next().filter(|_| !is_phrase).unwrap_or_default();
         let names_other = has_word(&words, &SPREAD_AND_LOSS) || is_other(noun);
+
         match () {
             () if names_other && !has_word(&words, &LATENCY_WORDS) => Self::Against,
             () if names_other => match without_condition(name).map(|rest| Self::of(&rest)) {

@@ -111,10 +111,13 @@ pub(super) fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
         rows[at + 1].cells.iter().any(|cell| is_numeric(cell))
             && later.any(|row| number(row.label().1).is_none() && names_row(*at, row))
     };
+
     let headers = || 0..rows.len().saturating_sub(1).min(TITLE_ROWS_MAX + 1);
     let at = headers().find(|at| names_row(*at, &rows[at + 1]));
     let at = at.or_else(|| headers().find(names_later_row))?;
-    let (header, (column, name)) = (&rows[at], rows[at + 1].label());
+    let header = &rows[at];
+    let (column, name) = rows[at + 1].label();
+
     // Among rows of latencies, a number may match by chance, or because they are symmetric.
     let is_number = |cell| number(cell).is_some();
     let follows_row = at > 0 && rows[at - 1].cells.len() == header.cells.len();
@@ -132,6 +135,7 @@ fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
     if header.cells.len() - first > REGIONS_MAX {
         return Err(MatrixError::TooManyRegions { line: header.line });
     }
+
     let holds_notes = |column: usize| {
         let mut cells = body.iter().map(|row| row.cell(column)).filter(|it| !it.is_empty());
         let is_text = |cell: &str| !cell.starts_with(|c: char| c.is_ascii_digit());
@@ -139,11 +143,14 @@ fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
         cells.next().is_some_and(is_text) && cells.all(is_text) && !body.iter().any(is_named)
     };
     let columns: Vec<usize> = (first..header.cells.len()).filter(|it| !holds_notes(*it)).collect();
+
     let mut layout = Layout::new(Form::Matrix, names(header, &columns)?);
     (0..first).rev().for_each(|column| layout.add_heading(header, column));
     layout.add_captions(titles.iter().rev());
+
     for row in body {
-        let (line, name) = (row.line, row.cell(first - 1));
+        let line = row.line;
+        let name = row.cell(first - 1);
         match layout.region(name) {
             None if row.cells[row.label().0 + 1..].iter().any(|cell| is_numeric(cell)) => {
                 return Err(MatrixError::UnknownRegion { line, name: quoted(name) });
@@ -158,6 +165,7 @@ fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
             Some(region) => layout.add_row(region, row, &columns),
         }
     }
+
     match layout.lines.iter().position(|line| *line == 0) {
         Some(region) => {
             Err(MatrixError::MissingRow { line: header.line, name: quoted(&layout.names[region]) })
@@ -168,7 +176,8 @@ fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
 
 /// The region names in these columns of a header.
 fn names(header: &Row, columns: &[usize]) -> Result<Vec<String>, MatrixError> {
-    let (mut names, line) = (Vec::<String>::new(), header.line);
+    let mut names = Vec::<String>::new();
+    let line = header.line;
     for column in columns {
         let name = header.cell(*column);
         if name.is_empty() {
@@ -200,10 +209,12 @@ pub(super) fn find_square(rows: &[Row]) -> Option<Found<'_>> {
             && 2 * values > row.cells.len()
             && row.cells.iter().any(|cell| is_numeric(cell))
     };
+
     let is_first = |row: &Row| row.cells.len() > 1 && is_latencies(row);
     let start = rows.iter().take(TITLE_ROWS_MAX + 2).position(is_first)?;
     let end = rows.iter().rposition(is_latencies).filter(|end| *end > start)? + 1;
     let body = start + usize::from(numbers_columns(&rows[start], &rows[start + 1..end]));
+
     let heads_pairs =
         |row: &Row| row.cells.len() == rows[start].cells.len() && named_ends(row).is_some();
     (!rows[..start].last().is_some_and(heads_pairs))
@@ -224,8 +235,10 @@ fn numbers_columns(header: &Row, body: &[Row]) -> bool {
 
 /// The regions are numbered from 1, unless the row above names the columns.
 fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
-    let (size, line) = (body.len(), body[0].line);
+    let size = body.len();
+    let line = body[0].line;
     let first = body.iter().map(|row| row.label().0).min().unwrap_or(0);
+
     for (index, row) in body.iter().enumerate() {
         let cells = row.cells.len() - first;
         // An empty diagonal shortens the last row.
@@ -236,6 +249,7 @@ fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
     if size > REGIONS_MAX {
         return Err(MatrixError::TooManyRegions { line });
     }
+
     // Three rows of `from,to,latency` are square too, but the diagonal is not their minimum.
     let has_lowest_diagonal = body.iter().enumerate().all(|(index, row)| {
         let diagonal = number(row.cell(first + index));
@@ -247,6 +261,7 @@ fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
     if may_have_names && !has_lowest_diagonal {
         return Err(MatrixError::NumbersOrNames { line });
     }
+
     let columns: Vec<usize> = (first..first + size).collect();
     let mut layout = Layout::new(Form::Square, (1..=size).map(|it| it.to_string()).collect());
     let is_header = |row: &Row| row.cells.len() == first + size && !row.cell(0).starts_with('#');
@@ -257,6 +272,7 @@ fn square<'r>(mut titles: &[Row], body: &'r [Row], notes: &[Row]) -> Found<'r> {
         titles = &titles[..titles.len() - 1];
     }
     layout.add_captions(titles.iter().rev().chain(notes));
+
     body.iter().enumerate().for_each(|(from, row)| layout.add_row(from, row, &columns));
     Ok(layout)
 }

@@ -37,7 +37,8 @@ pub(super) fn find<'r>(
 ) -> Option<Found<'r>> {
     let by_header = |needs_latency: bool| {
         (1..rows.len().min(TITLE_ROWS_MAX + 2)).find_map(|start| {
-            let (header, row) = (&rows[start - 1], &rows[start]);
+            let header = &rows[start - 1];
+            let row = &rows[start];
             let ends = named_ends(header)?;
             let is_latency = |it: usize| {
                 is_numeric(row.cell(it))
@@ -50,6 +51,7 @@ pub(super) fn find<'r>(
             is_first_pair.then(|| Pairs::new(rows, start, true).read(ends, options))
         })
     };
+
     // A header without a latency below it may be a title, so it is the last resort.
     by_header(true).or_else(|| by_values(rows, is_spaced, options)).or_else(|| by_header(false))
 }
@@ -58,6 +60,7 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
     if matches!(find_matrix(rows), Some(Ok(_))) {
         return None;
     }
+
     // Rows of two cells lack a column, and are found only to report that.
     let (start, width) = first_pair(rows, 3).or_else(|| first_pair(rows, 2))?;
     let has_header = rows[..start].last().is_some_and(|row| match is_spaced {
@@ -69,12 +72,14 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
         false => row.cells.len() >= width.min(rows[start].label().0 + 3),
     });
     let table = Pairs::new(rows, start, has_header);
+
     let sample: Vec<&Row> = table.sample().filter(|row| has_quantity(row)).collect();
     let labels: BTreeSet<_> = sample.iter().map(|it| it.label().1.to_ascii_lowercase()).collect();
     let headings = || table.header.iter().flat_map(|header| &header.cells);
     let mut above = rows[..start].iter().flat_map(|row| &row.cells);
     let heads_matrix = above.any(|name| labels.contains(&name.to_ascii_lowercase()));
     let expects_pairs = options.column.is_some() || table.header.is_some_and(names_quantity);
+
     // Unlike a matrix, which has a row for each of its numbers or blanks.
     let quantities = |row: &Row| {
         row.cells[row.label().0..].iter().filter(|it| is_quantity(it) || is_blank(it)).count()
@@ -84,6 +89,7 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
         let is_value = |it: &Entry<'_>| !it.is_given() || is_quantity(&it.text);
         matches!(find_square(rows), Some(Ok(square)) if square.entries.iter().all(is_value))
     };
+
     let is_plausible = |fit: &Fit| match fit.is_text {
         true if fit.shares_names => true,
         true => !heads_matrix && (fit.distinct_pairs == 1 || !has_header),
@@ -95,6 +101,7 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
                 && (expects_pairs && !is_spaced || !is_square())
         }
     };
+
     match table.best_ends(&sample).filter(is_plausible) {
         Some(fit) => Some(table.read(table.directed(fit.ends.0), options)),
         None if has_header && !heads_matrix && (expects_pairs || is_long) => {
@@ -117,9 +124,11 @@ fn first_pair(rows: &[Row], cells_min: usize) -> Option<(usize, usize)> {
     let is_full = |row: &Row| row.cells.len() >= cells_min && has_quantity(row);
     let shape =
         |row: &Row| row.cells.iter().map(|it| is_quantity(it) || is_blank(it)).collect::<Vec<_>>();
+
     // A title such as `Cloud regions 2024` has a number too, but is unlike the next row.
     let is_first = |at: &usize| {
-        let (row, below) = (&rows[*at], &rows[at + 1..]);
+        let row = &rows[*at];
+        let below = &rows[at + 1..];
         let is_like = |next: &Row| shape(row) == shape(next) || row.label() == next.label();
         let has_header = rows[..*at]
             .last()
@@ -129,6 +138,7 @@ fn first_pair(rows: &[Row], cells_min: usize) -> Option<(usize, usize)> {
             && (below.first().is_none_or(is_like) || has_header && !below.iter().any(is_full))
     };
     let first = (0..rows.len().min(TITLE_ROWS_MAX + 2)).find(is_first)?;
+
     // The pairs may start earlier, with rows whose latency is blank or malformed.
     let is_pair = |row: &&Row| {
         let (column, _) = rows[first].label();
@@ -151,6 +161,7 @@ impl<'r> Pairs<'r> {
             2 * columns[column].iter().filter(|cell| test(cell)).count() > sample.len()
         };
         let numeric: Vec<_> = (0..columns.len()).filter(|it| is_mostly(*it, is_quantity)).collect();
+
         let could_be_end = |column: &usize| match numeric.contains(column) {
             true => {
                 let name = self.name(*column);
@@ -170,6 +181,7 @@ impl<'r> Pairs<'r> {
         };
         let names = |column: usize| (column, columns[column].iter().collect::<BTreeSet<_>>());
         let candidates: Vec<_> = (0..columns.len()).filter(could_be_end).map(names).collect();
+
         let mut best = None;
         for (index, (a, senders)) in candidates.iter().enumerate() {
             for (b, receivers) in &candidates[index + 1..] {
@@ -204,7 +216,9 @@ impl<'r> Pairs<'r> {
 
     fn read(&self, ends: [usize; 2], options: &TableOptions) -> Found<'r> {
         let column = LatencyColumn::choose(self, ends, options)?;
-        let (latency, width) = (column.index, self.width());
+        let latency = column.index;
+        let width = self.width();
+
         let mut layout = Layout::new(Form::Pairs, Vec::new());
         if let Some(header) = self.header {
             layout.add_heading(header, latency);
@@ -215,11 +229,13 @@ impl<'r> Pairs<'r> {
             layout.captions.push((header.line, format!("{words} ({})", unit.unwrap_or_default())));
         }
         layout.add_captions(self.titles.iter().rev());
+
         let last = self.body.iter().rposition(|row| is_numeric(row.cell(latency))).unwrap_or(0);
         // The index of each region, by its name in lower case.
         let mut regions = BTreeMap::new();
         for (index, row) in self.body.iter().enumerate() {
-            let (line, text) = (row.line, row.cell(latency));
+            let line = row.line;
+            let text = row.cell(latency);
             let key = |column: usize| row.cell(column).to_ascii_lowercase();
             let is_known = |column: &usize| regions.contains_key(&key(*column));
             // A full row among the latencies is a mistake, not a note.
@@ -228,9 +244,11 @@ impl<'r> Pairs<'r> {
                 layout.add_captions([row]);
                 continue;
             }
+
             if row.cells.len() > width {
                 return Err(MatrixError::LongRow { line });
             }
+
             let mut region = |column: usize| match regions.get(&key(column)) {
                 Some(region) => Ok(*region),
                 None if row.cell(column).is_empty() => {
@@ -244,9 +262,11 @@ impl<'r> Pairs<'r> {
                     Ok(layout.names.len() - 1)
                 }
             };
-            let (from, to) = (region(ends[0])?, region(ends[1])?);
+            let from = region(ends[0])?;
+            let to = region(ends[1])?;
             layout.entries.push(Entry { from, to, line, text: column.cell(row) });
         }
+
         // A first pair with a cell too many looks like a header or a title.
         if let Some(above) = self.header.or(self.titles.last())
             && is_quantity(above.cell(latency))
@@ -255,6 +275,7 @@ impl<'r> Pairs<'r> {
         {
             return Err(MatrixError::LongRow { line: above.line });
         }
+
         layout.column = Some(column);
         if layout.names.is_empty() { Err(MatrixError::NoTable) } else { Ok(layout) }
     }

@@ -95,10 +95,12 @@ impl Reading {
         let (small, large): (Vec<_>, Vec<_>) =
             values.filter(|it| !it.is_zero()).partition(|it| it.as_millis() == 0);
         let may_be_seconds = unit_basis == Basis::Assumed && small.len() > large.len();
+
         let first_line = layout.entries.first().map(|entry| entry.line);
         let ambiguous = layout.entries.iter().find(|it| it.text.trim_end().ends_with(['m', 'M']));
         let is_note = |basis| matches!(basis, Basis::Line(line) if Some(line) > first_line);
         let is_scaled = parse_latency("1", unit) != parse_latency("1", "ms");
+
         Self {
             form: layout.form,
             column: layout.column.clone(),
@@ -138,11 +140,13 @@ impl fmt::Display for Reading {
             Some(basis) => write!(f, ", in {}{basis}", self.unit)?,
             None => f.write_str(", units in the cells")?,
         }
+
         let direction = if self.is_round_trip { "round trips halved" } else { "one-way" };
         write!(f, ", {direction}{}", self.direction_basis)?;
         if let Some(latency) = self.diagonal {
             write!(f, ", {latency:?} within a region (default)")?;
         }
+
         match self.zeros {
             0 => Ok(()),
             1 => f.write_str(", 1 zero between regions"),
@@ -190,6 +194,7 @@ fn unit_in(caption: &str) -> Option<&str> {
             && !has_word(before, &["time"]);
         (!rest.starts_with(' ') || before.ends_with(" in")) && !is_plural && is_unit(unit)
     });
+
     last.map(|(_, unit)| unit).or_else(|| {
         let words = caption.split_whitespace();
         words.clone().zip(words.skip(1)).find_map(|(before, word)| {
