@@ -291,11 +291,14 @@ impl StateDir {
         let lock = dir.create_and_lock(&|| interrupted.load(Ordering::Relaxed))?;
         refuse_running(&dir)?;
         dir.clear()?;
+
         let key = cluster.map_or(Key(random_bytes()?), |(_, key)| *key);
         let launch = random_bytes()?;
         let nodes =
             node_config::configs(&spec.graph, &addrs, (key, launch), spec.seed, &spec.settings);
-        let (program, faults) = (&spec.program, faults::link_rules(&spec.particulars));
+
+        let program = &spec.program;
+        let faults = faults::link_rules(&spec.particulars);
         let mut launcher = launcher::Launcher {
             dir: &dir,
             program,
@@ -306,6 +309,7 @@ impl StateDir {
             interrupted,
             progress,
         };
+
         let free = addrs.iter().try_for_each(|addr| ports::check_free(*addr));
         let started = free.and_then(|()| {
             join.map_or(Ok(()), |join| dir.write_join(join))?;
@@ -326,6 +330,7 @@ impl StateDir {
             children.release();
             Ok(record)
         });
+
         if started.is_err() {
             // Report why the start failed, not a later cleanup error.
             let _ = dir.remove(&lock);
@@ -426,7 +431,8 @@ impl Record {
     ///
     /// Fails like [`Record::find_up`], and if the node is paused or the handshake fails.
     pub fn connect(&self, node: NodeId) -> Result<control::client::Client, Error> {
-        let (addr, token) = (self.control_addr(node)?, Token::of(&self.key));
+        let addr = self.control_addr(node)?;
+        let token = Token::of(&self.key);
         control::client::Client::connect(addr, &token, CONTROL_TIMEOUT)
             .map_err(|source| Error::Control(node, source))
     }

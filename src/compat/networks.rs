@@ -56,16 +56,19 @@ fn read(directory: &NetworkDir) -> Option<Record> {
     if record["version"] != RECORD_VERSION || record["boot_id"] != boot_id {
         return None;
     }
+
     record["kind"] = match record["kind"].take() {
         Value::Null => Value::Null,
         Value::String(kind) if kind == "powerlaw" => json!(Kind::POWERLAW),
         Value::String(kind) => json!({ "kind": kind }),
         random => json!({ "kind": "random", "degree": random["random"]["degree"] }),
     };
+
     // Nothing that lists or stops a network reads these.
     record["settings"] = json!(Settings::default());
     record["place"] = json!("");
     record["host"] = json!("");
+
     // `from_value` would compile a second deserialiser for the whole record.
     serde_json::from_slice(record.to_string().as_bytes()).ok()
 }

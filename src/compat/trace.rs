@@ -12,6 +12,7 @@ pub(crate) fn upgrade(text: &str) -> serde_json::Result<Option<Value>> {
     if document.get("format").is_some() {
         return Ok(None);
     }
+
     for trace in objects(&mut document, "traces") {
         let origin = trace["origin"].clone();
         for node in objects(trace, "nodes").filter(|node| node.get("has").is_none()) {
@@ -23,6 +24,7 @@ pub(crate) fn upgrade(text: &str) -> serde_json::Result<Option<Value>> {
             }
         }
     }
+
     Ok(Some(document))
 }
 

@@ -126,6 +126,7 @@ impl Cluster {
             let member = Member::unanswered(node.node, addr, state);
             (node.node, Member { is_local: true, info, peers, ..member })
         };
+
         let members = record.nodes.iter().filter(|node| !node.removed).map(member).collect();
         let mut cluster = Self { members, is_cluster: false, truncated: false };
         cluster.is_cluster = record.kind.is_none() || !cluster.names().is_empty();
@@ -134,7 +135,8 @@ impl Cluster {
 
     /// Adds the remote members to a view of the local ones.
     pub(crate) fn with_remote(mut self, record: &Record, query: Query, timeout: Duration) -> Self {
-        let (mut surveyed, mut surveys) = (BTreeSet::new(), 0);
+        let mut surveyed = BTreeSet::new();
+        let mut surveys = 0;
         let gateways: Vec<NodeId> = self.gateways(record).map(|member| member.node).collect();
         for &node in &gateways {
             if surveyed.contains(&node) || self.members[&node].info.is_none() {
@@ -147,6 +149,7 @@ impl Cluster {
                 None => self.truncated = true,
             }
         }
+
         self.add_unasked_peers(record, |member| {
             gateways.contains(&member.node) && !surveyed.contains(&member.node)
         });
@@ -211,6 +214,7 @@ impl Cluster {
                 unasked.push(Member::unanswered(peer.node, Some(peer.addr), state));
             }
         }
+
         for member in unasked {
             self.members.entry(member.node).or_insert(member);
         }
@@ -297,6 +301,7 @@ impl Cluster {
             state: member.node_state(),
             answer: answer_of(member),
         });
+
         let mut nodes: Vec<Observed<T>> = local.chain(remote).collect();
         // This sorts only the keys, so every `T` shares its code.
         nodes.sort_by_cached_key(|node| node.node);
@@ -306,7 +311,10 @@ impl Cluster {
 
 impl Member {
     fn unanswered(node: NodeId, addr: Option<SocketAddr>, state: MemberState) -> Self {
-        let (info, last_name, peers, remote) = (None, None, None, None);
+        let info = None;
+        let last_name = None;
+        let peers = None;
+        let remote = None;
         Self { node, addr, is_local: false, state, info, last_name, peers, remote }
     }
 

@@ -109,10 +109,12 @@ fn each_boxed(
         (node.node, ports::control_addr(node.addr), node.process, idle)
     };
     let jobs: Vec<_> = nodes.map(job).collect();
+
     let missing = jobs.iter().filter(|(.., idle)| idle.is_none()).count();
     let keeps = pool.is_some()
         && record.settings.limits.control_connections_max >= NODE_CONNECTIONS_MIN
         && (missing == 0 || allow_files((missing + fan_out::WORKERS) as u64).is_ok());
+
     let token = Token::of(&record.key);
     let ask = Arc::clone(&exchange);
     let answers = fan_out::map(jobs, move |(node, addr, process, idle)| {
@@ -128,7 +130,9 @@ fn each_boxed(
             Err(error) => (node, Err(error), None),
         }
     });
-    let (mut replies, mut busy) = (Vec::new(), Vec::new());
+
+    let mut replies = Vec::new();
+    let mut busy = Vec::new();
     for (node, reply, idle) in answers {
         if let (Some(pool), Some(idle)) = (&mut pool, idle) {
             pool.insert((node, protocol), idle);
@@ -138,6 +142,7 @@ fn each_boxed(
             reply => replies.push((node, reply)),
         }
     }
+
     // The record lacks the limit of a manually started node, so kept connections may have reached
     // it. Stop keeping them, and ask again.
     IDLE.set(pool.filter(|_| busy.is_empty()));

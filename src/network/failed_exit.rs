@@ -22,7 +22,8 @@ fn prefix(pid: u32) -> String {
 impl StateDir {
     /// Logs [`line`] if a command is stopping the node that runs in this process.
     pub(crate) fn log_failed_exit(&self, name: &str, why: &str) -> Option<()> {
-        let (dir, me) = (self.network(name).ok()?, ProcessId::current().ok()?);
+        let dir = self.network(name).ok()?;
+        let me = ProcessId::current().ok()?;
         let record = dir.read().ok()??;
         let node = record.nodes.iter().find(|node| node.process == me && node.removed)?;
         writeln!(dir.open_log(node.node).ok()?, "{}", line(why)).ok()

@@ -45,10 +45,12 @@ pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
     items: impl IntoIterator<Item = Q>,
     ask: impl Fn(Q) -> T + Clone + Send + 'static,
 ) -> Receiver<T> {
-    let ((job_sender, jobs), (answer_sender, answers)) = (unbounded(), unbounded());
+    let (job_sender, jobs) = unbounded();
+    let (answer_sender, answers) = unbounded();
     items.into_iter().for_each(|item| job_sender.send(item).expect("the receiver is alive"));
     let workers = WORKERS.min(job_sender.len());
     drop(job_sender);
+
     let work = move || {
         for item in jobs {
             if answer_sender.send(ask(item)).is_err() {
@@ -56,6 +58,7 @@ pub(super) fn map<Q: Send + 'static, T: Send + 'static>(
             }
         }
     };
+
     for number in 0..workers {
         let spawned = thread::Builder::new().name("ask".to_owned()).spawn(work.clone());
         // Fewer workers are only slower. Without any, this thread does the work.

@@ -193,6 +193,7 @@ pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
         both_ways.extend([(*a, *b, *properties), (*b, *a, *properties)]);
     }
     both_ways.sort_by_key(|(from, to, _)| (*from, *to));
+
     for (from, to, LinkTraits { latency, jitter, loss, bandwidth }) in both_ways {
         let delay = latency.unwrap_or_default();
         let effect = Effect { loss, delay, jitter, bandwidth, ..Effect::default() };
@@ -275,12 +276,14 @@ impl StateDir {
         let faults = change(&mut record)?;
         // Write the record first, so that `heal` finds the fault if a later step fails.
         dir.write(&record)?;
+
         let rules = record.sending_rules();
         let nodes = record.nodes.iter().filter(|node| record.is_running(node));
         let request = |node: &NodeRecord| {
             (node.node, node.addr, Request::SetFaults(of_sender(&rules, node.node)))
         };
         let unacknowledged = record.send_each(nodes.map(request).collect());
+
         if let Some(new) = faults.get(before) {
             record.history.begin(Matter::Fault(new.clone()));
             // If this fails, the fault is still active and only its start time is lost.

@@ -97,6 +97,7 @@ impl Launcher<'_> {
         let mut children = Children::default();
         let mut starting: Vec<Starting> = Vec::new();
         let mut records: Vec<NodeRecord> = Vec::with_capacity(nodes.len());
+
         while records.len() < nodes.len() {
             while starting.len() < starting_max && children.0.len() < nodes.len() {
                 self.check_interrupted()?;
@@ -106,11 +107,13 @@ impl Launcher<'_> {
                 let deadline = clock::now().monotonic + READY_TIMEOUT;
                 starting.push(Starting { index, stdout, answer: Vec::new(), deadline });
             }
+
             for pending in poll_starting(&mut starting)? {
                 let child = &mut children.0[pending.index];
                 records.push(self.started(&pending, child, &nodes[pending.index])?);
                 (self.progress)(Progress::new(records.len(), nodes.len()));
             }
+
             self.check_interrupted()?;
             let now = clock::now().monotonic;
             if let Some(late) = starting.iter().find(|pending| pending.deadline <= now) {
@@ -118,6 +121,7 @@ impl Launcher<'_> {
                 return Err(Error::NotReady(node, READY_TIMEOUT, self.log_tail(node)));
             }
         }
+
         records.sort_unstable_by_key(|record| record.node);
         Ok((records, children))
     }
@@ -172,6 +176,7 @@ impl Launcher<'_> {
             listen: *addr,
             confirm_within: Some(confirm_within(total)),
         };
+
         let no_port = || Error::NoMetrics(config.node, "its port would be above 65535".into());
         let ordinal = self.join.map_or(config.node, |join| join.ordinal(config.node));
         let metrics = self.metrics.map(|origin| metrics_addr(origin, ordinal).ok_or_else(no_port));
@@ -180,10 +185,12 @@ impl Launcher<'_> {
             codec::encode_into(&join.cluster_config(config.node), &mut spec);
         }
         let spec = platform::unnamed_file(&spec).map_err(|error| self.spawn_error(error, total))?;
+
         let options = Some(self.options).filter(|options| **options != LaunchOptions::default());
         let options = options.map(|options| {
             OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
         });
+
         // Avoid `pre_exec`, which would make std fork and copy this process's memory. A separate
         // process group shields the node from Ctrl-C and terminal hangups. The session stays
         // shared, because otherwise nodes could not yield the CPU to each other

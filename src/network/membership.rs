@@ -36,6 +36,7 @@ impl StateDir {
     ) -> Result<(), Error> {
         // Check this first: reading the record can mark the port as proven for an earlier node.
         let has_handshake = gossip_node::control::is_proven(node.addr.port());
+
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
         let mut record = match dir.read()? {
@@ -45,6 +46,7 @@ impl StateDir {
                 Record::new(name, *keys.first())
             }
         };
+
         if !keys.iter().any(|key| *key == record.key) {
             return Err(Error::OtherKey(name.to_owned()));
         }
@@ -53,6 +55,7 @@ impl StateDir {
         {
             return Err(Error::NodeUp(node.node, existing.process.pid));
         }
+
         if has_handshake {
             dir.add_proven(&record, node.process)?;
         }
@@ -138,6 +141,7 @@ impl StateDir {
     ) -> Result<NodeRecord, Error> {
         let (dir, _lock, record) = self.lock_running(name)?;
         let (node, addr) = record.next_node(ports::is_taken)?;
+
         let mut gap = None;
         let peers = if let Some(peers) = peers.filter(|peers| !peers.is_empty()) {
             // Remove duplicates.
@@ -151,6 +155,7 @@ impl StateDir {
                 None => record.choose_peers(node, 1, &[])?,
             }
         };
+
         let start = Start { incarnation: 1, nonce: random_bytes()? };
         start_one(&dir, record, (node, start, addr), peers, gap, program)
     }
@@ -170,17 +175,22 @@ fn start_one(
     // Detect a full disk before the node starts; otherwise its neighbours would wait for it
     // forever.
     dir.write(&record)?;
+
     let join = dir.read_join(&record)?;
     let began = clock::now().wall;
     let settings = &record.settings;
+
     peers.sort_unstable();
     let sample = record.choose(node, start.incarnation, settings.limits.sample_max);
-    let (key, seed) = (record.key, record.seed);
+    let key = record.key;
+    let seed = record.seed;
     let mut config = node_config::config(node, start, key, seed, peers, sample, settings);
     config.directory =
         node_config::directory(record.nodes.iter().map(NodeRecord::peer_addr), settings);
+
     let interrupted = AtomicBool::new(false);
-    let (faults, progress) = (&*record.sending_rules(), &mut |_| {});
+    let faults = &*record.sending_rules();
+    let progress = &mut |_| {};
     let mut launcher = Launcher {
         dir,
         program,
@@ -192,16 +202,19 @@ fn start_one(
         progress,
     };
     let (mut nodes, children) = launcher.launch(&[(config, addr)])?;
+
     let before = record.clone();
     let started = nodes.remove(0);
     record.put(started.clone(), began);
     dir.write(&record)?;
+
     if let Err(error) = launcher.confirm(std::slice::from_ref(&started), &record.key) {
         drop(children);
         dir.write(&before)?;
         return Err(error);
     }
     children.release();
+
     if let Some(gap) = gap {
         record.insert(started.peer_addr(), &gap);
         dir.write(&record)?;
@@ -235,6 +248,7 @@ impl Record {
         if self.kind.is_none() {
             return Err(Error::ByHand(self.name.clone()));
         }
+
         let last = self.nodes.iter().map(|node| node.node.0).max().unwrap_or(0);
         let number = last.saturating_add(1);
         let origin = self.ports_origin;
@@ -245,6 +259,7 @@ impl Record {
             .into_iter()
             .flat_map(|first| first..=u16::MAX)
             .map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+
         let is_free = |addr: &SocketAddr| {
             !self.nodes.iter().any(|node| node.addr == *addr) && !is_taken(*addr)
         };

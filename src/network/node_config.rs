@@ -22,20 +22,24 @@ pub(super) fn configs(
 ) -> Vec<(Config, SocketAddr)> {
     let peer = |at: usize| PeerAddr { node: NodeId(graph[NodeIndex::new(at)]), addr: addrs[at] };
     let directory = directory((0..addrs.len()).map(peer), settings);
+
     let config = |at: usize| {
         let mut neighbours: Vec<PeerAddr> =
             graph.neighbors(NodeIndex::new(at)).map(|neighbour| peer(neighbour.index())).collect();
         neighbours.sort_unstable();
+
         let node = peer(at).node;
         let amount = settings.limits.sample_max;
         let others = draw(addrs.len() - 1, amount, sample_seed(seed, node, 1)).into_iter();
         // Shift the indices to skip the node itself.
         let sample = others.map(|other| peer(other + usize::from(other >= at))).collect();
+
         let start = Start { incarnation: 1, nonce: nonce(&launch, node) };
         let config = self::config(node, start, key, seed, neighbours, sample, settings);
         let directory = Arc::clone(&directory);
         (Config { launch: Some(launch), directory, ..config }, addrs[at])
     };
+
     (0..addrs.len()).map(config).collect()
 }
 
@@ -93,7 +97,8 @@ pub(super) fn sample_seed(seed: u64, node: NodeId, incarnation: Incarnation) -> 
 
 /// Derives a seed by hashing, so that consecutive node numbers get unrelated seeds.
 fn derive(context: &str, seed: u64, node: NodeId, incarnation: Incarnation) -> u64 {
-    let (node, incarnation) = (node.0.to_le_bytes(), incarnation.to_le_bytes());
+    let node = node.0.to_le_bytes();
+    let incarnation = incarnation.to_le_bytes();
     let material = [&seed.to_le_bytes()[..], &node, &incarnation].concat();
     let hash = blake3::derive_key(context, &material);
     u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))

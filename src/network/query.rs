@@ -99,6 +99,7 @@ pub(crate) fn all<T: Send + 'static>(
     // A `BTreeMap` is several times as much code for each `T`.
     let mut answers: HashMap<_, _> = fan_out::answered(replies).collect();
     log(Diagnostic::NodesResponded(answers.len(), clock::monotonic().since(began)));
+
     let nodes = record.nodes.iter().map(|node| {
         let answer = answers.remove(&node.node);
         let state = match answer {

@@ -159,6 +159,7 @@ impl Record {
                 .collect();
             peers.push(node);
             peers.sort_unstable();
+
             if self.ask(end.addr, &Request::Rewire(peers.clone()), CONTROL_TIMEOUT).is_ok() {
                 self.set_peers(end.node, &peers);
             }

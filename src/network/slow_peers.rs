@@ -19,6 +19,7 @@ pub(crate) fn survey(
     let is_unsupported = |member: &Member| member.state == MemberState::Unsupported;
     let needs_retry = asked.truncated || asked.remote().any(is_unsupported);
     let cluster = needs_retry.then(|| Cluster::query(record, Query::Members, timeout));
+
     let local = query::all(record, |client| client.transport_status().map(Some));
     let remote = |member: &Member| match asked.get(member.node)?.result()? {
         QueryResult::Transport(status) => Some(Some((**status).clone())),

@@ -92,6 +92,7 @@ impl StateDir {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(&failed)?,
         };
+
         let mut names = Vec::new();
         for entry in entries {
             let directory = entry.map_err(&failed)?.file_name();
@@ -100,6 +101,7 @@ impl StateDir {
                 found.filter(|(_, place)| *place == place::here()).map(|(name, _)| name.to_owned()),
             );
         }
+
         names.sort_unstable();
         Ok(names)
     }
@@ -231,6 +233,7 @@ impl NetworkDir {
                     TryLockError::WouldBlock => thread::park_timeout(POLL_INTERVAL),
                 }
             }
+
             // The previous holder may have removed the network, including this file. A lock on an
             // unlinked file protects nothing, so retry in that case.
             if is_same_file(&file, &path) {

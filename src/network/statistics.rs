@@ -26,6 +26,7 @@ pub(crate) fn of_remote(
         let queries = [Query::Transport, Query::Delivery, Query::Security];
         fan_out::map(queries, survey).into_iter().collect::<Vec<_>>()
     });
+
     let statistics = |member: &Member| {
         let mut reports = Reports { status: Some(member.status()?), ..Reports::default() };
         if let Some(QueryResult::Statistics(all)) =
@@ -33,6 +34,7 @@ pub(crate) fn of_remote(
         {
             return Some((member.node, all.clone()));
         }
+
         for result in earlier.iter().filter_map(|survey| survey.get(member.node)?.result()) {
             match result {
                 QueryResult::Transport(status) => reports.transport = Some(status),
@@ -43,6 +45,7 @@ pub(crate) fn of_remote(
         }
         Some((member.node, reports.statistics()))
     };
+
     cluster.remote().filter_map(statistics).collect()
 }
 

@@ -289,6 +289,7 @@ fn terminate(
         nodes.into_iter().partition(|node| is_attached(node) || record.is_up(node));
     let mut done = gone.len();
     progress(Progress::new(done, total));
+
     // Waits for some of the nodes in turn, which is fast because they exit concurrently. Removes
     // all nodes that have exited.
     let mut wait = |up: &mut Vec<NodeRecord>, timeout, waited_for: &BTreeSet<NodeId>| {
@@ -304,6 +305,7 @@ fn terminate(
         });
         gone.collect::<Vec<_>>()
     };
+
     // An attached node belongs to another program. `attach-node` sees that it is marked as removed.
     let own: Vec<_> = up.iter().filter(|node| !is_attached(node)).cloned().collect();
     let mut leaving = send_to_all(&own, record, request);
@@ -311,6 +313,7 @@ fn terminate(
     let timeout = if *request == Request::Leave { LEAVE_TIMEOUT } else { STOP_TIMEOUT };
     let handover_until = clock::monotonic() + HANDOVER_TIMEOUT;
     let mut asked = wait(&mut up, timeout, &leaving);
+
     while *request == Request::Leave && clock::monotonic() < handover_until {
         let is_leaving = |node: &&NodeRecord| leaving.contains(&node.node) && !is_attached(node);
         let rest: Vec<_> = up.iter().filter(is_leaving).cloned().collect();
@@ -321,6 +324,7 @@ fn terminate(
         asked.extend(wait(&mut up, timeout, &leaving));
     }
     asked.sort_unstable();
+
     let mut signalled = Vec::new();
     // A suspended process does not handle SIGTERM.
     for (signal, timeout) in [(Signal::TERM, TERM_TIMEOUT), (Signal::KILL, KILL_TIMEOUT)] {
@@ -330,6 +334,7 @@ fn terminate(
         signalled.extend(wait(&mut up, timeout, &sent));
     }
     signalled.sort_unstable();
+
     StopReport { asked, signalled, gone: numbers(&gone), left: numbers(&up) }
 }
 

@@ -113,13 +113,16 @@ impl Tracer<'_> {
     fn trace(&self, ids: &[MessageId]) -> Result<Vec<Gathered>, TraceError> {
         let mut seen = BTreeSet::new();
         let ids: Vec<MessageId> = ids.iter().copied().filter(|id| seen.insert(*id)).collect();
+
         let requested = ids.clone();
         let nodes = query::all(self.record, move |client| report(client, &requested));
         let reports: Vec<&Report> = nodes.iter().filter_map(|node| node.answer.as_ref()).collect();
         if reports.is_empty() {
             return Err(QueryError::no_response(self.record).into());
         }
-        let (mut resolved, mut clusters) = (Vec::new(), Vec::new());
+
+        let mut resolved = Vec::new();
+        let mut clusters = Vec::new();
         for (index, &id) in ids.iter().enumerate() {
             let (id, cluster) = self.locate(id, index, &reports)?;
             resolved.push(id);
@@ -128,6 +131,7 @@ impl Tracer<'_> {
         if resolved != ids {
             return self.trace(&resolved);
         }
+
         Cluster::align(&mut clusters);
         let faults = faults(self.record);
         let traces = ids.into_iter().zip(clusters).enumerate().map(|(index, (id, cluster))| {
@@ -155,12 +159,14 @@ impl Tracer<'_> {
         if is_unknown_here && let Some(full) = expand(id, candidates)? {
             return Ok((full, None));
         }
+
         let mut cluster = self.survey(Query::Message { id, payload_from: None });
         let is_held = |holding: &Holding| matches!(holding, Holding::Held(..));
         let holder = cluster.remote().find(|member| holding(member).is_some_and(is_held));
         if let Some(holder) = holder.filter(|_| !local().any(is_held)) {
             cluster = self.survey(Query::Message { id, payload_from: Some(holder.node) });
         }
+
         let is_unknown = cluster.remote().filter_map(holding).all(|it| *it == Holding::Unknown);
         let has_remote_answers = cluster.remote().any(|member| member.result().is_some());
         if is_unknown_here && is_unknown && has_remote_answers && id.origin.incarnation == 1 {
@@ -174,6 +180,7 @@ impl Tracer<'_> {
                 return Ok((full, None));
             }
         }
+
         Ok((id, Some(cluster)))
     }
 
@@ -202,6 +209,7 @@ impl Tracer<'_> {
             None => record.find(node).ok().map(|_| Offset::default()),
         };
         let clocks = clocks::correct(&mut nodes, id.origin.node, offset_of);
+
         let missing = not_stored(record, id, &nodes);
         let first = nodes.iter().find_map(|said| match &said.holding {
             Some(Holding::Held(info, _)) => Some((info.payload.clone(), info.copy_bytes_min())),
@@ -209,11 +217,13 @@ impl Tracer<'_> {
         });
         let trace = Trace::of(&record.name, id, nodes, faults);
         let (mut trace, (payload, copy_bytes)) = trace.zip(first).ok_or(missing)?;
+
         let payload_bytes = local_length.or_else(|| self.remote_length(id, &payload));
         let omitted = payload_bytes.unwrap_or(0).saturating_sub(payload.len() as u64);
         if omitted > 0 {
             correct_lower_bound(&mut trace.figures.bytes, copy_bytes, omitted);
         }
+
         let trace = cluster.without_unknowns(trace);
         // Remote nodes each have their own configuration.
         let trace = match cluster.remote().next() {
@@ -251,6 +261,7 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
             .map(|it| (it.lookups[index].holding.clone(), it.peers.clone())),
     });
     let remote = |member: &Member| Some((holding(member)?.clone(), member.peers.clone()?));
+
     let said = |Observed { node, state, answer }: Observed<(Holding, Vec<PeerInfo>)>| {
         let (holding, peers) = answer.unzip();
         let mut peers = peers.unwrap_or_default();
@@ -259,6 +270,7 @@ fn observations(local: &[NodeAnswer<'_, Report>], index: usize, cluster: &Cluste
     };
     let mut nodes: Vec<Said> =
         cluster.merge(local.collect(), remote).into_iter().map(said).collect();
+
     // The trace takes the payload from the first holder, but most remote members send none.
     let mut payloads = nodes.iter_mut().filter_map(|said| match &mut said.holding {
         Some(Holding::Held(info, _)) => Some(&mut info.payload),

@@ -73,6 +73,7 @@ fn reason_by_links(trace: &Value, index: usize) -> &'static str {
     let number = |value: &Value| u32::deserialize(value).unwrap_or_default();
     let numbers: Vec<u32> = nodes.iter().map(|node| number(&node["node"])).collect();
     let indices: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
+
     let holders = || (0..nodes.len()).filter(|at| nodes[*at]["receipt"].is_object());
     let reaches_holder = |states: &[&str]| {
         let mut components = UnionFind::<usize>::new(nodes.len());
@@ -84,6 +85,7 @@ fn reason_by_links(trace: &Value, index: usize) -> &'static str {
         }
         holders().any(|holder| components.equiv(holder, index))
     };
+
     let partitions = Vec::deserialize(&trace["partitions"]).unwrap_or_default();
     let faults = Faults { partitions, ..Faults::default() };
     if reaches_holder(&["alive", "suspected"]) {

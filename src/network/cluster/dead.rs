@@ -24,11 +24,13 @@ impl Cluster {
             let neighbours = peer.neighbours.iter().map(|it| it.node);
             last_neighbours.entry(peer.node).or_default().extend(neighbours);
         }
+
         let is_known = |node: &NodeId| self.members.contains_key(node) || left.contains(node);
         let has_only_known_neighbours = |member: &Member| {
             member.state == MemberState::Dead
                 && last_neighbours.get(&member.node).is_some_and(|it| it.iter().all(is_known))
         };
+
         // A sole seed does not report itself as cut off when it has lost all its neighbours.
         let has_live_link = with_state(PeerState::Alive).next().is_some();
         !self.truncated
@@ -41,12 +43,14 @@ impl Cluster {
         if self.is_complete() {
             return trace;
         }
-        let (coverage, times) = (trace.figures.coverage, trace.figures.time_to_us);
+        let coverage = trace.figures.coverage;
+        let times = trace.figures.time_to_us;
         let mut trace = trace.of_partial_view();
         // The cost stays unknown: a member that was declared dead may have sent any number of
         // copies behind a partition.
         if self.lists_all_members() {
-            (trace.figures.coverage, trace.figures.time_to_us) = (coverage, times);
+            trace.figures.coverage = coverage;
+            trace.figures.time_to_us = times;
         }
         trace
     }

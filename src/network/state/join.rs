@@ -71,7 +71,8 @@ impl Join {
         let mut spec = spec.clone();
         spec.graph.node_weights_mut().for_each(|node| *node += self.base);
         for ((a, b), _) in &mut spec.particulars.links {
-            (*a, *b) = (*a + self.base, *b + self.base);
+            *a += self.base;
+            *b += self.base;
         }
         spec
     }
@@ -108,14 +109,17 @@ impl NetworkDir {
         if record.number_base() == 0 {
             return Ok(None);
         }
+
         let path = self.path.join(FILE);
         let broken = |reason: &str| Error::StateBroken(path.clone(), reason.to_owned());
         let corrupt = |error| broken(&format!("truncated or corrupt: {error}"));
         let (text, _) = read_file(&path)?.ok_or_else(|| broken("missing"))?;
+
         let Versioned { version } = serde_json::from_slice(&text).map_err(corrupt)?;
         if version != VERSION {
             return Err(Error::StateVersion(path, version));
         }
+
         let join: Join = serde_json::from_slice(&text).map_err(corrupt)?;
         if join.base == record.number_base() {
             Ok(Some(join))

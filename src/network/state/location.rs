@@ -30,16 +30,19 @@ fn locate(xdg: Option<PathBuf>, home: Option<PathBuf>, shared: &[&Path]) -> Resu
     if let Some(xdg) = xdg.filter(absolute) {
         return Ok(xdg.join("gossip"));
     }
+
     let in_home = home.filter(absolute).map(|home| home.join(".local/state/gossip"));
     // Container engines set HOME to `/` for a user without an account.
     if let Some(state) = in_home.as_ref().filter(|state| state.exists() || can_create(state)) {
         return Ok(state.clone());
     }
+
     for shared in shared {
         if let Some(private) = private_directory(shared)? {
             return Ok(private.join("gossip"));
         }
     }
+
     // Fall back to the unusable home, so that the later error names the real cause.
     in_home.ok_or(Error::NoHome)
 }

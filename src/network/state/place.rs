@@ -60,11 +60,13 @@ pub(super) fn elsewhere(state: &Path) -> Vec<Elsewhere> {
         if place == here() || !record.exists() {
             return None;
         }
+
         let text = read_file(&record).ok().flatten().map(|(text, _)| text);
         let parsed = text.and_then(|text| serde_json::from_slice::<RecordHost>(&text).ok());
         let host = parsed.map_or("unknown".to_owned(), |parsed| parsed.host);
         Some(Elsewhere { name: name.to_owned(), host, directory })
     });
+
     let mut found: Vec<Elsewhere> = found.collect();
     found.sort_unstable_by(|one, other| one.directory.cmp(&other.directory));
     found

@@ -21,6 +21,7 @@ pub(super) fn make_directory(path: &Path) -> io::Result<()> {
         ErrorKind::NotFound if parent != path => make_directory(parent).and_then(|()| make()),
         _ => Err(error),
     });
+
     match (made, owner_if_managed_by_root(parent)) {
         (Ok(()), Some((user, group))) => {
             // If this fails, the directory stays owned by root, which can still use it.
@@ -89,6 +90,7 @@ pub(super) fn open(
 ) -> Result<Option<File>, Error> {
     let flags = OFlags::NONBLOCK | OFlags::NOFOLLOW;
     let opened = options.custom_flags(flags.bits().cast_signed()).open(path);
+
     let has_errno =
         |error: &io::Error, what: Errno| error.raw_os_error() == Some(what.raw_os_error());
     // ENXIO means a socket, or a FIFO without a reader.

@@ -31,7 +31,8 @@ fn holder(addr: SocketAddr, sockets: &[(SocketAddr, u64)]) -> Option<u32> {
 }
 
 fn conflicts(local: SocketAddr, wanted: SocketAddr) -> bool {
-    let (ours, theirs) = (wanted.ip().to_canonical(), local.ip().to_canonical());
+    let ours = wanted.ip().to_canonical();
+    let theirs = local.ip().to_canonical();
     local.port() == wanted.port()
         && (ours == theirs || ours.is_unspecified() || theirs.is_unspecified())
 }

@@ -52,7 +52,9 @@ fn cgroup_limits() -> Vec<TaskLimit> {
 /// `/proc/self/cgroup`, such as `0::/user.slice`, or `8:pids:/` in version 1.
 fn cgroup_directory(line: &str) -> Option<(PathBuf, PathBuf)> {
     let mut fields = line.splitn(3, ':');
-    let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
+    let _hierarchy = fields.next()?;
+    let controllers = fields.next()?;
+    let path = fields.next()?;
     let root = match controllers {
         "" => PathBuf::from("/sys/fs/cgroup"),
         "pids" => PathBuf::from("/sys/fs/cgroup/pids"),
