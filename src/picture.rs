@@ -152,8 +152,11 @@ pub fn topology(graph: &Graph, scene: &Scene, title: &str) -> Picture {
     let node = |&number: &u32| Node { number, look: NodeLook::Plain };
     let ends = graph.edge_indices().filter_map(|link| graph.edge_endpoints(link));
     let link = |(a, b)| Link { from: graph[a], to: graph[b], look: LinkLook::Plain };
-    let (count, links) = (graph.node_count(), graph.edge_count());
-    let (nodes, kind) = (counted(count, "node"), &scene.kind);
+
+    let count = graph.node_count();
+    let links = graph.edge_count();
+    let nodes = counted(count, "node");
+    let kind = &scene.kind;
     Picture {
         title: format!("{title}: {kind}, {nodes}, {}", counted(links, "link")),
         ring: scene.ring,

@@ -124,11 +124,13 @@ impl Live {
         if record.is_stopping() {
             return Ok(Some(STOPPING_INTERVAL));
         }
+
         if record.nodes.len() > self.nodes_allowed {
             self.nodes_allowed = record.nodes.len();
             // This is generous, so the current limit may do if it cannot be raised.
             let _ = network::allow_files((self.nodes_allowed + SERVER_FILES) as u64);
         }
+
         let slow_motion = self.slow_motion.find(&record);
         let shown_until = self.feed.until;
         let pause = self.poller.poll(&mut self.feed, began, &record, slow_motion, interrupted);
@@ -136,6 +138,7 @@ impl Live {
         if self.record()?.is_none_or(|record| record.is_stopping()) {
             self.feed.until = shown_until;
         }
+
         for (cursor, reply) in self.waiting.drain(..) {
             // The page may have hung up.
             let _ = reply.send(self.feed.read(&cursor));
@@ -163,6 +166,7 @@ impl Live {
                 recv(signals) -> _ => false,
             } {}
         };
+
         let removed = self.record().and_then(|record| {
             record.map_or(Ok(()), |record| self.slow_motion.remove(&self.state, &record))
         });

@@ -84,10 +84,13 @@ impl Server {
     pub(crate) fn start(port: u16, secrets: [u128; 2]) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
         let addr = listener.local_addr()?;
+
         let [token, launch_token] = secrets.map(|secret| format!("{secret:032x}"));
         let [url, launch_url] = [&token, &launch_token].map(|it| format!("http://{addr}/{it}/"));
         let launch_by = clock::monotonic() + LAUNCH_TIMEOUT;
-        let ((sender, calls), streams) = (bounded(LIMITS.connections_max), Arc::new(()));
+
+        let (sender, calls) = bounded(LIMITS.connections_max);
+        let streams = Arc::new(());
         let site = Site {
             calls: sender,
             streams: Arc::clone(&streams),
@@ -96,6 +99,7 @@ impl Server {
             launch_by,
             is_launched: AtomicBool::new(false),
         };
+
         let _http = http::Server::spawn("page", listener, LIMITS, move |it| site.serve(it))?;
         Ok(Self { _http, calls, streams, url, launch_url })
     }
@@ -112,9 +116,11 @@ impl Site {
         let path = path.strip_prefix('/').unwrap_or_default();
         let (token, name) = path.split_once('/').map_or((path, None), |(a, b)| (a, Some(b)));
         let is = |expected: &str| constant_time_eq(token.as_bytes(), expected.as_bytes());
+
         if !is_same_origin(&request) {
             return refuse(request, "403 Forbidden", "foreign Host or Origin");
         }
+
         // Only a GET uses the address up. Some openers first check it with a HEAD.
         let is_get = request.method == "GET";
         let is_launch = is(&self.launch_token)
@@ -123,6 +129,7 @@ impl Site {
         if !is_launch && !is(&self.token) {
             return refuse(request, "403 Forbidden", "open the address that the command printed");
         }
+
         match (&*request.method, name.filter(|_| !is_launch)) {
             ("GET", None) => {
                 let location = format!("Location: /{}/", self.token);
@@ -152,13 +159,15 @@ impl Site {
     /// when the page has taken one, so nothing queues up for a slow page.
     fn stream(&self, mut request: Request) -> io::Result<()> {
         let _counted = Arc::clone(&self.streams);
-        let (mut next, mut is_first) = (Some(std::mem::take(&mut request.query)), true);
+        let mut next = Some(std::mem::take(&mut request.query));
+        let mut is_first = true;
         let mut page =
             request.stream("200 OK", &with_headers("Content-Type: text/event-stream"))?;
         while let Some(cursor) = next {
             let batch: Batch = self.call(|reply| Call::Read { cursor, is_first, reply })?;
             page.write_all(format!("data: {}\n\n", batch.json).as_bytes())?;
-            (next, is_first) = (batch.next, false);
+            next = batch.next;
+            is_first = false;
         }
         page.write_all(b"data: null\n\n")
     }

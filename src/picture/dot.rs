@@ -99,6 +99,7 @@ impl<'a> Drawing<'a> {
             || !self.arrangement.bent(&numbers, &ends(&self.picture.links)).is_empty();
         let has_few_links = self.picture.links.len() <= ROUTED_LINKS_MAX;
         let routed = has_few_links && (!self.picture.ring || has_obstructed_link());
+
         graph.set("layout", "neato", BARE);
         if self.remarks().next().is_none() && self.picture.legend.is_empty() {
             graph.set_label(&quoted(&self.picture.title));
@@ -118,7 +119,9 @@ impl<'a> Drawing<'a> {
 
     /// Writes the default attributes of nodes and links.
     fn write_defaults(&self, graph: &mut Scope<'_, '_>) {
-        let (node, link) = (NodeLook::Plain.style(), LinkLook::Plain.style());
+        let node = NodeLook::Plain.style();
+        let link = LinkLook::Plain.style();
+
         graph
             .node_attributes()
             .set_shape(Shape::Circle)
@@ -131,26 +134,31 @@ impl<'a> Drawing<'a> {
             .set("fillcolor", &node.fill.hex(), QUOTED)
             .set_font(FONT)
             .set("fontsize", &decimal(NUMBER_POINTS), BARE);
+
         let mut edges = graph.edge_attributes();
         edges.set("color", &link.colour.hex(), QUOTED).set("penwidth", &decimal(link.width), BARE);
     }
 
     /// Writes `7 [pos="1,2!"];`, plus the attributes that differ from the defaults.
     fn write_node(&self, graph: &mut Scope<'_, '_>, index: usize, node: &Node) {
-        let (style, plain) = (node.look.style_of(node.number), NodeLook::Plain.style());
+        let style = node.look.style_of(node.number);
+        let plain = NodeLook::Plain.style();
         let (x, y) = self.arrangement.positions[index];
         // The exclamation mark pins the node. Graphviz's y axis points up.
         let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
+
         let mut attributes = graph.node_named(node.number.to_string());
         attributes.set("pos", &position, QUOTED);
         if let Some(label) = self.annotations.label(&self.picture.labels, node.number) {
             attributes.set("xlabel", &quoted(label), QUOTED);
         }
+
         let diameter = self.arrangement.diameters[index];
         if diameter > 1.0 {
             attributes.set("width", &decimal(diameter * self.inches), BARE);
             attributes.set("fontsize", &decimal(diameter * NUMBER_POINTS), BARE);
         }
+
         for (name, colour, default) in [
             ("fillcolor", style.fill, plain.fill),
             ("color", style.rim, plain.rim),
@@ -160,6 +168,7 @@ impl<'a> Drawing<'a> {
                 attributes.set(name, &colour.hex(), QUOTED);
             }
         }
+
         if style.line != Line::Solid {
             attributes.set("style", &format!("filled,{}", line(style.line)), QUOTED);
             attributes.set("penwidth", "1.8", BARE);
@@ -193,9 +202,11 @@ impl<'a> Drawing<'a> {
     /// Formats one legend entry. It uses inline symbols, because Graphviz spaces tables apart.
     fn sample(&self, sample: &Sample) -> String {
         let line = |colour: Colour, sign: &str, words: &str| {
-            let (colour, words) = (colour.hex(), html_escaped(words));
+            let colour = colour.hex();
+            let words = html_escaped(words);
             self.small(&format!("<FONT COLOR=\"{colour}\">{sign}</FONT>&#160;{words}"))
         };
+
         match sample {
             Sample::Node(look, words) => {
                 let style = look.style();
@@ -231,7 +242,9 @@ impl<'a> Drawing<'a> {
     }
 
     fn shade(&self, on: Colour, text: &str) -> String {
-        let (background, foreground, text) = (on.hex(), on.text().hex(), html_escaped(text));
+        let background = on.hex();
+        let foreground = on.text().hex();
+        let text = html_escaped(text);
         let text = self.small(&format!("<FONT COLOR=\"{foreground}\"> {text} </FONT>"));
         format!("<TD BORDER=\"1\" COLOR=\"#333a41\" BGCOLOR=\"{background}\">{text}</TD>")
     }
@@ -243,12 +256,14 @@ fn write_link(graph: &mut Scope<'_, '_>, link: &Link) {
     if link.look == LinkLook::Plain {
         return;
     }
+
     let style = link.look.style();
     attributes.set("color", &style.colour.hex(), QUOTED);
     attributes.set("penwidth", &decimal(style.width), BARE);
     if style.line != Line::Solid {
         attributes.set("style", line(style.line), BARE);
     }
+
     let arrows: &[(&str, &str)] = match style.ends {
         Ends::Plain => return,
         Ends::Arrow => &[("dir", "forward")],

@@ -164,7 +164,8 @@ impl Colour {
         // `at` is from 0 to 10.
         let low = (at as usize).min(last - 1);
         let fraction = at - low as f64;
-        let (a, b) = (Self(SHADES[low]).channels(), Self(SHADES[low + 1]).channels());
+        let a = Self(SHADES[low]).channels();
+        let b = Self(SHADES[low + 1]).channels();
         let mix = |channel: usize| (a[channel] * (1.0 - fraction) + b[channel] * fraction) as u32;
         Self(mix(0) << 16 | mix(1) << 8 | mix(2))
     }

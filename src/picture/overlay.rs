@@ -25,10 +25,12 @@ pub fn overlay(
         Node { number, look }
     };
     let nodes: Vec<Node> = overlay.nodes.iter().map(node).collect();
+
     let link = |link: &trace::Link| Link { from: link.u.0, to: link.v.0, look: look(link) };
     let mut links: Vec<Link> = overlay.shown().map(link).collect();
     // Draw heavier links on top.
     links.sort_by(|a, b| a.look.style().width.total_cmp(&b.look.style().width));
+
     Picture {
         title: title(network, scene, overlay),
         remarks,
@@ -77,6 +79,7 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
     let groups: BTreeMap<usize, Colour> = nodes.iter().filter_map(group).collect();
     let groups = groups.into_iter().map(|(group, fill)| (fill, format!("group {}", group + 1)));
     let groups: Vec<(Colour, String)> = groups.collect();
+
     let node_samples = look::node_samples(nodes, &[]);
     let words = [
         (LinkLook::Plain, "link"),
@@ -91,6 +94,7 @@ fn legend(nodes: &[Node], links: &[Link]) -> Vec<Vec<Sample>> {
     if links.iter().all(|link| link.look == LinkLook::Plain) {
         link_samples.clear();
     }
+
     let partition = (!groups.is_empty()).then(|| vec![Sample::Shades("partition".into(), groups)]);
     let rows = node_samples.chunks(5).chain(link_samples.chunks(4)).map(<[Sample]>::to_vec);
     partition.into_iter().chain(rows).collect()

@@ -86,6 +86,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
     let index: BTreeMap<u32, usize> = numbers.iter().copied().zip(0..).collect();
     let drawn: Vec<Link> = traces.iter().flat_map(tree::links).collect();
     let arrangement = arrange(scene.ring, &numbers, &scene.planned, &drawn);
+
     let node = |at: usize| {
         let (x, y) = arrangement.positions[at];
         let [x, y, d] = [x, y, arrangement.diameters[at]].map(|value| (value * 1e3).round() / 1e3);
@@ -98,6 +99,7 @@ fn data(first: &Trace, traces: &[Trace], scene: &Scene, annotations: &Annotation
         let fill = Colour::shade(step, SHADES - 1);
         [fill.hex(), fill.text().hex()]
     };
+
     json!({
         "network": first.network,
         "topology": scene.kind,
@@ -133,6 +135,7 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
             })
         })
     };
+
     let link = |link: &TraceLink| {
         let span = |span: &Span| (span.from_us, span.until_us);
         let cut: Vec<_> = link.cut.iter().map(span).collect();
@@ -149,11 +152,13 @@ fn message(trace: &Trace, index: &BTreeMap<u32, usize>) -> Value {
         };
         node.lacks.map(|lacks| format!("{has}: {}", lacks.words()))
     };
+
     let mut sent: BTreeMap<What, Vec<_>> = BTreeMap::new();
     for one in &trace.sent {
         let ends = index.get(&one.from.0).zip(index.get(&one.to.0));
         sent.entry(one.what).or_default().extend(ends.map(|(from, to)| (from, to, one.count)));
     }
+
     json!({
         "id": trace.id.to_string(),
         "text": trace.text,

@@ -134,6 +134,7 @@ impl Table {
         let columns = self.rows.iter().map(Vec::len).fold(self.headings.len(), usize::max);
         let classes: Vec<&str> =
             (0..columns).map(|it| if wraps(it) { " class=\"long\"" } else { "" }).collect();
+
         let heading = |(text, class): (&String, &&str)| {
             format!("<th scope=\"col\"{class}>{}</th>", html_escaped(text))
         };
@@ -142,7 +143,8 @@ impl Table {
                 "" => String::new(),
                 aside => format!("<small>{}</small>", html_escaped(aside)),
             };
-            let (text, class) = (html_escaped(text), classes[column]);
+            let text = html_escaped(text);
+            let class = classes[column];
             match column {
                 0 => format!("<th scope=\"row\"{class}>{text}{aside}</th>"),
                 _ => format!("<td{class}>{text}{aside}</td>"),
@@ -151,6 +153,7 @@ impl Table {
         let row = |row: &Vec<Cell>| {
             format!("<tr>{}</tr>\n", row.iter().enumerate().map(cell).collect::<String>())
         };
+
         format!(
             "<div class=\"wide\" tabindex=\"0\"><table>\n<thead><tr>{}</tr></thead>\n<tbody>\n{}</tbody>\n</table></div>\n",
             self.headings.iter().zip(&classes).map(heading).collect::<String>(),

@@ -19,13 +19,16 @@ const TEXT_CHARS_MAX: usize = 60;
 #[must_use]
 pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
     let hops = trace.nodes.iter().filter_map(TraceNode::arrival).map(|(_, hops)| hops);
-    let (hops_max, end) = (hops.max().unwrap_or(0), trace.last_us());
+    let hops_max = hops.max().unwrap_or(0);
+    let end = trace.last_us();
+
     let nodes: Vec<Node> = trace
         .nodes
         .iter()
         .map(|node| Node { number: node.node.0, look: look(node, hops_max, end) })
         .collect();
     let links = links(trace);
+
     Picture {
         title: title(trace, scene, hops_max),
         remarks: vec![format!("“{}”", shortened(&trace.text))],
@@ -44,6 +47,7 @@ pub(super) fn links(trace: &Trace) -> Vec<Link> {
     let is_tree_edge =
         |(u, v): (u32, u32)| tree_edges.contains(&(u, v)) || tree_edges.contains(&(v, u));
     let end = trace.last_us();
+
     // If a link carried several kinds of frame, the first match below decides its look.
     let crossed: BTreeSet<(u32, u32, What)> = trace
         .sent
@@ -63,6 +67,7 @@ pub(super) fn links(trace: &Trace) -> Vec<Link> {
         let found = by.into_iter().find(|(what, _)| crossed.contains(&(link.u.0, link.v.0, *what)));
         found.map_or(LinkLook::Pale, |(_, look)| look)
     };
+
     let other_link = |link: &TraceLink| {
         let look = match () {
             () if link.cut.iter().any(|span: &Span| span.holds(end)) => LinkLook::Cut,
@@ -71,6 +76,7 @@ pub(super) fn links(trace: &Trace) -> Vec<Link> {
         };
         Link { from: link.u.0, to: link.v.0, look }
     };
+
     let others =
         trace.links.iter().filter(|link| !is_tree_edge((link.u.0, link.v.0))).map(other_link);
     let tree = tree_edges.iter().map(|&(from, to)| Link { from, to, look: LinkLook::Tree });
@@ -109,6 +115,7 @@ fn title(trace: &Trace, scene: &Scene, hops_max: u32) -> String {
         0 => String::new(),
         unknown => format!(" ({unknown} unknown)"),
     };
+
     format!(
         "{}: {}, message {} at {} of {} nodes{unknown} after {hops} and {}",
         trace.network,
@@ -142,6 +149,7 @@ fn legend(nodes: &[Node], links: &[Link], hops_max: u32) -> Vec<Vec<Sample>> {
     let hop = |at: u32| (at * hops_max).checked_div(count).unwrap_or(0);
     let shade = |at: u32| (Colour::shade(hop(at), hops_max), hop(at).to_string());
     let shades = Sample::Shades("hops".into(), (0..=count).map(shade).collect());
+
     let origin = nodes.iter().find(|node| matches!(node.look, NodeLook::Origin(_)));
     let origin =
         origin.map(|node| Sample::Node(node.look, format!("origin, node {}", node.number)));
@@ -150,6 +158,7 @@ fn legend(nodes: &[Node], links: &[Link], hops_max: u32) -> Vec<Vec<Sample>> {
     samples.extend(passed_on.map(|node| Sample::Node(node.look, "relayed, no report".into())));
     let words = [(NodeLook::Without, "not received"), (NodeLook::Unknown, "unknown")];
     samples.extend(look::node_samples(nodes, &words));
+
     let words = [
         (LinkLook::Tree, "first copy"),
         (LinkLook::Later, "later copy"),
@@ -160,6 +169,7 @@ fn legend(nodes: &[Node], links: &[Link], hops_max: u32) -> Vec<Vec<Sample>> {
         (LinkLook::Cut, "cut by a fault"),
     ];
     samples.extend(look::link_samples(links, &words));
+
     let rows = std::iter::once(vec![shades]).chain(samples.chunks(5).map(<[Sample]>::to_vec));
     rows.collect()
 }

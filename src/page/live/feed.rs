@@ -88,6 +88,7 @@ impl Feed {
             Change::Strategy { .. } => Part::Strategy,
             _ => return self.changes.push(&event),
         };
+
         if self.state.get(&part).is_none_or(|latest| latest.change != event.change) {
             self.changes.push(&event);
             self.state.insert(part, event);
@@ -100,15 +101,18 @@ impl Feed {
         let mut numbers = cursor.split('-').map(|number| number.parse().unwrap_or(0));
         let [mut change, mut datagram, mut idle, layout] =
             [(); 4].map(|()| numbers.next().unwrap_or(0));
+
         let mut events = String::new();
         let receipts = self.changes.read(&mut change, &mut events);
         let datagrams = self.datagrams.read(&mut datagram, &mut events);
         self.idle.read(&mut idle, &mut events);
+
         let state = self.state.values().filter(|_| receipts > 0).cloned();
         let missed = Event::new(self.until, Change::Missed { datagrams, receipts });
         for event in state.chain((datagrams + receipts > 0).then_some(missed)) {
             events += &format!("{},", json!(event));
         }
+
         let next = format!("{change}-{datagram}-{idle}-{}", self.layout_version);
         let json = format!(
             r#"{{"until":{},"cursor":"{next}","layout":{},"events":[{}]}}"#,
@@ -128,7 +132,8 @@ impl Ring {
         while self.bytes > RING_BYTES_MAX
             && let Some(oldest) = self.events.pop_front()
         {
-            (self.bytes, self.first) = (self.bytes - oldest.len(), self.first + 1);
+            self.bytes -= oldest.len();
+            self.first += 1;
         }
     }
 

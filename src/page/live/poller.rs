@@ -67,10 +67,12 @@ impl Poller {
         slow_motion: Option<(usize, u32)>,
         interrupted: &AtomicBool,
     ) -> Duration {
-        (self.round_began, self.is_busy) = (began, false);
+        self.round_began = began;
+        self.is_busy = false;
         let latency = self.report_settings(feed, record, slow_motion);
         for node in record.nodes.iter().take_while(|_| !interrupted.load(Ordering::Relaxed)) {
-            let (at, state) = (feed.elapsed(), self.poll_node(feed, record, node, latency));
+            let at = feed.elapsed();
+            let state = self.poll_node(feed, record, node, latency);
             // A process is shown as running from the time to which its first reports are dated.
             let since = self.nodes.get(&node.node).map(|it| it.since).filter(|it| *it == began);
             feed.push(since.unwrap_or(at), Change::Node { node: node.node, state });
@@ -87,7 +89,8 @@ impl Poller {
         record: &Record,
         slow_motion: Option<(usize, u32)>,
     ) -> Duration {
-        let (at, (own, milliseconds)) = (self.round_began, slow_motion.unzip());
+        let at = self.round_began;
+        let (own, milliseconds) = slow_motion.unzip();
         let milliseconds = milliseconds.unwrap_or(0);
         let faults = record.faults.iter().enumerate().map(|(index, fault)| match fault.clone() {
             _ if Some(index) == own => event::Fault::SlowMotion { milliseconds },
@@ -128,8 +131,10 @@ impl Poller {
         node: &NodeRecord,
         latency: Duration,
     ) -> NodeState {
-        let (id, now) = (node.node, feed.elapsed());
+        let id = node.node;
+        let now = feed.elapsed();
         let is_up = record.is_up(node);
+
         let is_replaced = |it: &Watched| !is_up || it.process != node.process;
         if self.nodes.get(&id).is_some_and(is_replaced) {
             self.nodes.remove(&id);
@@ -137,6 +142,7 @@ impl Poller {
             feed.push(self.round_began, Change::Node { node: id, state: NodeState::Down });
             feed.push(self.round_began, Change::Links { node: id, peers: Vec::new() });
         }
+
         if !is_up {
             return NodeState::Down;
         }
@@ -144,6 +150,7 @@ impl Poller {
         if record.is_paused(node) {
             return NodeState::Paused;
         }
+
         let is_first = watched.cursor.is_none();
         let may_connect = watched.retry_at <= now && now < self.round_began + CONNECT_WITHIN;
         if watched.client.is_none() && !may_connect {
@@ -158,13 +165,16 @@ impl Poller {
                 (true, false) => NodeState::Silent,
             };
         };
+
         // Nodes report wall times. Converting them by their age limits the effect of a clock step.
-        let (now, wall) = (feed.elapsed(), clock::now().wall);
+        let now = feed.elapsed();
+        let wall = clock::now().wall;
         let time = |at: Wall| now.checked_sub(Duration::from_nanos(wall.0.saturating_sub(at.0)));
         let clamped = |at: Wall| time(at).unwrap_or_default().max(watched.since);
         for (at, datagram) in activity.datagrams {
             feed.push_event(Event::datagram(clamped(at), (None, id), datagram, latency));
         }
+
         // Not all receipts of earlier messages are known, so their coverage would be wrong.
         let mut has_earlier = false;
         for arrival in activity.arrivals {
@@ -185,6 +195,7 @@ impl Poller {
                 None => has_earlier = true,
             }
         }
+
         // Nothing is missed if a node's first answer reaches back to before the start.
         let is_complete = is_first && has_earlier && watched.since < RETRY_AFTER;
         let receipts = if is_complete { 0 } else { activity.missed_arrivals };
@@ -192,6 +203,7 @@ impl Poller {
             self.is_busy = true;
             feed.push(now, Change::Missed { datagrams: activity.missed_datagrams, receipts });
         }
+
         feed.push(self.round_began, Change::Links { node: id, peers: activity.links });
         NodeState::Up
     }
@@ -210,7 +222,8 @@ impl Watched {
         };
         let mut client = self.client.take().or_else(connect)?;
         let activity = client.activity(self.cursor).ok()??;
-        (self.client, self.cursor) = (Some(client), Some(activity.next));
+        self.client = Some(client);
+        self.cursor = Some(activity.next);
         Some(activity)
     }
 }

@@ -27,10 +27,13 @@ pub(super) struct Label {
 pub(super) fn place(texts: &[(&str, Pixel)], bounds: Extent) -> Vec<Label> {
     let dot = |(x, y): Pixel| (x - GAP + 2..x + GAP - 2, y - GAP + 2..y + GAP - 2);
     let mut taken: Vec<Extent> = texts.iter().map(|(_, point)| dot(*point)).collect();
+
     let mut labels = Vec::new();
     for &(text, (x, y)) in texts {
         let text = shortened(text);
-        let (width, height) = (CHARACTER.0 * text.chars().count() as i32, CHARACTER.1);
+        let width = CHARACTER.0 * text.chars().count() as i32;
+        let height = CHARACTER.1;
+
         // Rows alternate above and below the point, which leaves its error bar visible.
         let tops = (0..20).flat_map(|row| [y - (row + 1) * height - 4, y + row * height + 6]);
         let corners = tops.flat_map(|top| [(x + GAP, top), (x - GAP - width, top)]);
@@ -42,6 +45,7 @@ pub(super) fn place(texts: &[(&str, Pixel)], bounds: Extent) -> Vec<Label> {
             (!is_inside, taken.iter().filter(|other| overlap(other, &extent)).count())
         };
         let corner = corners.min_by_key(cost).expect("there are candidates");
+
         let nearest =
             (if corner.0 > x { corner.0 - 2 } else { x - GAP + 2 }, corner.1 + height / 2);
         taken.push(extent(corner));
@@ -56,8 +60,8 @@ fn shortened(text: &str) -> String {
     if characters.len() <= CHARACTERS_MAX {
         return characters.into_iter().collect();
     }
-    let (start, end) =
-        (&characters[..CHARACTERS_MAX / 2 - 1], characters.len() - CHARACTERS_MAX / 2);
+    let start = &characters[..CHARACTERS_MAX / 2 - 1];
+    let end = characters.len() - CHARACTERS_MAX / 2;
     start.iter().chain(&['…']).chain(&characters[end..]).collect()
 }
 

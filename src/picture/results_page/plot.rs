@@ -157,6 +157,7 @@ impl Plot {
             // Drawing into a string cannot fail.
             let _ = self.draw(&area);
         }
+
         let title = html_escaped(&self.title);
         let drawing =
             drawing.replacen("<svg", &format!("<svg role=\"img\" aria-label=\"{title}\""), 1);
@@ -164,6 +165,7 @@ impl Plot {
             "" => String::new(),
             note => format!("<p class=\"note\">{}</p>\n", html_escaped(note)),
         };
+
         format!(
             "<figure>\n<figcaption>{title}</figcaption>\n<ul class=\"legend\">{}</ul>\n\
              {drawing}{note}</figure>\n",
@@ -186,12 +188,14 @@ impl Plot {
                 }
                 _ => String::new(),
             };
+
             format!(
                 "<li><svg viewBox=\"0 0 56 12\" aria-hidden=\"true\"><polyline {stroke} \
                  points=\"0,6 56,6\"/>{square}</svg>{}</li>",
                 html_escaped(&series.name)
             )
         };
+
         let all = || self.series.iter().enumerate();
         let listed = all().filter(|(_, it)| !matches!(it.style, Style::Theory | Style::Labelled));
         let theory = all().find(|(_, series)| series.style == Style::Theory);
@@ -247,9 +251,11 @@ impl Plot {
         let (x, y) = (|x: &f64| (self.x.write)(*x), |y: &f64| (self.y.write)(*y));
         mesh.x_label_formatter(&x).y_label_formatter(&y);
         mesh.draw()?;
+
         for (index, series) in self.series.iter().enumerate() {
             series.draw(&mut context, index, first)?;
         }
+
         let labelled = self.series.iter().filter(|series| series.style == Style::Labelled);
         let anchors = labelled.flat_map(|series| {
             let pixel = |point: &Point| context.backend_coord(&(point.x.mean, point.y.mean));
@@ -259,6 +265,7 @@ impl Plot {
         let texts: Vec<_> =
             anchors.iter().map(|(series, at)| (series.name.as_str(), *at)).collect();
         let labels = labels::place(&texts, context.plotting_area().get_pixel_range());
+
         for ((series, anchor), label) in anchors.iter().zip(labels) {
             area.draw(&PathElement::new(
                 [*anchor, label.nearest],
@@ -283,15 +290,18 @@ impl Series {
         first: f64,
     ) -> Drawn {
         let points: Vec<&Point> = self.points.iter().filter(|it| it.x.mean >= first).collect();
-        let (colour, means) = (self.colour(), self.path(&points, |y| y.mean));
+        let colour = self.colour();
+        let means = self.path(&points, |y| y.mean);
         let thin = colour.stroke_width(THIN);
         let markers =
             points.iter().map(|it| ((it.x.mean, it.y.mean), it.colour.map_or(colour, palette)));
+
         match self.style {
             Style::Line | Style::Steps => {
                 let mut band = self.path(&points, |y| y.high);
                 band.extend(self.path(&points, |y| y.low).into_iter().rev());
                 context.draw_series([Polygon::new(band, colour.mix(0.16).filled())])?;
+
                 // Later lines are thinner, so that a covered line stays visible.
                 let width = 8_u32.saturating_sub(index as u32).max(THIN + 1);
                 // A neutral line is thinner than its markers, which carry the colours.
