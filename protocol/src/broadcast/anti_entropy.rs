@@ -150,7 +150,8 @@ impl Context<'_> {
     /// forgotten only from its neighbours. Each new shuffle partner that remembers more senders would
     /// otherwise cause the same requests and gaps again.
     fn relevant(&self, from: NodeId, ranges: &[IdRange]) -> Vec<IdRange> {
-        let (ledger, is_neighbour) = (&self.store.ledger, self.links.to(from).is_some());
+        let ledger = &self.store.ledger;
+        let is_neighbour = self.links.to(from).is_some();
         let ranges = ranges.iter().copied();
         ranges.filter(|range| is_neighbour || !ledger.may_have_forgotten(range.origin)).collect()
     }
@@ -172,7 +173,8 @@ impl Context<'_> {
     /// from another peer and their sender's earlier ones keep arriving. They then count as supplied.
     pub(super) fn defer_offer(&mut self, from: NodeId, range: &IdRange) -> bool {
         let link = self.links.to(from).map_or(LinkId::NONE, |record| record.link.id);
-        let (now, ledger) = (self.fx.now, &mut self.store.ledger);
+        let now = self.fx.now;
+        let ledger = &mut self.store.ledger;
         let is_deferred =
             range.last_id().is_some_and(|id| self.strategy.handlers.is_coming(id, link, now))
                 && ledger.stalled_since(range.origin).is_none_or(|at| now.since(at) < DEFERRED_MAX);
@@ -196,15 +198,18 @@ impl Context<'_> {
         {
             ranges.iter().for_each(|range| downloads.on_have(from, *range));
         }
+
         for range in self.relevant(from, ranges) {
             if !self.defer_offer(from, &range) {
                 offers.push(range);
                 continue;
             }
+
             // A new parent sends the end of the range, but not the holes before that.
             let holes = Vec::from_iter(self.store.known().missing_in(range).take(HOLES_MAX));
             offers.extend(holes.into_iter().filter(|hole| !self.defer_offer(from, hole)));
         }
+
         self.repair.add_offers(self.fx, self.store, from, &offers)
     }
 }
@@ -274,12 +279,15 @@ impl AntiEntropy {
         if !cx.fx.config.spreading.repair {
             return;
         }
+
         cx.fx.counters.summaries_sent += to.len() as u64;
         to.iter().for_each(|node| self.heads.send_summary(cx, *node));
+
         // Peers with the same list limit and recent window share one summary.
         let class = |node: NodeId| (list_bytes_max(cx.fx, node), cx.recent_window(node));
         let mut peers: Vec<_> = to.iter().map(|node| (class(*node), *node)).collect();
         peers.sort_by_key(|(class, _)| *class);
+
         for peers in peers.chunk_by(|(a, _), (b, _)| a == b) {
             let ((list_bytes_max, _), peer) = peers[0];
             // A summary alone has one list, where a listing has two.
@@ -324,6 +332,7 @@ impl AntiEntropy {
         let mut mine = listed
             .take(RECENT_IDS_MAX)
             .fold(cx.store.ledger.checksum, |rest, id| rest.minus(Checksum::of(id)));
+
         // Second, exclude our latest arrivals, which may still be in transit to the peer, newest
         // first. Stop once both agree: the peer may treat ids as recent for a shorter time, and
         // then already counts the remaining ones in its checksum.
@@ -334,9 +343,11 @@ impl AntiEntropy {
                 break;
             }
             if !contains_id(&theirs.recent, *id) {
-                (mine, excluded_from) = (mine.minus(Checksum::of(*id)), *arrived);
+                mine = mine.minus(Checksum::of(*id));
+                excluded_from = *arrived;
             }
         }
+
         (theirs.checksum.minus(mine), excluded_from)
     }
 
@@ -353,18 +364,21 @@ impl AntiEntropy {
             self.comparisons.remove(&from);
             return Some(known_before);
         }
+
         let comparison = self.comparisons.entry(from).or_default();
         comparison.is_fetching &= cx.repair.is_fetching_from(from) || cx.repair.is_waiting();
         if comparison.listing.is_none() && comparison.relistings != cx.store.ledger.relistings() {
             comparison.relistings = cx.store.ledger.relistings();
             comparison.agreed = Checksum::default();
         }
+
         let Comparison { agreed, listing, .. } = *comparison;
         cx.fx.counters.summaries_differing += u64::from(difference != agreed);
         if cx.repair.is_fetching_from(from) {
             // Fetch offered messages before listing, because they may be the whole difference.
             return None;
         }
+
         if let Some(listing) = listing {
             if listing.resend_after <= cx.fx.now {
                 self.list_ranges(cx, from, listing);
@@ -372,6 +386,7 @@ impl AntiEntropy {
         } else if difference != agreed && difference.plus(cx.forgotten_recent(summary)) != agreed {
             self.list_ranges(cx, from, Listing::new(cx.fx.now));
         }
+
         None
     }
 
@@ -396,15 +411,18 @@ impl AntiEntropy {
     /// Answers a peer's listing with an offer.
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         let had_backlog = cx.has_backlog(from);
+
         // First, record what the peer holds and this node lacks. An earlier release lists again for
         // as long as this node is `wanting`, so ids that may have been forgotten do not count.
         let wanting = cx.add_offers(from, &theirs.held).has_missed_any;
+
         // Evicted ids count as listed, because the peer would not accept their messages again.
         let mut listed: IdSet = theirs.held.iter().chain(&theirs.gone).copied().collect();
         // So do the messages that cannot be sent to this peer, so that they are not offered.
         for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
+
         // Second, find what this node holds within the page and the peer did not list. If those
         // ranges do not all fit the answer, the answer's page ends early, and the peer's listing
         // continues from there.
@@ -417,6 +435,7 @@ impl AntiEntropy {
         let fitting = set::count_fitting(&held, list_bytes_max).min(RANGES_PER_FRAME_MAX);
         let end = held.get(fitting).map(|range| range.first_id()).or(theirs.page.end);
         held.truncate(fitting);
+
         // Third, find the evicted messages that the peer never saw, so that it can report the gap.
         // If this frame is lost, the node's own listing names them.
         let known = cx.store.ledger.listed(theirs.page.first, theirs.page.end);
@@ -424,14 +443,17 @@ impl AntiEntropy {
         let gone = not_listed_by_peer.flat_map(|range| cx.store.held().missing_in(range));
         let mut gone: Vec<IdRange> = gone.take(RANGES_PER_FRAME_MAX).collect();
         gone.truncate(set::count_fitting(&gone, list_bytes_max));
+
         if (wanting || !held.is_empty()) && !had_backlog {
             self.on_difference(cx, from, wanting);
         }
+
         let summary = self.summary(cx, from, list_bytes_max);
         let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         self.dates.send(cx, from, &gone);
+
         if cx.fx.sessions.supports(from, HEADS) != Some(false) || !lists_downloads(theirs) {
             cx.on_evicted(from, &theirs.gone);
         }
@@ -451,9 +473,11 @@ impl AntiEntropy {
         if (lacks_any || offer.wanting) && !had_backlog {
             self.on_difference(cx, from, has_missed_any);
         }
+
         let first_difference = (offer.page.first == START).then(|| {
             self.difference(cx, from, &offer.summary).0.plus(cx.forgotten_recent(&offer.summary))
         });
+
         // An unsolicited answer, or a late one to another page, only adds offers.
         if let Some(comparison) = self.comparisons.get_mut(&from)
             && let Some(mut listing) = comparison.listing.take_if(|it| it.first == offer.page.first)
@@ -464,9 +488,11 @@ impl AntiEntropy {
                 .difference
                 .take_if(|_| offer.held.iter().any(|range| cx.defer_offer(from, range)));
             comparison.is_fetching |= lacks_any;
+
             let ranges_max = cx.fx.config.limits.ledger_max().max(COLLECTED_MAX);
             comparison.collected.iter_mut().for_each(|ids| ids.extend(offer.held.iter().copied()));
             comparison.collected.take_if(|ids| ids.ranges() > ranges_max);
+
             if let Some(first) = postponed {
                 // The listing goes on with the first summary after the offers have been fetched.
                 comparison.listing = Some(Listing { first, resend_after: cx.fx.now, ..listing });
@@ -478,6 +504,7 @@ impl AntiEntropy {
                 result = comparison.collected.take().map(|ids| (listing.began, ids));
             }
         }
+
         result
     }
 
@@ -545,7 +572,10 @@ fn page_of_ranges(
     first: MessageId,
     list_bytes_max: usize,
 ) -> (Page, Vec<IdRange>, Vec<IdRange>) {
-    let (mut held, mut gone, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut held = Vec::new();
+    let mut gone = Vec::new();
+    let mut bytes = 0;
+
     for range in store.ledger.listed(first, None) {
         // A known range splits into stored and evicted parts. Sort them by sequence number, so that
         // a page can end between any two.
@@ -556,6 +586,7 @@ fn page_of_ranges(
         parts.extend(offered.common_with(range).take(one_more).map(|r| (r.first, true, r)));
         parts.extend(offered.missing_in(range).take(one_more).map(|r| (r.first, false, r)));
         parts.sort_unstable_by_key(|(first, ..)| *first);
+
         for (sequence, is_held, part) in parts {
             bytes += part.encoded_bytes();
             if held.len() + gone.len() >= RANGES_PER_FRAME_MAX || bytes > list_bytes_max {
@@ -566,6 +597,7 @@ fn page_of_ranges(
             if is_held { held.push(part) } else { gone.push(part) }
         }
     }
+
     (Page { first, end: None }, held, gone)
 }
 

@@ -159,19 +159,23 @@ impl<I: Items> Attempt<I> {
             Some(items) => (!items.is_empty()).then_some(Wait::Mark(node, items)),
         };
         let is_reached = |node| for_neighbour(node).is_none();
+
         if let Some(voucher) = self.vouchers().next() {
             return for_neighbour(voucher).filter(|_| !self.vouchers().any(is_reached));
         }
+
         if now < self.found_by() {
             let left = self.found_by().since(now);
             return Some(self.lead_at.map_or(Wait::Discovery(left), |_| Wait::Lead(left)));
         }
+
         if self.neighbours.is_empty() {
             return Some(Wait::Neighbour);
         }
         if now >= self.found_by() + PATIENCE && self.neighbours().any(is_reached) {
             return None;
         }
+
         let hearsay = (!self.hearsay.is_empty()).then_some(Wait::Hearsay);
         self.neighbours().find_map(for_neighbour).or(hearsay)
     }

@@ -103,7 +103,8 @@ impl Dates {
     ) {
         let mut news = Vec::new();
         for &Dated { id, age_ms, sent_at } in dates {
-            let (now, ledger) = (cx.fx.now, &mut cx.store.ledger);
+            let now = cx.fx.now;
+            let ledger = &mut cx.store.ledger;
             // A date may have come from afar, so it must not revive a forgotten sender.
             if !ledger.may_have_forgotten(id.origin) {
                 ledger.expect(now, &[IdRange::one(id)]);
@@ -114,9 +115,11 @@ impl Dates {
                     news.push(IdRange::one(id));
                 }
             }
+
             let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
             ledger.set_date(id.origin, date);
         }
+
         let news = dates_of(cx.store, &news);
         if cx.store.ledger.awaits_few_senders() {
             self.pass_on(cx, Some(from), &news);

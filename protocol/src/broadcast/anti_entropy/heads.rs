@@ -83,7 +83,8 @@ impl Heads {
 
     /// Sends a neighbour the summary of the store, unless it has that.
     pub(super) fn send_summary(&mut self, cx: &mut Context<'_>, to: NodeId) {
-        let (summary, fx) = (cx.store.summary(), &mut *cx.fx);
+        let summary = cx.store.summary();
+        let fx = &mut *cx.fx;
         let is_needed = summary != StoreSummary::default()
             && cx.links.to(to).is_some()
             && summary != self.peers.entry(to).or_default().acknowledged;
@@ -105,12 +106,15 @@ impl Heads {
         if theirs.has_overflowed {
             cx.store.ledger.on_peer_overflow();
         }
+
         let peer = self.peers.entry(from).or_default();
         peer.latest = peer.latest.max(theirs.version);
         peer.end_pass(cx.store);
         if theirs.fingerprint == cx.store.summary().fingerprint {
-            (peer.settled, peer.lacking) = (theirs.version, None);
+            peer.settled = theirs.version;
+            peer.lacking = None;
         }
+
         let (after, due) = peer.requested.unwrap_or((peer.settled, cx.fx.now));
         if peer.settled >= theirs.version {
             peer.requested = None;
@@ -135,6 +139,7 @@ impl Heads {
         if peer.requested.take_if(|(after, _)| *after == page.after).is_none() {
             return overdue;
         }
+
         let mut is_lacking = false;
         let now = cx.fx.now;
         let is_in_pass = !peer.pass.is_complete && page.after <= peer.pass.up_to.max(peer.settled);
@@ -143,11 +148,13 @@ impl Heads {
             peer.pass.up_to = page.up_to;
             peer.pass.is_complete = !page.has_more || peer.pass.heads_read >= PASS_HEADS_MAX;
         }
+
         self.early.release(cx);
         for head @ Head { topic, stamp, .. } in &page.heads {
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
             }
+
             let limits = &cx.fx.config.limits;
             let can_fetch = cx.store.can_fetch(head, limits);
             if !can_fetch {
@@ -155,6 +162,7 @@ impl Heads {
             } else if is_in_pass {
                 peer.pass.lacking.entry(topic.clone()).or_insert(*stamp);
             }
+
             let is_first = can_fetch && !is_lacking && page.after == peer.settled;
             if is_first && peer.lacking.is_none_or(|(id, _)| id != stamp.id) {
                 peer.lacking = Some((stamp.id, now));
@@ -162,6 +170,7 @@ impl Heads {
             let is_overdue = peer.lacking.is_some_and(|(_, since)| now.since(since) >= timeout)
                 || cx.store.is_overdue(topic);
             let is_gone = cx.store.ledger.known().contains(stamp.id);
+
             if !can_fetch && head.bytes.is_some() {
                 cx.store.refuse_value(topic, *stamp);
             } else if !can_fetch || is_gone {
@@ -169,6 +178,7 @@ impl Heads {
             } else if is_overdue {
                 overdue.push(head.clone());
             }
+
             if can_fetch {
                 cx.store.on_value_fits(stamp.id);
             }
@@ -184,13 +194,16 @@ impl Heads {
             }
             is_lacking |= can_fetch;
         }
+
         // The page is requested again after each heartbeat, until its values have arrived.
         if !is_lacking && page.after == peer.settled {
-            (peer.settled, peer.lacking) = (page.up_to, None);
+            peer.settled = page.up_to;
+            peer.lacking = None;
         }
         if page.has_more && page.up_to > page.after {
             peer.request(cx.fx, from, page.up_to);
         }
+
         peer.end_pass(cx.store);
         overdue
     }
@@ -220,12 +233,14 @@ impl Peer {
 /// Answers a request for the heads that have changed since version `after`.
 pub(in crate::broadcast) fn send_page(fx: &mut Effects, store: &Store, to: NodeId, after: u64) {
     let up_to = store.summary().version;
-    let (mut page, mut bytes) = (HeadsPage { after, up_to, has_more: false, heads: Vec::new() }, 0);
+    let mut page = HeadsPage { after, up_to, has_more: false, heads: Vec::new() };
+    let mut bytes = 0;
     for (version, mut head) in store.heads_after(after) {
         head.bytes.take_if(|_| !fx.may_forward(head.stamp.id));
         bytes += head.topic.len() + HEAD_BYTES_MAX;
         if bytes > PAGE_BYTES_MAX {
-            (page.up_to, page.has_more) = (version - 1, true);
+            page.up_to = version - 1;
+            page.has_more = true;
             break;
         }
         page.heads.push(head);
