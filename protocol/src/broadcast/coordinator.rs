@@ -107,6 +107,7 @@ impl Broadcast {
     pub(crate) fn on_link_change(&mut self, fx: &Effects, change: LinkChange) {
         let now = fx.now;
         self.holders.on_link_change(fx, &self.links, change);
+
         match change {
             LinkChange::Up(link) => {
                 let before = self.links.up(link);
@@ -116,6 +117,7 @@ impl Broadcast {
                 if let Some(search) = &mut self.search {
                     search.isolated_since.take_if(|_| link.state == LinkState::Alive);
                 }
+
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
                 if was_quiet && link.state == LinkState::Alive {
                     // The link is alive again, so its in-flight messages are due for a probe, and
@@ -155,12 +157,14 @@ impl Broadcast {
         // copies.
         links.watched = links.watched.saturating_sub(u8::from(membership_ticked));
         probes.discount_local_pause(fx, links);
+
         // The repair and flow control timers fire together, and each is then set again.
         let is_repair_or_flow_due =
             repair.timer.take_if_due(fx.now) || flow.deadline().is_some_and(|at| at <= fx.now);
         if is_repair_or_flow_due {
             repair.timer = Default::default();
         }
+
         if probes.take_timeout(fx.now) || is_repair_or_flow_due || membership_ticked {
             let is_congested = |node| transport.has_backlog(node) || replies.is_pending_for(node);
             links.has_lag = flow.has_lag(&fx.config.limits, store, links);
@@ -168,10 +172,12 @@ impl Broadcast {
                 .send_overdue(fx, store, links, is_congested, |node| transport.backlog_since(node));
             flow.check_lag(fx, store, links);
         }
+
         if is_repair_or_flow_due {
             repair.retry(fx, store, links);
             flow.reset_timers(fx.now);
         }
+
         self.tick_strategy(fx);
         self.transport.tick(fx.now);
         if let Some(downloads) = &mut self.downloads {
@@ -179,6 +185,7 @@ impl Broadcast {
             self.release_orphans(fx.now);
         }
         self.tick_gaps(fx);
+
         if membership_ticked {
             // The head of a window may have been given up.
             self.recovery.repair.may_request = true;
@@ -187,6 +194,7 @@ impl Broadcast {
                 holders::pass_on_spared(fx, &mut self.store, &self.links, &self.transport);
             }
         }
+
         self.holders.tick(fx, &self.store, &self.links);
         self.tick_expiry(fx);
     }
@@ -214,10 +222,12 @@ impl Broadcast {
         }
         self.start_downloads(fx, None);
         self.downloads.take_if(|downloads| downloads.clear_if_idle(fx));
+
         let Self { store, links, flow, transport, .. } = self;
         self.recovery.flush(fx, store, links, flow, transport);
         self.signals.flush(fx, &*self.strategy.handlers);
         self.transmit(fx);
+
         // An offered message is awaited only once repair has abandoned it, so that a long listing
         // does not fill the ledger.
         let abandoned = std::mem::take(&mut self.recovery.repair.abandoned);
@@ -225,6 +235,7 @@ impl Broadcast {
             self.store.ledger.expect(fx.now, &abandoned);
             self.anti_entropy.on_abandoned();
         }
+
         if !self.catch_up.is_done() && !self.store.ledger.fits(fx.config.limits.ledger_max()) {
             self.prune_marks();
         }
@@ -258,10 +269,12 @@ impl Broadcast {
         {
             return 0;
         }
+
         let is_short = bytes <= fx.config.limits.short_text_bytes_max;
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
         let available =
             self.flow.available(fx, &mut self.store, &self.links, (last_sent, is_short));
+
         // Nearly full means that at most a quarter of the window is left.
         let is_window_nearly_full = available * 4 <= self.flow.window.size(&fx.config.limits);
         self.recovery.probes.set_window_nearly_full(fx.now, &mut self.links, is_window_nearly_full);
@@ -407,6 +420,7 @@ impl Broadcast {
         if !fx.config.spreading.repair {
             return;
         }
+
         match extension {
             Extension::LargeBackPressure(wave) => self.on_wave(fx, from, Pause::Large, *wave),
             Extension::LongBackPressure(wave) => self.on_wave(fx, from, Pause::Long, *wave),
@@ -457,7 +471,8 @@ impl Broadcast {
         fx: &'a mut Effects,
     ) -> (&'a mut AntiEntropy, Context<'a>) {
         let Self { store, links, strategy, anti_entropy, recovery, downloads, .. } = self;
-        let (repair, downloads) = (&mut recovery.repair, downloads.as_deref_mut());
+        let repair = &mut recovery.repair;
+        let downloads = downloads.as_deref_mut();
         (anti_entropy, Context { fx, store, links, strategy, repair, downloads })
     }
 }

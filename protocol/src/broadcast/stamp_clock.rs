@@ -55,7 +55,8 @@ impl StampClock {
     /// Sets the running clock to `time`, unless it is later already.
     pub(crate) fn advance_to(&mut self, now: Monotonic, time: u64) {
         if time > self.extrapolate(now) {
-            (self.base, self.since) = (time, now);
+            self.base = time;
+            self.since = now;
         }
     }
 

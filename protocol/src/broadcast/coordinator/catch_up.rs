@@ -46,17 +46,20 @@ impl Broadcast {
         let Self { catch_up, store, anti_entropy, .. } = self;
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.store.spares = fx.config.spreading.repair;
+
         if !self.catch_up.is_done() {
             self.update_history(fx);
             self.owed = owed;
             self.send_owed(fx, members);
             return Vec::new();
         }
+
         self.history.knows_stamps = true;
         self.history.was_alone = self.links.alive().next().is_none();
         if !self.history.was_alone {
             self.history.end.get_or_insert(self.store.messages.end);
         }
+
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();
         answers.iter().for_each(|(to, began)| self.vouch(fx, *to, *began));
         answers.into_keys().collect()
@@ -66,12 +69,14 @@ impl Broadcast {
         let Some(attempt) = self.catch_up.attempt() else { return };
         let is_new = self.owed.is_none();
         let owed = self.owed.get_or_insert_default();
+
         let mut to_compare = Vec::new();
         if fx.now < attempt.found_by() {
             owed.compares_at = Some(attempt.found_by());
         } else if owed.compares_at.take().is_some() {
             to_compare.extend(attempt.neighbours());
         }
+
         let news = attempt.lead_at.max(attempt.hearsay.values().max().copied());
         if is_new || news > owed.announced.map(|at| at + fx.config.timing.summary_interval_max) {
             owed.announced = news;
@@ -79,6 +84,7 @@ impl Broadcast {
                 self.ask_for_voucher(fx, link.node);
             }
         }
+
         to_compare.into_iter().for_each(|node| self.compare_for_mark(fx, node));
         self.send_reports(fx, members);
     }
@@ -98,13 +104,16 @@ impl Broadcast {
     fn send_reports(&mut self, fx: &mut Effects, members: &dyn Members) {
         let peers = std::mem::take(&mut self.owed.get_or_insert_default().reports);
         let Some(attempt) = self.catch_up.attempt().filter(|_| !peers.is_empty()) else { return };
+
         let ids = self.recovery.repair.fetching().chain(self.arriving()).take(FETCHING_MAX * 16);
         let owners = attempt.neighbours().filter(|node| members.is_kept_by(*node)).collect();
         let fetching = Mark { ids: ids.collect(), owners, ..Mark::default() };
+
         let is_confirmed = |item: &Lacked| matches!(item, Lacked::Messages(ids) if self.is_fetching(self.store.known().missing_in(*ids)));
         let confirmed = Vec::from_iter(attempt.hearsay.keys().copied().filter(is_confirmed));
         let Some(attempt) = self.catch_up.attempt_mut() else { return };
         confirmed.into_iter().for_each(|item| attempt.on_hearsay(item, fx.now));
+
         let held = Held { store: &self.store, heads: &self.anti_entropy.heads, members };
         let report = attempt.report(fx.now, &fetching).into_iter();
         let report = report.filter(|(item, _)| fx.is_relaying && held.lacks(*item));
@@ -113,6 +122,7 @@ impl Broadcast {
         report.sort_by_key(|entry| entry.age_ms);
         report.truncate(FETCHING_MAX);
         let Some(&Fetching { age_ms, .. }) = report.first() else { return };
+
         let frame = Extension::Fetching(report);
         for to in peers {
             if fx.sessions.supports(to, SEARCHES) == Some(true) {
@@ -216,10 +226,12 @@ impl Broadcast {
             // It supplies nothing, so it vouches for nobody.
             return false;
         }
+
         if self.catch_up.is_done() && !self.history.was_alone {
             self.vouch(fx, from, frame.began);
             return is_neighbour;
         }
+
         if let Some(attempt) = self.catch_up.attempt_mut() {
             frame.lead_age_ms.inspect(|age_ms| attempt.on_lead(date(fx, from, *age_ms)));
             if is_neighbour {

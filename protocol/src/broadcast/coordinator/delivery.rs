@@ -81,17 +81,20 @@ impl Broadcast {
         let lowest_next_stamp = self.store.restore_evicted(fx.now, evicted, first)?;
         // Subtract one, because `observe` makes later stamps strictly higher.
         self.stamps.observe(fx.now, lowest_next_stamp.saturating_sub(1));
+
         for (bytes, is_read) in messages {
             let stamp =
                 self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
             self.stamps.observe(fx.now, stamp);
         }
         self.store.restored = (self.store.messages.end, fx.wall);
+
         // If all messages have expired, the last stamp still says when the node was there.
         let oldest = self.store.records_from(0).next().map(|(_, record)| record.received_at);
         if let Some(since) = oldest.or(evicted.map(|_| Wall(lowest_next_stamp))) {
             self.misses.get_or_insert_default().disk_age = fx.wall.since(since);
         }
+
         self.store.finish_restore();
         self.recovery.on_restored(&self.store);
         self.evict(fx);

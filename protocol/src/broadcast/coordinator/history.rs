@@ -42,10 +42,12 @@ impl Broadcast {
             // its recent arrivals. Half of either remains as a margin, and at least room for the
             // next datagram, which may also complete a large message.
             let room_divisor = if start.first == 0 { 1 } else { RECENT_DIVISOR };
-            let (limits, (messages, bytes)) = (&fx.config.limits, self.store.since(start));
+            let limits = &fx.config.limits;
+            let (messages, bytes) = self.store.since(start);
             let fills = |used: u64, burst: u64, limit: usize| {
                 used.saturating_add(used.max(burst)) > limit as u64 / room_divisor
             };
+
             self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
                 || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
         } else if self.links.alive().next().is_some() {

@@ -187,7 +187,9 @@ impl Broadcast {
         let delay = self.strategy_delay(fx);
         let mut timed = self.store.ledger.timed_ranges(fx.now - round - delay);
         let search = self.search.get_or_insert_default();
-        (search.searched_at, search.strategy_until) = (fx.now, fx.now + delay);
+        search.searched_at = fx.now;
+        search.strategy_until = fx.now + delay;
+
         timed.retain(|range| {
             let offered =
                 self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids, 0));
@@ -196,11 +198,13 @@ impl Broadcast {
             }
             self.store.ledger.unsupplied(*range).next().is_some()
         });
+
         // Senders that do not fit in one packet take turns.
         let token = self.new_token(fx);
         let first = token.checked_rem(timed.len() as u64).unwrap_or(0);
         timed.rotate_left(first as usize);
         let ids = one_packet(timed.iter().map(|range| self.store.ledger.unsupplied(*range)));
+
         let is_asking = !ids.is_empty() && fx.config.spreading.repair;
         let unechoed = &mut self.search.get_or_insert_default().unechoed;
         let before = std::mem::take(unechoed);
@@ -209,6 +213,7 @@ impl Broadcast {
                 unechoed.insert(node, before.get(&node).copied().unwrap_or(fx.now));
             }
         }
+
         (token, ids)
     }
 
@@ -239,6 +244,7 @@ impl Broadcast {
         let can_ask = |node| {
             fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) != Some(false)
         };
+
         let may_lapse = self.store.ledger.awaits_few_senders();
         let lapses_at = may_lapse
             .then(|| self.last_progress(range.first_id()))
@@ -249,6 +255,7 @@ impl Broadcast {
             let until = lapses_at.max(self.confirmed_at(node, range.first_id()));
             may_lapse && until.is_none_or(|at| fx.now > at + extra)
         };
+
         let is_trusted = |node| match self.links.to(node) {
             _ if has_lapsed(node) && can_ask(node) => false,
             Some(record) => record.link.state == LinkState::Alive,
@@ -311,6 +318,7 @@ impl Broadcast {
                     };
                     confirmed.retain(|(node, ..)| *node != from && is_asked(*node));
                     confirmed.push((from, fx.now, lacking.clone()));
+
                     let mut wanted = lacking.clone();
                     let (_, mut cx) = self.anti_entropy_with(fx);
                     // What only the nodes behind this one await has no timer here to end a deferral.
@@ -320,11 +328,13 @@ impl Broadcast {
                     });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
                 }
+
                 lacking.retain(|range| self.can_promise(range));
                 SearchStep::Coming(lacking)
             }
             SearchStep::Overdue(heads) => SearchStep::Overdue(self.mark_overdue(fx, heads)),
         };
+
         if fx.is_relaying {
             self.flood(fx, Some(from), token, onward);
         }
@@ -355,11 +365,14 @@ impl Broadcast {
     fn answer(&mut self, fx: &mut Effects, to: NodeId, sought: &[IdRange]) -> Vec<IdRange> {
         let mut sought = sought.to_vec();
         sought.retain(|range| fx.may_forward(range.first_id()));
+
         let withheld = withheld_from(fx, &self.store, to).unwrap_or_default();
         let held = one_packet(sought.iter().map(|range| {
             self.store.held().common_with(*range).flat_map(|ids| withheld.ids().missing_in(ids))
         }));
-        let (mut coming, mut onward) = (Vec::new(), Vec::new());
+
+        let mut coming = Vec::new();
+        let mut onward = Vec::new();
         for range in self.lacking(&sought) {
             let promised = self.first_offered(fx, range, CONFIRMING_RTTS);
             coming.extend(promised.filter(|ids| self.can_promise(ids)));
@@ -369,12 +382,14 @@ impl Broadcast {
             onward.extend(more.map(|more| IdRange { more, ..range }));
         }
         coming.truncate(set::count_fitting(&coming, RANGE_BYTES_MAX));
+
         let held = (!held.is_empty()).then_some(SearchStep::Held(held));
         let coming = (!coming.is_empty()).then_some(SearchStep::Coming(coming));
         for step in held.into_iter().chain(coming) {
             let token = self.new_token(fx);
             fx.send_repair(to, &Extension::Search { token, step });
         }
+
         onward
     }
 
@@ -418,6 +433,7 @@ impl Broadcast {
         if !fx.config.spreading.repair || tokens.contains(&token) {
             return;
         }
+
         // A question that another has made needless stays so if it arrives again by a longer path.
         let is_question = matches!(&step, SearchStep::Sought(ids) if !ids.is_empty());
         let step = match step {
@@ -427,6 +443,7 @@ impl Broadcast {
             }
             SearchStep::Overdue(heads) => (!heads.is_empty()).then_some(SearchStep::Overdue(heads)),
         };
+
         if step.is_some() || is_question {
             if tokens.len() == TOKENS_MAX {
                 tokens.pop_front();
@@ -434,6 +451,7 @@ impl Broadcast {
             tokens.push_back(token);
         }
         let Some(step) = step else { return };
+
         let sought = if let SearchStep::Sought(ids) = &step { &ids[..] } else { &[] };
         let has_offered = |node| {
             sought.iter().any(|ids| self.first_offered_by(fx, *ids, |it| it == node).is_some())
@@ -442,6 +460,7 @@ impl Broadcast {
         let others = Vec::from_iter(
             sources.filter(|node| self.links.to(*node).is_none() && has_offered(*node)),
         );
+
         let frame = Extension::Search { token, step };
         for to in
             self.links.alive().map(|link| link.node).chain(others).filter(|to| Some(*to) != from)

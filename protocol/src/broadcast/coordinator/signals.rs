@@ -61,13 +61,16 @@ impl Signals {
 
     /// Sends the queued signals and resets `response_bytes` and `initiative_bytes`.
     pub(super) fn flush(&mut self, fx: &mut Effects, strategy: &dyn Strategy) {
-        (self.response_bytes, self.initiative_bytes) = (0, 0);
+        self.response_bytes = 0;
+        self.initiative_bytes = 0;
         if let Some(sender) = &mut self.sender {
             sender.custom.flush(fx);
         }
+
         if self.queued.is_empty() {
             return;
         }
+
         let sender = self.sender.get_or_insert_default();
         self.queued.sort_unstable();
         // Group the signals by receiver and kind.
@@ -139,6 +142,7 @@ impl SignalSender {
                 let what = strategy.trace_as(number).filter(|what| {
                     matches!(what, What::Announcement | What::Request | What::Graft | What::Prune)
                 });
+
                 let signal = CustomSignal { strategy: tag, number, about: about.clone(), data };
                 if self.custom.send(fx, to, purpose, signal) {
                     self.record(fx.now, to, what, &about);

@@ -136,6 +136,7 @@ impl Broadcast {
     /// executes itself.
     pub(super) fn execute(&mut self, fx: &mut Effects, cause: Cause, output: &mut Output) {
         fx.counters.limit_control_dropped += output.dropped;
+
         // Send the copies, one message at a time, until the budget is spent.
         for message_actions in output.stored.chunk_by(|(a, _), (b, _)| a == b) {
             let (spent, budget) = self.budget(fx, cause);
@@ -143,11 +144,13 @@ impl Broadcast {
                 fx.counters.limit_repair_replies_cut += 1;
                 break;
             }
+
             let before = fx.counters.rumor_bytes_sent;
             self.send_copies(fx, message_actions);
             let (spent, _) = self.budget(fx, cause);
             *spent += fx.counters.rumor_bytes_sent - before;
         }
+
         // Signals do not count towards the budget. Those about a single message are queued, and
         // those in `output.frames` get a frame of their own.
         for &(id, action) in &output.stored {
@@ -166,7 +169,8 @@ impl Broadcast {
 
     /// Returns the bytes spent since the last flush, and the budget for this cause.
     fn budget(&mut self, fx: &Effects, cause: Cause) -> (&mut u64, usize) {
-        let (limits, signals) = (&fx.config.limits, &mut self.signals);
+        let limits = &fx.config.limits;
+        let signals = &mut self.signals;
         // Without repair, a dropped copy is never recovered.
         let factor = if fx.config.spreading.repair { 1 } else { BUDGET_FACTOR_WITHOUT_REPAIR };
         match cause {
@@ -184,10 +188,12 @@ impl Broadcast {
         let Some((id, _)) = actions.first() else { return };
         let copies = actions.iter().map(|(_, it)| *it).filter(|it| matches!(it, Action::Copy(_)));
         let Lookup::Held(slot) = self.store.find(*id) else { return };
+
         // Add the message's age only if messages can expire. A strategy sends recent messages, so
         // the age is otherwise not worth its bytes.
         let aged_annotation =
             self.retention_age().map(|_| self.store.annotation_at(slot, fx.now).to_vec());
+
         let Self { store, links, signals, transport, recovery, .. } = self;
         // The links that get their first copy of this message.
         let mut first_links = Vec::new();
@@ -197,12 +203,14 @@ impl Broadcast {
             let components = Components { links, transport, signals, acks: &mut recovery.acks };
             let on_first = |link| first_links.push(link);
             let stats = Copier::execute(fx, &[rumor], components, copies, on_links, on_first);
+
             record.copies_sent = record.copies_sent.saturating_add(stats.sent);
             record.bytes_sent += stats.bytes[0];
             if !first_links.is_empty() {
                 record.copied = fx.now;
             }
         });
+
         self.on_first_copies(fx, slot.as_range(), &mut first_links);
         // The per-link state may have grown the store.
         self.evict(fx);
@@ -215,6 +223,7 @@ impl Broadcast {
         let Some(record) = self.store.get(id) else { return Sent::default() };
         let mut sent: BTreeMap<(NodeId, What), u32> = BTreeMap::new();
         let mut is_all = self.signals.is_complete_since(record.arrived);
+
         for copies in record.copies.iter().filter(|copies| copies.sent > 0) {
             // The peer of a link that is down is no longer known.
             let Some(to) = self.links.node(copies.link) else {
@@ -226,12 +235,15 @@ impl Broadcast {
             sent.insert((to, What::Text), u32::from(copies.sent) - bare);
             sent.insert((to, What::Bare), bare);
         }
+
         for signal in self.signals.sent_about(id) {
             *sent.entry(signal).or_default() += 1;
         }
+
         let partners = (0..self.links.count()).map(|index| self.links.at(index));
         let eager = partners.filter(|link| self.strategy.handlers.is_eager(id, *link));
         sent.extend(eager.filter_map(|link| Some(((self.links.node(link)?, What::Eager), 1))));
+
         let list = sent.into_iter().filter(|(_, count)| *count > 0);
         Sent { list: list.map(|((to, what), count)| (to, what, count)).collect(), is_all }
     }

@@ -107,6 +107,7 @@ impl Broadcast {
             }
             TransferFrame::Ack(ack) => self.transport.on_ack(fx, from.node, ack),
         }
+
         self.release_orphans(fx.now);
     }
 
@@ -133,6 +134,7 @@ impl Broadcast {
             None if is_oversize || self.store.knows(id) => return,
             _ => {}
         }
+
         let downloads = self.downloads.get_or_insert_default();
         let repair = &mut self.recovery.repair;
         // With repair off, nothing needs the downloads that are reserved for it.
@@ -143,6 +145,7 @@ impl Broadcast {
             // The window depends on whether any peer can supply these.
             self.store.ledger.expect(fx.now, &[earlier]);
         }
+
         if self.recovery.acks.are_implicit
             && manifest.length as usize <= WHOLE_BYTES_MAX
             && downloads.used.messages <= STREAM_ABOVE
@@ -151,6 +154,7 @@ impl Broadcast {
         {
             downloads.expect_push(fx, id);
         }
+
         if is_accepted && copy.is_some() {
             repair.on_download(fx, id);
             self.release_orphans(fx.now);
@@ -184,6 +188,7 @@ impl Broadcast {
             // A refusal ends only the download, and not the peer's repair request that led to it.
             send_lacks(fx, &self.store, from.node, [IdRange::one(id)]);
         }
+
         // `None` if the request is refused, and otherwise whether it is new.
         let outcome = total.and_then(|total| {
             let outcome = self.transport.on_fetch(fx, from.node, id, ChunkSet::of(total, ranges));
@@ -194,6 +199,7 @@ impl Broadcast {
         if !is_new_request {
             return outcome.is_some();
         }
+
         // Count the fetch as a payload sent, unless it follows a repair, which is counted
         // separately. A fetch is presumed to follow a repair if this node has sent a repair of the
         // message, and has sent no copy without the payload on this link.
@@ -202,6 +208,7 @@ impl Broadcast {
             record.repairs_sent > 0 && record.copies.get(link).is_none_or(|it| it.sent_bare == 0)
         });
         fx.counters.rumor_payloads_sent += u64::from(!follows_repair);
+
         // A message that is still arriving has no record yet, so it is counted on completion.
         match self.downloads.as_mut().and_then(|downloads| downloads.get_mut(id)) {
             Some(download) if download.served.len() < fx.config.limits.neighbours_max => {
@@ -244,14 +251,17 @@ impl Broadcast {
         {
             downloads.accept_push(chunk.id);
         }
+
         let downloads = self.downloads.as_mut();
         let (stored_bytes, wants_more) =
             downloads.map_or((0, false), |all| all.on_chunk(fx, from.node, chunk));
         fx.transport_counters().chunk_bytes_dropped += (chunk.bytes.len() - stored_bytes) as u64;
+
         // Cancel the fetch again, because the earlier cancellation may have been lost.
         if !wants_more && chunk.ack_now {
             fx.send_transfer(from.node, &TransferFrame::Fetch { id: chunk.id, chunks: Vec::new() });
         }
+
         if stored_bytes > 0 {
             let download = self.downloads.as_mut().and_then(|all| all.get_mut(chunk.id));
             if download.is_some_and(|download| !download.served.is_empty()) {
@@ -266,12 +276,14 @@ impl Broadcast {
         let complete = self.downloads.as_mut().and_then(|it| it.take_complete(fx, &self.links, id));
         let Some(mut download) = complete else { return };
         let payload = download.take_payload();
+
         for copy in &download.copies {
             // Once the first copy has stored the message, the others need no payload.
             let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
             let annotation = copy.annotation_at(fx.now);
             self.on_rumor(fx, copy.from, &copy.rumor(payload, &annotation), None);
         }
+
         // Clear this flag only after the loop. It tells the relay path that these copies have
         // waited for the payload, and so are no RTT samples.
         self.store.set_arriving(id, false);
@@ -320,10 +332,12 @@ impl Broadcast {
                     }
                 }
             }
+
             if source.is_some() || manifest.chunks() > BURST_CHUNKS {
                 self.announce(fx, id, manifest);
             }
         }
+
         run.inspect(|run| run.send(fx));
     }
 
@@ -333,15 +347,18 @@ impl Broadcast {
         let Self { downloads: Some(downloads), links, strategy, recovery, .. } = self else {
             return;
         };
+
         let is_needless = manifest.length as usize <= WHOLE_BYTES_MAX
             && (strategy.handlers.has_one_parent() || downloads.used.messages > STREAM_ABOVE);
         if is_needless || recovery.repair.is_catching_up() || !fx.is_relaying {
             return;
         }
+
         let Some(download) = downloads.get_mut(id).filter(|download| download.may_announce())
         else {
             return;
         };
+
         let onward = links.partners_up_to(links.newest);
         for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
             let to = links.node(link).filter(|to| !download.has_source(*to));

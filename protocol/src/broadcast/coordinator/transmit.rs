@@ -37,6 +37,7 @@ impl Broadcast {
         if self.transport.is_unused() {
             return;
         }
+
         // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
         for channel in transport.channels_mut() {
@@ -47,6 +48,7 @@ impl Broadcast {
                 channel.queue.drain(..count);
             }
         }
+
         let downloads = self.downloads.as_deref_mut();
         transport.flush(fx, &self.links, &mut AllPayloads { store: &mut self.store, downloads });
         self.transport = transport;
@@ -88,6 +90,7 @@ impl Broadcast {
         };
         let Some(record) = self.store.at(slot) else { return DROP_FIRST };
         let Some(&on_link) = record.copies.get(copy.link) else { return DROP_FIRST };
+
         let repair = fx.config.spreading.repair;
         // Copies are acknowledged only with repair on, and only on real links. A *virtual* link
         // leads to a node that need not be a neighbour.
@@ -102,6 +105,7 @@ impl Broadcast {
                 }
                 false => has_waited,
             };
+
         // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
             return DROP_FIRST;
@@ -114,6 +118,7 @@ impl Broadcast {
         if !channel.may_send(fx.now) {
             return None;
         }
+
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
         let is_repair = false;
@@ -124,6 +129,7 @@ impl Broadcast {
         let takes_push = (has_one_parent || is_flood_origin)
             && bytes <= WHOLE_BYTES_MAX
             && fx.sessions.supports(to, SEARCHES) == Some(true);
+
         let form = if copy.is_bare || on_link.peer_has_payload(repair) {
             Some(Form::Bare)
         } else {
@@ -145,10 +151,12 @@ impl Broadcast {
             Some(Form::Manifest) if is_late && takes_push => Form::Bare,
             Some(form) => form,
         };
+
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
         // differ between messages, so such a copy cannot be part of a run. An announcement has no age.
         let may_start_run = (form == Form::Bare && is_announced)
             || (!is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_)));
+
         let unacked =
             || self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize);
         let is_pushed = form == Form::Manifest
@@ -158,18 +166,22 @@ impl Broadcast {
         if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
             return None;
         }
+
         let mut run = Run::new();
         if may_start_run && self.strategy.takes_runs {
             self.gather_queued(fx, channel, (slot, &on_link), form, &mut run);
         }
+
         // Encode the run, or else the single copy, and send it.
-        let (count, mut lengths) = (run.len().max(1), SmallVec::<[usize; RUN_MAX]>::new());
+        let count = run.len().max(1);
+        let mut lengths = SmallVec::<[usize; RUN_MAX]>::new();
         let frames = (count > 1).then(|| {
             fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
         });
         drop(run);
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return DROP_FIRST };
+
         let has_payload = form.has_payload() || is_pushed;
         if needs_payload && !has_payload && self.recovery.acks.are_implicit {
             fx.counters.copies_announced += count as u64;
@@ -182,7 +194,8 @@ impl Broadcast {
 
         // Update each message's record. If this was its first copy on the link, the wait for the
         // acknowledgement starts now.
-        let (is_first, slots) = (on_link.ack == Ack::Queued, slot.0..slot.0 + count as u64);
+        let is_first = on_link.ack == Ack::Queued;
+        let slots = slot.0..slot.0 + count as u64;
         for (index, slot) in slots.clone().enumerate() {
             self.store.update_at(Slot(slot), |record| {
                 // `lengths` is empty for a single frame, whose bytes `encode` has counted.
@@ -191,13 +204,15 @@ impl Broadcast {
                 // A queued copy counts as bare until its payload is sent.
                 on_link.sent_bare = on_link.sent_bare.saturating_sub(has_payload.into());
                 if is_first {
-                    (on_link.ack, record.copied) = (Ack::Open, fx.now);
+                    on_link.ack = Ack::Open;
+                    record.copied = fx.now;
                 }
             });
         }
         if is_first {
             self.recovery.probes.on_dequeued(fx, &mut self.links, copy.link, slots);
         }
+
         Some(count)
     }
 
@@ -211,7 +226,9 @@ impl Broadcast {
         form: Form,
         run: &mut Run<'a>,
     ) {
-        let (first, mut room) = (channel.queue[0], channel.run_bytes_max(fx));
+        let first = channel.queue[0];
+        let mut room = channel.run_bytes_max(fx);
+
         let queued = channel.queue.iter().zip(self.store.messages.iter_from(slot));
         for (copy, record) in queued.take(RUN_MAX) {
             let next = record.first_copy();
@@ -223,6 +240,7 @@ impl Broadcast {
             if room == 0 || !continues_run {
                 break;
             }
+
             room = room.saturating_sub(form.of(&next).frame_bytes_max());
             run.push(next);
         }

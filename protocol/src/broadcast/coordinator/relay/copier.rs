@@ -107,8 +107,10 @@ impl<'a> Copier<'a> {
         copies: &mut Copies,
         mut on_first: impl FnMut(LinkId),
     ) {
-        let (run, repair) = (self.run, fx.config.spreading.repair);
+        let run = self.run;
+        let repair = fx.config.spreading.repair;
         let ids = || run.iter().map(|rumor| rumor.id);
+
         for action in actions {
             let (Action::Copy(link) | Action::Signal(link, ..)) = action;
             let Some(to) = self.components.links.node(link) else { continue };
@@ -121,6 +123,7 @@ impl<'a> Copier<'a> {
             if !fx.may_forward(run[0].id) {
                 continue;
             }
+
             let on_link = copies.on(link);
             // Allow at most 255 copies per link, or a strategy that relays every duplicate would
             // never stop.
@@ -129,12 +132,14 @@ impl<'a> Copier<'a> {
                 continue;
             };
             on_link.sent = sent;
+
             let is_first = on_link.sent == 1 && on_link.ack == Ack::Open;
             let is_bare = on_link.peer_has_payload(repair);
             // Without acknowledgements there is no congestion control either.
             let is_awaited = repair && link.virtual_peer().is_none();
             fx.sessions.introduce(&fx.config, fx.now, to);
             let is_sent = self.try_send(fx, to, CopyFlags { is_first, is_bare, is_awaited });
+
             // Nothing is queued for an unreachable peer, or every neighbour would later send that
             // peer the whole history. The peer fetches each message once instead.
             let is_unreachable =
@@ -146,6 +151,7 @@ impl<'a> Copier<'a> {
                 }
                 continue;
             }
+
             self.stats.sent += 1;
             // `sent_bare` counts the copies whose payload has not been sent, so it includes a copy
             // for as long as that is queued.
@@ -161,6 +167,7 @@ impl<'a> Copier<'a> {
                     self.components.transport.queue(fx, to, copy, is_first);
                 }
             }
+
             if !is_awaited {
                 on_link.ack = Ack::Settled;
             } else if is_first {
@@ -186,6 +193,7 @@ impl<'a> Copier<'a> {
         {
             return false;
         }
+
         let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };
         let Some(form) = form else { return false };
         let frames = match form {
@@ -200,9 +208,11 @@ impl<'a> Copier<'a> {
             transport.on_short_message(fx.now, frames.len());
             (frames.of_copies(run.len(), !is_bare), lengths)
         });
+
         if is_awaited && !transport.try_send(fx, to, frames.len()) {
             return false;
         }
+
         stats.bytes.iter_mut().zip(lengths).for_each(|(sum, length)| *sum += u64::from(*length));
         if is_first {
             fx.outbox.put_first(to, *frames);
