@@ -199,6 +199,7 @@ impl Downloads {
             }
             self.remove(id);
         }
+
         if !self.by_id.contains_key(&id) {
             let owned = self.peers.get(&from.node).map_or(0, |owner| owner.used.messages);
             let limit = if is_requested { DOWNLOADS_MAX } else { DOWNLOADS_MAX - RESERVED };
@@ -211,18 +212,21 @@ impl Downloads {
                 self.remove(last);
                 self.orphaned.push(last);
             }
+
             self.peers.entry(from.node).or_default().used.messages += 1;
             self.used.messages += 1;
             let index = self.waiting.iter().position(is_later).unwrap_or(self.waiting.len());
             self.waiting.insert(index, id);
             self.may_start = true;
         }
+
         let download = self
             .by_id
             .entry(id)
             .or_insert_with(|| Download::new(fx.now, from.node, manifest).into());
         download.add_source(from.node, copy.is_some());
         self.may_start |= download.push_due.is_some();
+
         // Make the peer that sent this copy the owner of a waiting download if it uses less memory
         // than the current owner, so that the download does not wait behind a stalled peer's
         // messages.
@@ -234,12 +238,15 @@ impl Downloads {
             {
                 self.peers.entry(download.owner).or_default().used.messages -= 1;
                 self.peers.entry(from.node).or_default().used.messages += 1;
-                (download.owner, self.may_start) = (from.node, true);
+                download.owner = from.node;
+                self.may_start = true;
             }
         }
+
         if let Some(copy) = copy.filter(|_| download.copies.len() < SOURCES_MAX) {
             download.copies.push(PendingCopy::new(fx.now, from, copy));
         }
+
         // A request that still waits in the origin's backlog is better served by a relay.
         let origin = id.origin.node;
         if copy.is_some()
@@ -252,6 +259,7 @@ impl Downloads {
         {
             self.request(fx, links, id, from.node);
         }
+
         self.request_if_idle(fx, links, id);
         true
     }
@@ -316,18 +324,21 @@ impl Downloads {
         {
             return None;
         }
+
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let mut blocked_senders: Vec<Origin> = Vec::new();
         let mut timer = Due::default();
         let window =
             ReceiveWindow { limits: &fx.config.limits, store, repair, downloads: Some(self) };
+
         let index = self.waiting.iter().position(|id| {
             let is_pushed = pushed.is_some_and(|(pushed, _)| pushed == *id)
                 && repair.first_from(*id) != Some(*id);
             if blocked_senders.contains(&id.origin) && !is_pushed {
                 return false;
             }
+
             let download @ Download { owner, manifest, .. } = &*self.by_id[id];
             if let Some(due) = download.push_due.filter(|due| *due > fx.now)
                 && !download.has_source(id.origin.node)
@@ -338,7 +349,9 @@ impl Downloads {
             if blocked_owners.contains(owner) {
                 return false;
             }
-            let (fits, length) = (self.has_memory(fx, download), manifest.length as usize);
+
+            let fits = self.has_memory(fx, download);
+            let length = manifest.length as usize;
             if !fits {
                 blocked_owners.push(*owner);
             } else if !is_pushed && !self.is_in_window(fx, &window, *id, length) {
@@ -349,10 +362,12 @@ impl Downloads {
             fits
         });
         timer.earliest().into_iter().for_each(|at| self.timer.at(at));
+
         let id = self.waiting.remove(index?)?;
         self.may_start = !self.waiting.is_empty();
         let download = self.activate(fx.now, id)?;
         let manifest = download.manifest;
+
         let first = download.sources.first().map(|source| source.node);
         let pusher = pushed.filter(|(pushed, _)| *pushed == id).map(|(_, node)| node);
         let origin = Some(id.origin.node)
@@ -398,7 +413,8 @@ impl Downloads {
 
     fn has_memory(&self, fx: &Effects, Download { owner, manifest, .. }: &Download) -> bool {
         let bytes_max = reassembly_bytes_max(&fx.config.limits);
-        let (owner_usage, length) = (self.peers[owner].used, manifest.length as usize);
+        let owner_usage = self.peers[owner].used;
+        let length = manifest.length as usize;
         self.used.active < ACTIVE_MAX
             && owner_usage.active < ACTIVE_MAX / 2
             && owner_usage.bytes + length <= bytes_max / 2
@@ -425,6 +441,7 @@ impl Downloads {
             let wait = offer_wait(fx);
             let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
             let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
+
             // No head precedes the first hole, so its bound is the tighter one.
             match hole {
                 Some(hole) => window.room_behind(hole.first_id(), id, bytes) > 0,
@@ -509,8 +526,11 @@ impl Downloads {
                 missing_before: download.missing(),
                 supplied_before: self.peers.entry(node).or_default().supplied,
             });
-        (request.attempts, request.sent_at) = (request.attempts.saturating_add(1), fx.now);
+
+        request.attempts = request.attempts.saturating_add(1);
+        request.sent_at = fx.now;
         request.is_implied = is_implied;
+
         self.timer.at(retry_at(&request, links.answer_timeout(fx, node)));
         download.request = Some(request);
         download.sources.iter_mut().for_each(|source| source.was_asked |= source.node == node);
@@ -545,14 +565,17 @@ impl Downloads {
         let Some(download) = self.by_id.get_mut(&chunk.id) else { return (0, false) };
         let was_asked = download.sources.iter().any(|it| it.node == from && it.was_asked);
         let Some(body) = download.body.as_mut().filter(|_| was_asked) else { return (0, false) };
+
         let stored = body.insert(chunk);
         if stored > 0 {
             let supplier = self.peers.entry(from).or_default();
             supplier.supplied += stored as u64;
-            (supplier.supplied_at, download.progress_at) = (fx.now, fx.now);
+            supplier.supplied_at = fx.now;
+            download.progress_at = fx.now;
             self.pace.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), stored);
             self.may_start |= body.missing.len() as usize * CHUNK_BYTES < self.pace.window();
         }
+
         let request = download.request.as_mut().filter(|request| request.node == from);
         let Some(request) = request else { return (stored, false) };
         // A chunk from the current source confirms the request, if there was one.
@@ -575,8 +598,10 @@ impl Downloads {
             download.copies.sort_by_key(|copy| Some(copy.from.node) != supplier);
             return self.remove(id);
         }
+
         fx.transport_counters().hash_mismatches += 1;
         download.body = Some(Body::new(download.manifest));
+
         // Any of the peers that were asked may be at fault. Repair finds the honest ones again.
         let asked = download.sources.iter().filter(|source| source.was_asked);
         for node in asked.map(|source| source.node).collect::<Vec<NodeId>>() {
@@ -663,10 +688,12 @@ impl Downloads {
     fn abandon(&mut self, fx: &mut Effects, id: MessageId) {
         let Some(download) = self.by_id.get(&id) else { return };
         let Download { owner, stalled_at, .. } = **download;
+
         if self.abandoned.len() == DOWNLOADS_MAX {
             self.abandoned.pop_front();
         }
         self.abandoned.push_back((id, download.missing().min(stalled_at.unwrap_or(u32::MAX))));
+
         // A waiting download for which the owner is a complete source is normally kept. It is
         // dropped too if the owner is unreliable even as a complete source: the stalled download
         // had a complete source, and the owner has stopped supplying chunks.
@@ -680,6 +707,7 @@ impl Downloads {
         };
         let ids: Vec<MessageId> =
             self.waiting.iter().copied().filter(has_no_other_source).collect();
+
         for id in ids.into_iter().chain([id]) {
             fx.transport_counters().transfers_abandoned += 1;
             self.remove(id);
@@ -699,6 +727,7 @@ impl Downloads {
         };
         let blocks_others = self.by_id.get(&id).is_some_and(|it| !it.has_complete_source())
             && self.waiting.iter().any(waits_for_it);
+
         let Some(download) = self.by_id.get_mut(&id) else { return };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
@@ -707,9 +736,11 @@ impl Downloads {
         if fx.now.since(alive_at) > stall_timeout {
             return self.abandon(fx, id);
         }
+
         let missing = download.missing();
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
-        let (node, timeout) = (request.node, links.answer_timeout(fx, request.node));
+        let node = request.node;
+        let timeout = links.answer_timeout(fx, request.node);
 
         // If the origin is gone, every node waits for an incomplete source, and asking gains nothing.
         let is_complete = download.sources.iter().any(|it| it.node == node && it.is_complete);
@@ -730,6 +761,7 @@ impl Downloads {
             let supplier = self.peers.entry(node).or_default();
             let supplied = supplier.supplied.saturating_sub(request.supplied_before);
             let rate = (supplied as f64 / period.as_secs_f64()) as u64;
+
             // Whether, at this rate, the download ends within two more periods. That is
             // `missing <= 2 * (missing_before - missing)`, rearranged.
             let ends_soon = 2 * request.missing_before >= 3 * missing;
@@ -739,9 +771,12 @@ impl Downloads {
                     && !request.has_levelled_off;
             request.has_levelled_off |= !is_rising && rate > 0;
             let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
+
             supplier.rate = Some(rate);
-            (request.period_began, request.missing_before) = (fx.now, missing);
+            request.period_began = fx.now;
+            request.missing_before = missing;
             request.supplied_before = supplier.supplied;
+
             // If a confirmed request brought nothing in this period, repeat it. The wait is at least
             // half the time since the last chunk.
             let is_repeat_due = quiet_for >= fx.now.since(download.progress_at) / 2;
@@ -755,6 +790,7 @@ impl Downloads {
                 return self.request(fx, links, id, other);
             }
         }
+
         if should_repeat {
             self.request(fx, links, id, node);
         }

@@ -156,6 +156,7 @@ impl Transport {
             self.channels.insert(index, channel);
             index
         });
+
         self.channels[index].used_at = fx.now;
         self.channels[index].mark_dirty()
     }
@@ -163,7 +164,8 @@ impl Transport {
     /// Counts a short message that is about to be sent to one or more peers.
     pub(super) fn on_short_message(&mut self, now: Monotonic, bytes: usize) {
         if now.since(self.light_since) > LIGHT_PERIOD {
-            (self.light_bytes, self.light_since) = (0, now);
+            self.light_bytes = 0;
+            self.light_since = now;
         }
         self.light_bytes += bytes;
     }
@@ -313,6 +315,7 @@ impl Transport {
     pub(super) fn flush(&mut self, fx: &mut Effects, links: &Links, payloads: &mut dyn Payloads) {
         let Self { channels, timer, first_packet, .. } = self;
         *timer = Due::default();
+
         channels.retain_mut(|channel| {
             let is_due = channel.skip_until <= fx.now;
             if is_due {
@@ -327,6 +330,7 @@ impl Transport {
                     channel.deadline.map_or(fx.now + skip, |at| at.min(fx.now + skip));
             }
             channel.deadline.into_iter().for_each(|at| timer.at(at));
+
             let is_expired = is_due && channel.is_expired(fx.now, links);
             if is_expired {
                 *first_packet = channel.flight.next_packet.max(*first_packet);
@@ -462,12 +466,14 @@ impl Channel {
         if self.gathers_until > fx.now {
             timer.at(self.gathers_until);
         }
+
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         let Self { node, flight, uploads, .. } = self;
         if let Some(ack) = self.received.take_ack() {
             fx.send_ack_delay(*node, fx.now.since(self.received_at));
             fx.send_transfer(*node, &TransferFrame::Ack(ack));
         }
+
         let mut is_blocked = std::mem::take(&mut self.is_blocked);
         flight.close_batch_if_due(fx, *node, is_blocked);
         flight.detect_losses(fx.now, |chunks| {
@@ -476,6 +482,7 @@ impl Channel {
             fx.transport_counters().chunk_bytes_lost += bytes;
             uploads.on_lost(chunks);
         });
+
         if !uploads.is_empty() {
             self.used_at = fx.now;
             let has_blocked_chunks = uploads.send(fx, *node, flight, payloads);
@@ -484,11 +491,13 @@ impl Channel {
                 flight.close_batch_if_due(fx, *node, is_blocked);
             }
         }
+
         // Do not probe: membership already retries the handshake with a neighbour, and each probe
         // would trigger another attempt.
         if awaits_handshake {
             return;
         }
+
         if let Some(deadline) = flight.check_path(fx, *node) {
             self.used_at = fx.now;
             timer.at(deadline);

@@ -135,6 +135,7 @@ impl Body {
         {
             return 0;
         }
+
         let targets = self.payload[start..end].chunks_mut(CHUNK_BYTES);
         let mut stored = 0;
         for ((target, bytes), index) in

@@ -34,7 +34,8 @@ impl ChunkSet {
     }
 
     pub(in crate::broadcast) fn insert_range(&mut self, ChunkRange { first, count }: ChunkRange) {
-        let (mut index, end) = (first, first.saturating_add(count).min(self.total));
+        let mut index = first;
+        let end = first.saturating_add(count).min(self.total);
         while index < end {
             // Set the part of the range that lies in this word.
             let offset = index % 64;

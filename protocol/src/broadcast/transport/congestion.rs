@@ -176,20 +176,23 @@ impl Controller {
         self.sampled_at = now;
         let window = (sent.at >= self.reduced_at).then_some(sent.window);
         self.delay.on_sample(now.since(sent.at), host_wait, window);
+
         if self.delay.latest() <= self.lowest_rtt || now.since(self.lowest_rtt_at) > LOWEST_RTT_LIFE
         {
             self.lowest_rtt = self.delay.latest();
             self.lowest_rtt_at = now;
         }
         self.has_queued |= self.delay.latest() > self.delay.rtt_at(0.5);
+
         let Some(rtt) = self.delay.current() else { return };
         self.delay.test_saturation(self.was_filled_since(sent));
         // A stream that its path carries has nothing to compete for, and a check would stall it.
         if self.delay.reveals_queue(rtt) && !self.was_filled_since(sent) {
             self.delay.on_shorter_route();
         }
-        let (is_checking, is_over_target) =
-            (self.is_checking(now, sent), self.delay.load(rtt) > 1.0);
+
+        let is_checking = self.is_checking(now, sent);
+        let is_over_target = self.delay.load(rtt) > 1.0;
         // Delay that persists at the smallest window comes from the route or from other traffic.
         let is_delay_external = self.window <= self.floor() && (is_checking || is_over_target);
         if is_delay_external || self.delay.reveals_queue(rtt) {
@@ -222,6 +225,7 @@ impl Controller {
         if !self.record_outcome(now, sent, is_lost) {
             return;
         }
+
         // `load` is the queueing delay as a multiple of its target. `linear` is this packet's share
         // of a growth by one packet per RTT.
         let load = self.delay.load(self.delay.latest());
@@ -231,6 +235,7 @@ impl Controller {
         let per_round = |bytes: usize| {
             (bytes as f64 * now.since(sent.at).div_duration_f64(ROUND_MIN).min(1.0)).ceil() as usize
         };
+
         let growth = match () {
             () if !sent.was_limited || load > 1.0 || self.loss.unexplained_above.is_some() => 0,
             () if self.is_checking(now, sent) => 0,
@@ -240,6 +245,7 @@ impl Controller {
             // Far below the target, grow by a quarter of the window.
             () => per_round(linear.max(sent.bytes / 4)),
         };
+
         self.window = (self.window + growth).min(WINDOW_MAX);
         self.loss.acked += 1;
         self.end_round_if_due(now, sent);
@@ -265,7 +271,8 @@ impl Controller {
 
     /// Starts again from a small window, after nothing was acknowledged for long.
     pub(super) fn on_outage(&mut self) {
-        (self.window, self.is_slow_start) = (self.window.min(self.floor()), true);
+        self.window = self.window.min(self.floor());
+        self.is_slow_start = true;
     }
 
     /// Returns to slow start, because the loss so far was spurious or its cause may be gone.
@@ -293,12 +300,15 @@ impl Controller {
         {
             return;
         }
+
         let Loss { acked, lost, window_sum, unexplained_above, usual, .. } =
             std::mem::take(&mut self.loss);
-        let (packets, lost) = (f64::from(acked + lost), f64::from(lost));
+        let packets = f64::from(acked + lost);
+        let lost = f64::from(lost);
         let lost_fraction = lost / packets;
         let is_queueing =
             self.delay.current().is_some_and(|rtt| self.delay.load(rtt) > QUEUEING_FROM);
+
         // Raise the usual loss only if a reduction emptied the queue and the loss persisted.
         // Otherwise the estimate would include the loss that this sender causes. The estimate is a
         // moving average that rises quickly and falls slowly, and a round weighs more the more
@@ -322,11 +332,13 @@ impl Controller {
             let window_before = self.window as f64;
             // Shrink to 90% of what got through, allowing for the usual loss, and by at least 20%.
             self.reduce(now, (0.9 * (1.0 - lost_fraction) / (1.0 - usual)).min(0.8), WINDOW_MIN);
+
             // A loss while the window had room does not show that the delay is a queue after all.
             let was_filled = self.filled_at + self.rtt.smoothed().unwrap_or_default() >= began;
             if was_filled || self.window < NARROW_BELOW {
                 self.delay.drop_lift();
             }
+
             // If congestion caused the loss, the smaller window delivers the same bytes per round,
             // and so a larger fraction. If the loss is random, it delivers the same fraction. Put
             // the threshold for the next round at the geometric mean of these two delivered
@@ -341,7 +353,8 @@ impl Controller {
     /// Multiplies the window by `factor`, but at most halves it.
     fn reduce(&mut self, now: Monotonic, factor: f64, floor: usize) {
         self.window = ((self.window as f64 * factor.max(0.5)) as usize).max(floor);
-        (self.is_slow_start, self.reduced_at) = (false, now);
+        self.is_slow_start = false;
+        self.reduced_at = now;
         self.delay.on_reduction();
         self.loss = Loss { usual: self.loss.usual, ..Loss::default() };
     }
@@ -372,7 +385,8 @@ impl Controller {
     pub(super) fn on_sent(&mut self, now: Monotonic, bytes: usize) {
         // Hundreds of short copies are sent at the same instant.
         if now != self.budget_at {
-            (self.budget, self.budget_at) = (self.budget(now), now);
+            self.budget = self.budget(now);
+            self.budget_at = now;
         }
         self.budget -= bytes as f64;
     }

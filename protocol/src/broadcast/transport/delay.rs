@@ -96,23 +96,27 @@ impl Delay {
         if !std::mem::replace(&mut self.was_far_below, is_far_below) && is_far_below {
             return;
         }
+
         // A wait longer than the RTT comes from a clock step. No report may lower the baseline.
         let host_wait = if host_wait > sample { Duration::ZERO } else { host_wait };
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
         let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
         self.host_wait = (self.host_wait * 7 + host_wait) / 8;
         let sample = sample - host_wait;
+
         if self.base.is_some() {
             // A moving average that gives the new difference a weight of 1/8.
             self.jitter = (self.jitter * 7 + sample.abs_diff(self.latest)) / 8;
         }
         self.latest = sample;
+
         if sample < TARGET_MAX {
             self.check_at = None;
         }
         if !self.is_competing() {
             self.base = Some(self.base.map_or(sample, |base| base.min(sample)));
         }
+
         self.samples_ever = self.samples_ever.saturating_add(1);
         if self.samples_ever == INITIAL_SAMPLES {
             self.initial_base = self.base;
@@ -153,14 +157,16 @@ impl Delay {
     /// unless the RTT is too short to include a queue, or is unchanged since the last check and so
     /// due to the route.
     pub(super) fn rebase(&mut self, now: Monotonic, rtt: Duration) {
-        (self.base, self.saturation) = (Some(rtt), Saturation::default());
+        self.base = Some(rtt);
+        self.saturation = Saturation::default();
         let highest = self.recent.iter().map(|it| it.rtt).fold(rtt, Duration::max) + TARGET_MIN;
         // The RTT is unchanged if `rtt..highest` overlaps the range of the last check.
         let is_unchanged = rtt < self.checked_rtts.end && self.checked_rtts.start < highest;
         if self.is_checking(now) || self.checked_rtts.is_empty() {
             self.checked_rtts = rtt..highest;
         }
-        let (earliest, period) = (now + rtt * CHECK_RTTS_MIN, CHECK_PERIOD.as_nanos() as u64);
+        let earliest = now + rtt * CHECK_RTTS_MIN;
+        let period = CHECK_PERIOD.as_nanos() as u64;
         let check_at = earliest.0.checked_next_multiple_of(period).map(Monotonic);
         self.check_at = check_at.filter(|_| rtt >= COMPETITION_FROM && !is_unchanged);
         self.initial_base = None;

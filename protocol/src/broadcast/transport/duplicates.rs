@@ -93,6 +93,7 @@ impl Duplicates {
         else {
             return;
         };
+
         // Tiny payloads in between are never announced.
         let is_in_a_row = ids.first.checked_sub(*next).is_some_and(|skipped| skipped < NEEDED_FROM);
         *count = ids.more.saturating_add(if is_in_a_row { count.saturating_add(1) } else { 1 });
@@ -100,6 +101,7 @@ impl Duplicates {
         if *count < NEEDED_FROM {
             return;
         }
+
         if now.since(*since) > NEEDED_AFTER * 3 {
             *since = now;
         }

@@ -185,7 +185,8 @@ impl Flight {
         // A batch that is still open after `LIGHT_PERIOD` is forgotten, so that light traffic never
         // adds up to a batch that needs a timestamp.
         if self.open_batch_bytes == 0 || now.since(self.open_batch_since) > LIGHT_PERIOD {
-            (self.open_batch_bytes, self.open_batch_since) = (0, now);
+            self.open_batch_bytes = 0;
+            self.open_batch_since = now;
         }
         self.open_batch_bytes += bytes;
         self.controller.on_sent(now, bytes);
@@ -237,10 +238,13 @@ impl Flight {
     /// Handles the echo of any timestamp. The batch that ended with that timestamp has arrived.
     /// Earlier batches, whose own echo is missing, count as lost, unless the path reorders.
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
-        let (now, host_wait) = (fx.now, self.take_host_wait(fx));
+        let now = fx.now;
+        let host_wait = self.take_host_wait(fx);
+
         // Timestamps wrap around, so compare their ages instead of their values.
         let age = round_trip::since_timestamp(now, stamp);
         let age_of = |sent: &Sent| round_trip::since_timestamp(now, round_trip::timestamp(sent.at));
+
         // Timestamps count microseconds.
         if now - age + Duration::from_micros(1) < self.newest_echoed {
             self.on_reordering(now);
@@ -250,6 +254,7 @@ impl Flight {
             }
         }
         self.newest_echoed = self.newest_echoed.max(now - age);
+
         while let Some(&sent) = self.batches.front().filter(|sent| age_of(sent) >= age) {
             self.batches.pop_front();
             self.batch_bytes -= sent.bytes;
@@ -272,7 +277,9 @@ impl Flight {
 
     fn on_answer(&mut self, now: Monotonic) {
         let awaits_more = !self.batches.is_empty() || !self.packets.is_empty();
-        (self.active_at, self.probes, self.silent_since) = (now, 0, awaits_more.then_some(now));
+        self.active_at = now;
+        self.probes = 0;
+        self.silent_since = awaits_more.then_some(now);
     }
 
     /// Records a chunk frame of `bytes`. Returns its packet number, and whether it should ask for
@@ -288,6 +295,7 @@ impl Flight {
         // Short messages have filled the window, so no other chunk can follow until this one is
         // acknowledged.
         let exceeds_window = self.packet_bytes == 0 && self.bytes() >= self.controller.window();
+
         self.bytes_since_ack_request += bytes;
         let ack_interval = (self.controller.window() / 4).min(ACK_INTERVAL_MAX);
         let is_last_of_message = more_is_ready.is_none();
@@ -297,9 +305,12 @@ impl Flight {
             || self.bytes_since_ack_request >= ack_interval
             || is_last_of_message
             || is_sporadic();
+
         if ack_now {
-            (self.bytes_since_ack_request, self.ack_requested_at) = (0, now);
+            self.bytes_since_ack_request = 0;
+            self.ack_requested_at = now;
         }
+
         self.controller.on_sent(now, bytes);
         self.lasting_loss.on_sent(bytes);
         let frame_bytes = bytes.saturating_sub(DATAGRAM_OVERHEAD_BYTES);
@@ -314,7 +325,8 @@ impl Flight {
         chunks: Option<Chunks>,
     ) -> u64 {
         self.packet_bytes += bytes;
-        let (number, sent) = (self.next_packet, self.sent_now(now, bytes));
+        let number = self.next_packet;
+        let sent = self.sent_now(now, bytes);
         self.packets.push_back(Packet { number, sent, chunks, frame_bytes });
         self.next_packet += 1;
         number
@@ -328,11 +340,14 @@ impl Flight {
         ack: PacketAck,
         mut on_acked: impl FnMut(Chunks),
     ) {
-        let (now, host_wait) = (fx.now, self.take_host_wait(fx));
+        let now = fx.now;
+        let host_wait = self.take_host_wait(fx);
+
         // Ignore the acknowledgement of a packet that was never sent.
         if ack.largest >= self.next_packet {
             return;
         }
+
         if let Some(last) = self.last_ack {
             // Align the last bitmap with this one, to find packets that arrived after all.
             let step = ack.largest.checked_sub(last.largest).and_then(|it| it.try_into().ok());
@@ -351,6 +366,7 @@ impl Flight {
             {
                 self.controller.on_rtt(now, newest.sent, host_wait, fx.sessions.rtt(from));
             }
+
             // Every packet up to the largest acknowledged one leaves the flight. Those that have
             // arrived are removed from `skipped` again below.
             for packet in self.packets.drain(..covered) {
@@ -359,6 +375,7 @@ impl Flight {
             }
             self.on_answer(now);
         }
+
         self.skipped.retain(|(_, packet)| {
             let has_arrived = is_acked(ack, packet.number);
             if has_arrived {
@@ -398,6 +415,7 @@ impl Flight {
         {
             self.controller.on_lost(now, sent);
         }
+
         while self.skipped.front().is_some_and(|(at, _)| *at + self.reordering_window() <= now)
             && let Some((_, packet)) = self.skipped.pop_front()
         {
@@ -444,20 +462,24 @@ impl Flight {
         let now = fx.now;
         let loss_at = self.skipped.front().map(|(at, _)| *at + self.reordering_window());
         let paced_until = is_blocked.then(|| self.controller.paced_until(now)).flatten();
+
         // A lost echo matters only while something waits for the window. Otherwise the next echo
         // covers its batch too.
         let awaits_echo = is_blocked && !self.batches.is_empty();
         if !awaits_echo && self.packets.is_empty() {
             return Monotonic::earliest([loss_at, paced_until]);
         }
+
         let margin = fx.config.timing.ack_timeout_min + ACK_DELAY;
         let measured = self.controller.rtt.timeout(margin);
         let timeout = measured.unwrap_or_else(|| initial_timeout(fx).max(margin));
+
         if self.probe_at(timeout) <= now {
             if self.probes >= OUTAGE_PROBES && self.silence(now) > OUTAGE_AFTER.max(timeout * 4) {
                 self.controller.on_outage();
             }
             self.probes = self.probes.saturating_add(1);
+
             // Probe for chunks with a ping, and for batches with a timestamp.
             if !self.packets.is_empty() {
                 if self.packets.iter().filter(|packet| packet.chunks.is_none()).count() >= PINGS_MAX
@@ -471,6 +493,7 @@ impl Flight {
                 self.close_batch(fx, to);
             }
         }
+
         Monotonic::earliest([loss_at, paced_until, Some(self.probe_at(timeout))])
     }
 

@@ -126,7 +126,8 @@ pub(in crate::broadcast) fn encode(
     is_repair: bool,
 ) -> Option<Encoded> {
     let manifest = if form == Form::Manifest { store.manifest(slot) } else { None };
-    let (first, annotation) = (store.at(slot)?.first_copy(), &store.annotation_at(slot, fx.now));
+    let first = store.at(slot)?.first_copy();
+    let annotation = &store.annotation_at(slot, fx.now);
     let rumor = Rumor { repaired: first.repaired || is_repair, annotation, ..first };
     let frame = match manifest {
         Some(manifest) => fx.encode_manifest(&rumor, manifest),

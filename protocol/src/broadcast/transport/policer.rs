@@ -37,21 +37,28 @@ impl Policer {
     pub(super) fn on_packet(&mut self, now: Monotonic, bytes: usize, is_lost: bool) {
         self.packets += 1;
         if is_lost {
-            (self.lost, self.streak) = (self.lost + 1, 0);
+            self.lost += 1;
+            self.streak = 0;
         } else {
             self.delivered_bytes += bytes;
             self.streak = self.streak.saturating_add(1);
         }
         self.limit.take_if(|(_, until)| *until <= now || self.streak >= STREAK_TO_END);
+
         let time = now.since(*self.began.get_or_insert(now));
         if self.packets < SAMPLE_PACKETS || time < SAMPLE_TIME {
             return;
         }
+
         if f64::from(self.lost) > f64::from(self.packets) * LOSS_MIN {
             let rate = self.delivered_bytes as f64 / time.as_secs_f64();
             self.limit = Some(((rate * GAIN).max(RATE_MIN), now + LIMITED_FOR));
         }
-        (self.began, self.packets, self.lost, self.delivered_bytes) = (Some(now), 0, 0, 0);
+
+        self.began = Some(now);
+        self.packets = 0;
+        self.lost = 0;
+        self.delivered_bytes = 0;
     }
 
     /// The highest rate to send at, in bytes per second, if a policer was detected.

@@ -33,6 +33,7 @@ impl Saturation {
             *self = Self { reference: None, unqueued_rtt: self.unqueued_rtt.max(sample.rtt) };
             return;
         }
+
         let reference = *self.reference.get_or_insert(sample);
         let (small, large) = if sample.window < reference.window {
             (sample, reference)
@@ -42,6 +43,7 @@ impl Saturation {
         if small.window as f64 > large.window as f64 * STEP {
             return;
         }
+
         let rtt_if_full = reference.rtt.mul_f64(sample.window as f64 / reference.window as f64);
         let is_full = sample.rtt.abs_diff(rtt_if_full) < sample.rtt.abs_diff(reference.rtt);
         self.unqueued_rtt = if is_full { Duration::ZERO } else { self.unqueued_rtt.max(small.rtt) };

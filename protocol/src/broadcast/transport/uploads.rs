@@ -95,9 +95,11 @@ impl Uploads {
             upload.ignores_cancel = upload.is_pushed;
             return Some(false);
         }
+
         if self.list.len() >= UPLOADS_MAX {
             return None;
         }
+
         let order = now + DELAY_PER_CHUNK * set.len();
         let index = self.list.partition_point(|upload| upload.order <= order);
         self.sent = self.sent.min(index);
@@ -217,12 +219,14 @@ impl Upload {
         let run = (first..first + chunks_max)
             .take_while(|it| has_arrived(*it) && self.unsent.remove(*it));
         let count = run.count() as u32;
+
         // A message that was announced again with another length may be shorter than the request.
         let offset = |index: u32| (index as usize * CHUNK_BYTES).min(payload.len());
         let bytes = &payload[offset(first)..offset(first + count)];
         if bytes.is_empty() {
             return 0;
         }
+
         // `None` if this is the upload's last frame, and otherwise whether another chunk can follow
         // at once.
         let more_is_ready =
