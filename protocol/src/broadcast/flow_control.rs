@@ -141,7 +141,8 @@ impl FlowControl {
     /// acknowledged a scanned message.
     pub(crate) fn waiting_for(&self, limits: &Limits, store: &Store, links: &Links) -> Vec<NodeId> {
         let mut links: Vec<&LinkRecord> = links.iter().filter(|it| it.is_retained_for()).collect();
-        let (mut nodes, mut backlog) = (Vec::new(), store.maybe_in_flight());
+        let mut nodes = Vec::new();
+        let mut backlog = store.maybe_in_flight();
         while self.is_lagging(limits, store, backlog)
             && let Some(record) = store.at(Slot(backlog.first))
         {
@@ -154,12 +155,14 @@ impl FlowControl {
 
     /// Signals back-pressure to all nodes if a neighbour lags, unless some node just did.
     pub(super) fn check_lag(&mut self, fx: &mut Effects, store: &mut Store, links: &Links) {
-        let (limits, backlog) = (&fx.config.limits, backlog(store, links));
+        let limits = &fx.config.limits;
+        let backlog = backlog(store, links);
         if self.is_lagging(limits, store, backlog) {
             let is_for_all = self.must_pause_all(limits, store, backlog);
             let lag_since = &mut self.pauses.get_or_insert_default().lag_since;
             lag_since.take_if(|(_, was_for_all)| *was_for_all != is_for_all);
             let age = fx.now.since(lag_since.get_or_insert((fx.now, is_for_all)).0);
+
             let [first, later] =
                 if is_for_all { [Pause::Brief, Pause::Long] } else { [Pause::Large; 2] };
             if age >= LONG_LAG {
@@ -172,6 +175,7 @@ impl FlowControl {
         } else if let Some(pauses) = &mut self.pauses {
             pauses.lag_since = None;
         }
+
         self.translate(fx, links);
     }
 
@@ -248,6 +252,7 @@ impl FlowControl {
             }
             evicted_in_flight += u64::from(too_early && !is_kept);
         });
+
         // A neighbour could not keep up, and may now miss these messages permanently.
         fx.counters.limit_in_flight_evicted += evicted_in_flight;
         if evicted_in_flight > 0 && self.slow_peers == SlowPeers::Wait {

@@ -88,16 +88,19 @@ impl Holders {
     ) {
         let Some(link) = links.get_mut(from.link) else { return };
         link.known_before = link.known_before.max(before);
+
         let is_unsettled = |it: &&Record| it.is_unshared() && it.ack_level == AckLevel::None;
         // Skip the messages that are settled or evicted, so that each is scanned only once.
         let first = store.records_from(self.own_settled_before).find(|(_, it)| is_unsettled(it));
         self.own_settled_before = first.map_or(store.messages.end, |(slot, _)| slot.0);
+
         let rest = store.records_from(self.own_settled_before).map(|(_, record)| record);
         let known_to_peer = rest.take_while(|record| record.arrived < before);
         let unsettled =
             known_to_peer.filter(is_unsettled).filter(|record| !record.awaits_ack_from(from.link));
         let ids: Vec<MessageId> =
             unsettled.take(receipts::IDS_MAX).map(|record| record.id).collect();
+
         if !ids.is_empty() {
             fx.counters.haves_sent += 1;
             fx.send_timed(from.node, Frame::Have, ids);
@@ -148,6 +151,7 @@ impl Holders {
             }
             LinkChange::Down(node) | LinkChange::Gone(node) => {
                 let Some(record) = links.to(node) else { return };
+
                 // A neighbour that is gone counts as lost if messages were being retained for it.
                 // Any other, such as one that never joined, counts only if there was a session with
                 // it, because otherwise it may not exist.
@@ -157,6 +161,7 @@ impl Holders {
                 };
                 let is_lost = change == LinkChange::Gone(node)
                     && (record.is_retained_for() || exists_and_is_not_yet_lost());
+
                 if is_lost {
                     let lost = &mut self.lost;
                     if lost.len() == LOST_MAX {
@@ -164,6 +169,7 @@ impl Holders {
                     }
                     lost.push(Evidence::of(record));
                 }
+
                 if let Some(handover) = &mut self.handover {
                     handover.on_link_down(node, is_lost);
                 }
@@ -265,6 +271,7 @@ pub(super) fn pass_on_spared(
     if store.spared().next().is_none() || links.alive().next().is_none() {
         return;
     }
+
     let is_settled = |record: &Record| links.alive().all(|link| record.is_settled_on(link.id));
     let settled = store.spared().take(receipts::IDS_MAX).filter(|(_, record)| {
         is_settled(record)
@@ -274,11 +281,13 @@ pub(super) fn pass_on_spared(
     for slot in Vec::from_iter(settled.map(|(slot, _)| slot)) {
         store.release(slot);
     }
+
     let waiting = store.spared().take(receipts::IDS_MAX);
     let waiting = waiting.take_while(|(_, record)| is_settled(record) && record.is_unshared());
     if let Some((slot, _)) = waiting.last() {
         store.rotate_spared(slot);
     }
+
     let next = Vec::from_iter(store.spared().take(receipts::IDS_MAX));
     for link in links.alive() {
         let unsettled =

@@ -93,21 +93,25 @@ impl Links {
     /// Adds or updates a link. Returns its previous state, if it existed.
     pub(crate) fn up(&mut self, link: Link) -> Option<LinkState> {
         self.note_link_id(link.id);
+
         // The same link in another state keeps what is in flight on it.
         let is_retained_for = link.state == LinkState::Alive;
         if let Some(record) = self.get_mut(link.id) {
             record.is_retained_for |= is_retained_for;
             return Some(std::mem::replace(&mut record.link, link).state);
         }
+
         // A new link to the same node starts with nothing in flight.
         self.down(link.node);
+
         // Grow by an eighth instead of doubling, because most nodes get all their links at once and
         // keep them.
         if self.list.len() == self.list.capacity() {
             self.list.reserve_exact(1 + self.list.len() / 8);
         }
         let index = self.search(link.id).unwrap_or_else(|index| index);
-        let (in_flight, known_before) = (InFlight::default(), Monotonic(0));
+        let in_flight = InFlight::default();
+        let known_before = Monotonic(0);
         self.list.insert(index, LinkRecord { link, in_flight, known_before, is_retained_for });
         self.by_node.on_added(&self.list, link);
         None

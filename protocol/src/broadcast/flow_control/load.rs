@@ -38,27 +38,35 @@ impl LoadMeter {
         if self.0.len() > links.len() {
             self.0.retain(|sample| links.get(sample.link).is_some());
         }
-        let (mut highest, mut lowest) = (None::<Load>, None::<Load>);
+
+        let mut highest = None::<Load>;
+        let mut lowest = None::<Load>;
         for record in links.awaited() {
-            let (messages, bytes) = (record.in_flight.messages as usize, record.in_flight.bytes);
+            let messages = record.in_flight.messages as usize;
+            let bytes = record.in_flight.bytes;
             if self.is_slow(now, record) {
                 let other = lowest.unwrap_or(Load { messages, bytes, is_slow: true });
-                let (messages, bytes) = (messages.min(other.messages), bytes.min(other.bytes));
+                let messages = messages.min(other.messages);
+                let bytes = bytes.min(other.bytes);
                 lowest = Some(Load { messages, bytes, is_slow: true });
             } else {
                 let other = highest.unwrap_or_default();
-                let (messages, bytes) = (messages.max(other.messages), bytes.max(other.bytes));
+                let messages = messages.max(other.messages);
+                let bytes = bytes.max(other.bytes);
                 highest = Some(Load { messages, bytes, is_slow: false });
             }
         }
+
         highest.or(lowest).unwrap_or_default()
     }
 
     /// Advances the measurement of a link, and returns whether the link is slow.
     fn is_slow(&mut self, now: Monotonic, record: &LinkRecord) -> bool {
-        let (link, settled, messages) =
-            (record.link.id, record.in_flight.settled, record.in_flight.messages);
+        let link = record.link.id;
+        let settled = record.in_flight.settled;
+        let messages = record.in_flight.messages;
         let next = Sample { link, began: now, settled, messages, was_slow: false };
+
         let sample = match self.0.binary_search_by_key(&link, |sample| sample.link) {
             Ok(index) => &mut self.0[index],
             Err(index) => {
@@ -66,6 +74,7 @@ impl LoadMeter {
                 return false;
             }
         };
+
         // A sample ends once the link has settled as many messages as were in flight at its start.
         // The link is slow if the current sample or the previous one has taken too long.
         let is_late = sample.messages > 0 && now.since(sample.began) >= SLOW_AFTER;

@@ -74,7 +74,8 @@ struct Accepted {
 impl SendWindow {
     /// Charges an accepted message of `bytes` to the window.
     pub(in crate::broadcast) fn on_accepted(&mut self, bytes: u64) {
-        (self.refused, self.full_since) = (false, None);
+        self.refused = false;
+        self.full_since = None;
         self.accepted.messages += 1;
         self.accepted.bytes += bytes;
     }
@@ -111,7 +112,8 @@ impl SendWindow {
 
     /// Returns how many more messages fit the window.
     fn remaining(&self, limits: &Limits, is_short: bool) -> usize {
-        let (capacity, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        let capacity = self.capacity(limits);
+        let Accepted { messages, bytes } = self.accepted;
         let bytes = counted_bytes(limits, is_short, messages, bytes);
         // At its maximum size, the window sets no limit beyond that on messages in flight. An
         // unused window accepts any message, however large.
@@ -133,12 +135,14 @@ impl SendWindow {
         is_short: bool,
     ) -> usize {
         let limits = &fx.config.limits;
+
         // Only polling renews the window: a node that sends nothing needs none.
         let mut load = self.meter.get_or_insert_default().measure(fx.now, links);
         load.bytes = counted_bytes(limits, is_short, load.messages, load.bytes);
         let timeout =
             IDLE_TIMEOUT.max(fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4);
         self.renew(limits, fx.now, store, (load, timeout), (backlog, is_short));
+
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
         // If all links are slow (high latency or low bandwidth), congestion control sets the rate,
@@ -155,6 +159,7 @@ impl SendWindow {
             // The link is full, but a starved node may still send one message.
             usize::from(self.is_starved(fx.now, store, links, last_sent))
         };
+
         room.min(self.remaining(limits, is_short))
     }
 
@@ -197,13 +202,16 @@ impl SendWindow {
         (load, timeout): (Load, Duration),
         (backlog, is_short): (Mark, bool),
     ) {
-        let (capacity, Accepted { messages, bytes }) = (self.capacity(limits), self.accepted);
+        let capacity = self.capacity(limits);
+        let Accepted { messages, bytes } = self.accepted;
+
         // Start the wait once half the window is used, so that the second half is in flight while
         // the first is acknowledged.
         if messages * 2 >= capacity.messages || bytes * 2 >= capacity.bytes {
             self.half_used.get_or_insert((backlog, now));
         }
         let Some((awaited, since)) = self.half_used else { return };
+
         // A few stragglers on a lossy link must not keep the window small.
         let few_are_left =
             load.messages * 4 <= capacity.messages && load.bytes * 4 <= capacity.bytes;

@@ -186,6 +186,7 @@ impl Handover {
             let ids = ids.iter().copied().filter(|it| fx.may_forward(it.first_id()));
             self.covered.extend(ids.take(room));
         }
+
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.known.extend(stored_among(store, ids));
         match verdict {
@@ -209,6 +210,7 @@ impl Handover {
         if self.probe_at.is_none_or(|at| fx.now < at) {
             return;
         }
+
         // A probe holds at most `RANGES_MAX` ranges, so a store with many senders needs many
         // probes. Do not back off while the answers keep adding many ranges.
         let answered_ranges: usize =
@@ -217,11 +219,13 @@ impl Handover {
             self.interval = PROBE_INTERVAL_MIN;
         }
         self.answered_ranges = answered_ranges;
+
         let mut interval = self.interval;
         for node in links.alive().map(|link| link.node) {
             interval = interval.max(fx.sessions.likely_rtt(node).smoothed().unwrap_or_default());
             self.probe(fx, store, node);
         }
+
         self.probe_at = Some(fx.now + interval);
         self.interval = (self.interval * 2).min(PROBE_INTERVAL_MAX);
     }
@@ -233,11 +237,13 @@ impl Handover {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         peer.known.extend(withheld.ids().iter());
         peer.refused.extend(withheld.ids().iter());
+
         let peer = &self.peers[&node];
         let unkept = without(without(self.covered(store), &peer.kept), &peer.refused);
         let unkept: Vec<IdRange> = unkept.take(RANGES_MAX).collect();
         let own = without(self.unshared(store), &peer.refused);
         let mut probed_ids: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
+
         match fx.sessions.supports(node, RECEIPTS) {
             _ if unkept.is_empty() => {}
             Some(true) => fx.send_receipt(node, Verdict::Stopping, unkept),
@@ -245,6 +251,7 @@ impl Handover {
             Some(false) => probed_ids.extend(unkept),
             None => fx.send(node, &fx.capability_probe()),
         }
+
         if !probed_ids.is_empty() {
             fx.counters.haves_sent += 1;
             fx.send_timestamp(node);
@@ -300,6 +307,7 @@ impl Handover {
                     || state_of(**node) == Some(PeerState::Alive)
             }
         };
+
         let relevant_peers = self.peers.iter().filter(is_relevant);
         let lacking = relevant_peers
             .flat_map(move |(&node, _)| self.lacking(store, node).map(move |ids| (node, ids)));

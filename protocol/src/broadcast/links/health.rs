@@ -95,8 +95,11 @@ impl LinkHealth {
         is_retry: bool,
         timeout: Duration,
     ) {
-        let (now, timing, rtt) = (fx.now, &fx.config.timing, fx.sessions.rtt(to).latest());
+        let now = fx.now;
+        let timing = &fx.config.timing;
+        let rtt = fx.sessions.rtt(to).latest();
         self.last_probe = now;
+
         let wait = back_off(timeout, self.retry_count);
         // If the RTT is known, silence means loss, and backing off further does not help.
         let wait = if rtt.is_some() { wait.min(timeout * 3) } else { wait };
@@ -105,12 +108,14 @@ impl LinkHealth {
         let wait = wait.max(self.unanswered.max(stalled) / RETRY_DIVISOR).min(timing.ack_retry_max);
         // The answer cannot arrive sooner than one RTT, plus an eighth as a margin.
         let wait = wait.max(rtt.unwrap_or_default() * 9 / 8);
+
         if !ids.is_empty() {
             let latest = self.retries.keys().next_back().copied();
             let shared =
                 latest.filter(|at| is_retry && wait >= SHARED_FROM && *at >= now + wait / 4);
             self.retries.entry(shared.unwrap_or(now + wait)).or_default().extend(ids);
         }
+
         if is_retry {
             // Count the time since the last probe as unanswered, but at most two waits, because
             // this node itself may have been paused.
@@ -119,15 +124,18 @@ impl LinkHealth {
             self.unanswered = (self.unanswered + silent).min(UNANSWERED_MAX + 2 * ANSWER_CREDIT);
             self.retry_count = self.retry_count.saturating_add(1);
         }
+
         // A first probe for other messages does not change the time of the outstanding probe.
         if is_retry || !self.is_probe_outstanding {
-            (self.probed_at, self.is_probe_outstanding) = (now, true);
+            self.probed_at = now;
+            self.is_probe_outstanding = true;
         }
     }
 
     /// Records an answer to a probe. Returns whether that made the link responsive again.
     pub(crate) fn on_answer(&mut self, rtt: RoundTrip) -> bool {
-        (self.retry_count, self.is_probe_outstanding) = (0, false);
+        self.retry_count = 0;
+        self.is_probe_outstanding = false;
         let was_responsive = self.is_responsive();
         let credit = ANSWER_CREDIT.max(rtt.latest().unwrap_or_default() * ANSWER_CREDIT_RTTS);
         self.unanswered = self.unanswered.saturating_sub(credit);
@@ -163,6 +171,7 @@ impl LinkHealth {
         self.next_ping = self.next_ping.max(self.silent_since + self.ping_after(rtt, timing));
         let timeout_at = self.silent_since + timing.suspect_after;
         self.timed_out |= timeout_at <= now;
+
         let is_due = self.next_ping <= now;
         if is_due {
             // A link that has timed out is pinged less often.
@@ -171,6 +180,7 @@ impl LinkHealth {
             self.next_ping =
                 now + (timing.suspect_after / divisor).max(rtt.latest().unwrap_or_default());
         }
+
         timer.at(self.next_ping);
         if !self.timed_out {
             timer.at(timeout_at);
