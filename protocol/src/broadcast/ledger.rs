@@ -194,13 +194,16 @@ impl Ledger {
         }
         self.version += 1;
         entry.version = self.version;
+
         self.holes -= entry.holes();
         self.storing -= usize::from(!entry.is_idle());
         let held_back = entry.first_held_back();
+
         let result = change(entry);
         if let Some(sequence) = held_back.filter(|it| *it <= entry.complete_up_to()) {
             self.gaps.get_or_insert_default().unblocked.push(MessageId { origin, sequence });
         }
+
         self.holes += entry.holes();
         self.storing += usize::from(!entry.is_idle());
         result

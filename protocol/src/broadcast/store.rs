@@ -170,7 +170,8 @@ impl Store {
 
     /// The messages that may be in flight, without scanning any.
     pub(crate) fn maybe_in_flight(&self) -> Mark {
-        let (first, bytes_before) = (self.acknowledged_before, self.acknowledged_bytes);
+        let first = self.acknowledged_before;
+        let bytes_before = self.acknowledged_bytes;
         Mark { first, end: self.messages.end, bytes_before }
     }
 
@@ -316,10 +317,14 @@ impl Store {
         &mut self,
         run: impl IntoIterator<Item = (Arrival<'a>, SentCopies)>,
     ) -> Range<u64> {
-        let (start, mut first, mut stamp) = (self.messages.end, None, 0);
+        let start = self.messages.end;
+        let mut first = None;
+        let mut stamp = 0;
+
         for (arrival, sent_copies) in run {
             let id = arrival.rumor.id;
             debug_assert!(!self.held().contains(id), "a message is stored once");
+
             let record = Record::new(&arrival, sent_copies, self.spare_bytes);
             self.log_bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
@@ -328,17 +333,21 @@ impl Store {
                 self.own.add(&record);
             }
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(id));
+
             // Start a new period, so that one message with long paths does not inflate all later
             // records.
             if self.messages.end.is_multiple_of(SPARE_PERIOD_MESSAGES) {
                 self.spare_bytes = std::mem::take(&mut self.spare_bytes_seen);
             }
+
             let slot = self.messages.push(record);
             self.track_large_or_incompatible(slot, &arrival.rumor);
             self.track_value(slot, &arrival.rumor);
+
             first.get_or_insert((id, arrival.arrived));
             stamp = stamp.max(arrival.rumor.stamp());
         }
+
         if let Some((first, now)) = first {
             let ids = IdRange { more: self.messages.end - start - 1, ..IdRange::one(first) };
             self.ledger.insert(now, ids, Slot(start), stamp);
@@ -376,7 +385,9 @@ impl Store {
     /// path.
     pub(crate) fn page(&self, query: &MessageQuery, node: NodeId) -> MessagePage {
         let first = query.after.unwrap_or_else(|| self.start_of(query));
-        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let mut messages = Vec::new();
+        let mut bytes = 0;
+
         for (steps, (Slot(index), record)) in self.retention_from(first).enumerate() {
             // The first two limits bound the size of the page. The third bounds the time if few
             // messages match.
@@ -386,11 +397,13 @@ impl Store {
             {
                 return MessagePage { messages, next: Some(index) };
             }
+
             if query.which.matches(record.read) {
                 messages.push(record.info(node));
                 bytes += record.bytes();
             }
         }
+
         MessagePage { messages, next: None }
     }
 

@@ -78,7 +78,8 @@ impl Entry {
 
     /// Returns the first stored message behind an awaited one.
     pub(super) fn first_held_back(&self) -> Option<u64> {
-        let (complete, held) = (self.has_timer.then(|| self.complete_up_to())?, self.held.ranges());
+        let complete = self.has_timer.then(|| self.complete_up_to())?;
+        let held = self.held.ranges();
         held.get(held.partition_point(|(_, last)| *last <= complete)).map(|(first, _)| *first)
     }
 
@@ -122,9 +123,11 @@ impl Entry {
         if self.held.is_empty() {
             self.held = Numbers::default();
         }
+
         // Halve the list only when it is three quarters empty, so that it does not alternate
         // between shrinking and growing.
-        let (capacity, len) = (self.slots.capacity(), self.slots.len());
+        let capacity = self.slots.capacity();
+        let len = self.slots.len();
         if len == 0 {
             self.slots = VecDeque::new();
         } else if capacity > CAPACITY_KEPT && len < capacity / 4 {

@@ -149,6 +149,7 @@ impl Ledger {
     ) {
         let Some(gaps) = &mut self.gaps else { return };
         let mut timers = std::mem::take(&mut gaps.timers);
+
         timers.retain(|timer| {
             let Timer { origin, first, up_to, .. } = *timer;
             let id = timer.ids().first_id();
@@ -156,13 +157,16 @@ impl Ledger {
             if now.since(stalled_since) >= stall_max && !self.known().contains(id) {
                 self.gaps.get_or_insert_default().supplied.remove(&origin);
             }
+
             if now < timer.started + timeout / 2 && self.unsupplied(timer.ids()).next().is_some() {
                 return true;
             }
+
             let supplied = self.gaps.get_or_insert_default().supplied.remove(&origin);
             let quiet = supplied.map_or(up_to, |sequence| up_to.min(sequence - 1));
             let ran_both_halves = now >= timer.started + timeout;
             self.give_up(origin, if ran_both_halves { quiet } else { quiet.min(timer.was_quiet) });
+
             if let Some(next) = self.start_timer(now, origin) {
                 next.was_quiet = quiet;
                 if next.first <= quiet {
@@ -174,6 +178,7 @@ impl Ledger {
             }
             false
         });
+
         let gaps = self.gaps.get_or_insert_default();
         timers.append(&mut gaps.timers);
         gaps.timers = timers;
@@ -184,6 +189,7 @@ impl Ledger {
         let first = self.awaited(origin, 1, u64::MAX).next().map(|range| range.first);
         let entry = self.entries.get_mut(origin)?;
         entry.has_timer = first.is_some();
+
         let timer = Timer {
             origin,
             started,
@@ -193,6 +199,7 @@ impl Ledger {
             first: first?,
             stalled_since: started,
         };
+
         let timers = &mut self.gaps.get_or_insert_default().timers;
         timers.push_back(timer);
         timers.back_mut()

@@ -48,27 +48,33 @@ impl Ledger {
     /// Makes the ledger fit its capacity, and returns how many senders it forgot. The node's own
     /// sender, `me`, stays.
     pub(crate) fn make_room(&mut self, limit: usize, me: Origin) -> usize {
-        let (len, capacity) = (self.len(), self.capacity(limit));
+        let len = self.len();
+        let capacity = self.capacity(limit);
         let step = capacity / STEP_DIVISOR;
         if self.holes > capacity {
             self.close_holes(self.holes - capacity + step);
         }
+
         let scanned_len = self.room.as_ref().map_or(0, |room| room.scanned_len);
         if len <= (scanned_len + step).clamp(capacity.div_ceil(2), capacity) {
             return 0;
         }
+
         let idle = self.entries().filter(|(origin, entry)| entry.is_idle() && *origin != me);
         let mut idle: Vec<_> = idle.map(|(origin, entry)| (entry.version, origin)).collect();
         let unlisted = lowest(&mut idle, len - capacity.div_ceil(2));
         let version = unlisted.iter().map(|(version, _)| *version).max().unwrap_or(0);
+
         let forgotten = lowest(unlisted, if len > capacity { len - capacity + step } else { 0 });
         forgotten.iter().for_each(|(_, origin)| self.forget(*origin));
         if let Some(gaps) = &mut self.gaps {
             gaps.timers.retain(|timer| self.entries.get(timer.origin).is_some());
             gaps.supplied.retain(|origin, _| self.entries.get(*origin).is_some());
         }
+
         let room = self.room.get_or_insert_default();
-        (room.unlisted, room.scanned_len) = (room.unlisted.max(version), self.entries.len());
+        room.unlisted = room.unlisted.max(version);
+        room.scanned_len = self.entries.len();
         forgotten.len()
     }
 

@@ -112,6 +112,7 @@ impl Store {
         self.limit_values(limits, counters);
         self.limit_spared(limits);
         self.note_ended_waits();
+
         // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
@@ -127,14 +128,17 @@ impl Store {
                 }
                 continue;
             }
+
             let date = self.date_at(slot);
             let record = if is_in_log { self.pop_log() } else { self.remove_passed_over(slot) };
             let (Some(date), Some(record)) = (date, record) else { break };
+
             let is_spared =
                 step == Step::Evict && record.is_own() && self.should_spare(&record, limits);
             if is_in_log {
                 on_left_log(&record, is_spared);
             }
+
             self.unread -= u64::from(!record.read);
             if record.is_own() && !is_spared {
                 self.own.remove(&record);
@@ -143,12 +147,14 @@ impl Store {
                 self.keep(slot, record, is_spared);
                 continue;
             }
+
             match &mut run {
                 Some((ids, last))
                     if ids.origin == record.id.origin
                         && last.sequence.checked_add(1) == Some(date.sequence) =>
                 {
-                    (ids.more, *last) = (ids.more + 1, date);
+                    ids.more += 1;
+                    *last = date;
                 }
                 _ => {
                     if let Some((ids, last)) = run.replace((IdRange::one(record.id), date)) {
@@ -156,12 +162,14 @@ impl Store {
                     }
                 }
             }
+
             self.forget_large(record.id);
             self.stored_checksum = self.stored_checksum.minus(Checksum::of(record.id));
         }
         if let Some((ids, last)) = run {
             self.ledger.evict(ids, last);
         }
+
         // What has left the log counts as acknowledged, because nothing waits for it.
         if self.acknowledged_before < self.messages.first {
             self.acknowledged_before = self.messages.first;
@@ -177,6 +185,7 @@ impl Store {
         {
             return Some((slot, Step::Expire));
         }
+
         self.drop_old_waits(limits);
         let counter = if self.len() > limits.messages_max.max(1) {
             &mut counters.limit_messages_evicted
@@ -186,12 +195,14 @@ impl Store {
         } else {
             return None;
         };
+
         if self.messages.len() <= 1 && self.oldest_passed_over().is_none() {
             // The latest arrival is so large that it leaves no room for the protected messages.
             self.unprotect_all();
             *counter += 1;
             return self.oldest_passed_over().map(|(_, slot)| (Slot(slot), Step::Evict));
         }
+
         let passed_over = self.oldest_passed_over();
         let slot = match passed_over {
             Some((_, slot)) if self.is_log_short(limits) => slot,
@@ -204,6 +215,7 @@ impl Store {
                 slot
             }
         };
+
         let (slot, step) = self.step_at_turn(limits, Slot(slot))?;
         *counter += u64::from(step == Step::Evict);
         Some((slot, step))
@@ -211,10 +223,12 @@ impl Store {
 
     /// Evicts the message whose turn has come. If it is held back, protects it or makes room for that.
     fn step_at_turn(&mut self, limits: &Limits, slot: Slot) -> Option<(Slot, Step)> {
-        let (record, share) = (self.at(slot)?, held_back_share(limits));
+        let record = self.at(slot)?;
+        let share = held_back_share(limits);
         if !self.is_held_back(record.id) || Usage::of(record).exceeds(share) {
             return Some((slot, Step::Evict));
         }
+
         while let Some(protected) = self.protected()
             && let Some(busiest) = protected.busiest_if_full(self.at(slot)?, share)
         {
@@ -226,6 +240,7 @@ impl Store {
             // Much may be older than a newer victim, so that one waits for a turn of its own.
             self.unprotect(victim);
         }
+
         Some((slot, Step::Protect))
     }
 

@@ -179,7 +179,8 @@ impl Store {
     /// Iterates over the spared messages in arrival order, as a ring.
     pub(crate) fn spared(&self) -> impl Iterator<Item = (Slot, &Record)> {
         self.kept.iter().flat_map(|kept| {
-            let (spared, from) = (&kept.spared, kept.spared_from);
+            let spared = &kept.spared;
+            let from = kept.spared_from;
             let slots = spared.range(from..).chain(spared.range(..from));
             slots.map(|slot| (Slot(*slot), &kept.records[slot]))
         })

@@ -72,6 +72,7 @@ impl Log {
             }
             self.chunks.push_back(VecDeque::with_capacity(usize::try_from(capacity).unwrap_or(0)));
         }
+
         let slot = Slot(self.end);
         self.end += 1;
         if let Some(last) = self.chunks.back_mut() {

@@ -48,7 +48,8 @@ impl Protected {
 
     /// If `record` does not fit the `share`, returns the sender that would use the most of it.
     pub(super) fn busiest_if_full(&self, record: &Record, share: Usage) -> Option<Origin> {
-        let (origin, new) = (record.id.origin, Usage::of(record));
+        let origin = record.id.origin;
+        let new = Usage::of(record);
         let total = Some(self.usage + new).filter(|total| total.exceeds(share))?;
         let own = self.senders.get(&origin).map_or(new, |sender| sender.usage + new);
         let all =

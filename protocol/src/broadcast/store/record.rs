@@ -117,12 +117,14 @@ impl Record {
         let Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation } =
             arrival.rumor;
         let first = StoredPath { hops, nodes: path };
+
         // Allocate once for the payload, the first path and the expected later paths.
         let mut body =
             Body::with_capacity(payload.len() + annotation.len() + first.bytes() + spare_bytes);
         body.extend_from_slice(payload);
         body.extend_from_slice(annotation);
         first.append_to(&mut body);
+
         Self {
             id,
             sent_at,
@@ -154,7 +156,8 @@ impl Record {
         let start = self.annotation_start();
         let mut body = Body::with_capacity(self.body.capacity() - start);
         body.extend_from_slice(&self.body[start..]);
-        (self.body, self.shared) = (body, Some(shared));
+        self.body = body;
+        self.shared = Some(shared);
     }
 
     /// The payload.
@@ -280,11 +283,13 @@ impl Record {
             self.paths += 1;
             return true;
         }
+
         if let Some(index) = self.path_to_replace(stored.hops) {
             // Replace the old path in place.
             let before: usize = self.stored_paths().take(index).map(|stored| stored.bytes()).sum();
             let start = self.paths_start() + before;
             let end = start + self.stored_paths().nth(index).map_or(0, |stored| stored.bytes());
+
             let mut new = Body::with_capacity(stored.bytes());
             stored.append_to(&mut new);
             self.body.drain(start..end);
@@ -355,6 +360,7 @@ impl Record {
             PathInfo { hops: stored.hops, path }
         });
         let texts = self.copies.iter().map(|it| u32::from(it.sent.saturating_sub(it.sent_bare)));
+
         MessageInfo {
             id: self.id,
             payload: self.payload().to_owned(),
@@ -375,7 +381,8 @@ impl Record {
 
     /// Like [`Record::info`], for the first copy only, and without copying a large payload.
     pub(crate) fn arrival(&self, node: NodeId) -> observation::Arrival {
-        let ((hops, path), payload) = (self.first_path(), self.payload());
+        let (hops, path) = self.first_path();
+        let payload = self.payload();
         let mut path = path::decode(path);
         path.push(Some(node));
         observation::Arrival {

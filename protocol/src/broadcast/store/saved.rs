@@ -78,6 +78,7 @@ impl Store {
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
+
         let entries = ranges.iter().filter_map(|range| self.ledger.entry(range.origin));
         let senders =
             entries.map(|it| (it.stamp, it.date.sequence, it.date.sent_at, it.date.age_ms(now)));
@@ -85,11 +86,14 @@ impl Store {
         let incarnations = horizon.incarnations.ranges();
         let span = incarnations.first().zip(incarnations.last()).map(|(low, high)| (low.0, high.1));
         let senders: Senders = ((horizon.stamp, span, 0), senders.collect());
+
         let checksum = self.ledger.checksum.minus(self.stored_checksum);
         let evicted: Evicted = (stamp_floor, checksum, ranges);
+
         let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
         let given_up: GivenUp = self.ledger.given_up().collect();
+
         codec::encode(&(evicted, senders, no_floor(), details, given_up))
     }
 
@@ -104,6 +108,7 @@ impl Store {
         if self.known().iter().next().is_some() {
             return Err(RestoreError::NotEmpty);
         }
+
         let decoded = bytes.map_or(Some(Default::default()), decode_evicted);
         let (
             (stamp_floor, checksum, ranges),
@@ -115,9 +120,11 @@ impl Store {
         if first > u64::MAX / 2 {
             return Err(RestoreError::Evicted);
         }
+
         let (horizon_stamp, _, unstamped) = horizon;
         incarnations.into_iter().for_each(|it| self.ledger.horizon_mut().cover(it, horizon_stamp));
         self.ledger.gaps.get_or_insert_default().saved = given_up;
+
         // The order of the ledger's entries is not saved, and that of their stamps is close to it.
         let mut senders: Vec<_> = senders.into_iter().zip(ranges).collect();
         senders.sort_by_key(|((stamp, ..), range)| (*stamp, range.origin.incarnation));
@@ -126,9 +133,12 @@ impl Store {
             let date = Date::new(sequence, sent_at, now, Duration::from_millis(age_ms));
             self.ledger.set_date(range.origin, date);
         }
+
         unknown.iter().for_each(|(topic, stamp)| self.set_unknown(topic, *stamp));
         self.ledger.checksum = checksum;
-        (self.messages.first, self.messages.end, self.acknowledged_before) = (first, first, first);
+        self.messages.first = first;
+        self.messages.end = first;
+        self.acknowledged_before = first;
         Ok(stamp_floor)
     }
 
@@ -164,16 +174,20 @@ impl Store {
     ) -> Result<Stamp, RestoreError> {
         let (arrival, flags) =
             decode_message(me, now, bytes).ok_or(RestoreError::Message(index))?;
-        let (rumor, slot) = (&arrival.rumor, Slot(index));
+        let rumor = &arrival.rumor;
+        let slot = Slot(index);
+
         let is_passed_over = flags & PASSED_OVER != 0;
         let is_spared = !is_passed_over && rumor.retained().is_none();
         if is_spared && rumor.hops > 0 {
             return Err(RestoreError::Message(index));
         }
+
         let stamp = Stamp { time: rumor.stamp(), id: rumor.id };
         if self.knows(rumor.id) {
             return Ok(stamp);
         }
+
         if !is_passed_over && !is_spared && !self.is_new_value(rumor) {
             // The value has been superseded, so only its id is remembered.
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
@@ -189,6 +203,7 @@ impl Store {
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             self.track_large_or_incompatible(slot, rumor);
             self.track_value(slot, rumor);
+
             let mut record = Record::new(&arrival, SentCopies::default(), 0);
             if is_spared || (is_passed_over && record.is_own()) {
                 self.own.add(&record);
@@ -201,6 +216,7 @@ impl Store {
                 self.keep(slot, record, is_spared);
             }
         }
+
         Ok(stamp)
     }
 }
@@ -222,6 +238,7 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenU
         *bytes = &bytes[used..];
         Some(value)
     }
+
     let evicted @ (stamp_floor, ..): Evicted = next(&mut bytes, None)?;
     let (.., ranges) = &evicted;
     let unstamped = ((0, None, stamp_floor), vec![SavedSender::default(); ranges.len()]);
@@ -229,6 +246,7 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenU
     next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
+
     let is_valid = senders.len() == ranges.len()
         && ranges.iter().chain(&given_up).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
@@ -242,6 +260,7 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'
         codec::decode_prefix(bytes).ok()?;
     let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
     let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;
+
     // Peers drop any datagram with a copy whose path does not begin at its origin. So the message
     // must either be this node's own, with an empty path, or have a valid path.
     let is_own = rumor.path.is_empty()
@@ -251,6 +270,7 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'
     let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_valid(path.last));
     let has_valid_id = IdRange::one(rumor.id).last().is_some();
     let is_valid = length > 0 && has_valid_id && rumor.path.len() <= u16::MAX.into();
+
     // With `LinkId::NONE`, no link gets a copy. Peers learn of the message through anti-entropy.
     let arrival = Arrival { rumor, received_at, arrived: now, newest_link: LinkId::NONE };
     let flags = bytes[used..start].first().copied().unwrap_or(0);

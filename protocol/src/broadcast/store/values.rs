@@ -246,9 +246,11 @@ impl Store {
         {
             values.overdue.remove(topic);
         }
+
         let topic = Arc::from(topic);
         values.version += 1;
         let value = Value { stamp, slot, bytes, version: values.version };
+
         values.by_stamp.insert((stamp, Arc::clone(&topic)));
         values.by_version.insert(value.version, Arc::clone(&topic));
         match slot {
@@ -265,6 +267,7 @@ impl Store {
     fn remove_value(&mut self, topic: &str) {
         let old = self.values.as_mut().and_then(|it| it.by_topic.remove_entry(topic));
         let Some((topic, old)) = old else { return };
+
         let values = self.values.get_or_insert_default();
         values.unknown.remove(&topic);
         values.by_stamp.remove(&(old.stamp, topic));
@@ -274,6 +277,7 @@ impl Store {
         values.accepted_again.remove(&old.stamp.id);
         values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
         values.bytes -= old.bytes;
+
         if let Some(slot) = old.slot {
             values.slots.remove(&slot.0);
             self.evict_kept(slot);
@@ -285,6 +289,7 @@ impl Store {
         while let Some(values) = &mut self.values {
             counters.retained_topics = values.by_topic.len() as u64;
             counters.retained_topics_unknown = (values.unknown.len() + values.overdue.len()) as u64;
+
             let excess = values.by_topic.len().saturating_sub(OVERDRAFT * topics_max(limits));
             values.is_full = excess > 0;
             let mut oldest = values.by_stamp.iter().cloned();
@@ -300,6 +305,7 @@ impl Store {
             } else {
                 return;
             }
+
             counters.retained_topics_dropped += 1;
         }
     }
