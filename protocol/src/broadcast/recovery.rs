@@ -75,11 +75,13 @@ impl Recovery {
         if !fx.config.spreading.repair {
             return;
         }
+
         // No copy has gone to a live neighbour, so there is nothing to wait for before
         // acknowledging.
         if !awaits_ack {
             slots.clone().for_each(|slot| acks.queue_upstream(store, links, Slot(slot)));
         }
+
         // A flood among neighbours skips no link. Any other strategy may, and so may a flood to the
         // nodes of a directory. `passed_over` probes the neighbours that were skipped.
         let floods_neighbours = acks.are_implicit && fx.config.directory.is_empty();
@@ -115,6 +117,7 @@ impl Recovery {
             (AckLevel::Stored, ranges),
         );
         flow.evict(fx, store, links);
+
         // The answer names the known messages, even evicted and refused ones, which would not be
         // accepted again.
         let got = ranges.iter().flat_map(|range| store.known().common_with(*range));
@@ -122,6 +125,7 @@ impl Recovery {
         let lacks_any = self.repair.add_offers(fx, store, from.node, ranges).lacks_any;
         // A probe for a message that has not arrived counts as one loss.
         self.probes.on_losses(links, fx.now, u64::from(lacks_any));
+
         let knows_any = !got.is_empty();
         acks::send(fx, store, from.node, got);
         flow.repeat(fx, from.node);
@@ -149,6 +153,7 @@ impl Recovery {
         if links.health_mut(from.link).is_some_and(|health| health.on_round_trip(fx.now)) {
             store.rescan_in_flight();
         }
+
         let in_flight_before = links.in_flight;
         let arrived_without_repair =
             self.acks.on_ack(fx.now, store, links, &mut self.probes, from.link, answer);
@@ -157,6 +162,7 @@ impl Recovery {
         if links.in_flight < in_flight_before {
             links.on_progress(from.link, fx.now);
         }
+
         // The probe was spurious if the peer had a message without needing a repair.
         if let Some(health) =
             links.health_mut(from.link).filter(|_| was_probed && arrived_without_repair)

@@ -73,6 +73,7 @@ impl Acks {
         if !self.are_implicit {
             return;
         }
+
         // A joining neighbour counts, because its first message can arrive before the heartbeat
         // that shows it to be alive.
         let unsuspected_node = |link| {
@@ -82,6 +83,7 @@ impl Acks {
         let is_waiting = store
             .update_at(slot, |record| record.awaits_ack(|link| unsuspected_node(link).is_some()));
         let Some(record) = store.at(slot).filter(|_| is_waiting == Some(false)) else { return };
+
         let upstream =
             record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
         self.queued.extend(
@@ -100,8 +102,10 @@ impl Acks {
         if self.queued.is_empty() {
             return;
         }
+
         // Acknowledgements open send windows, so check for a lagging neighbour first.
         flow.check_lag(fx, store, links);
+
         self.queued.sort_unstable();
         for acks in self.queued.chunk_by(|a, b| a.0 == b.0) {
             let to = acks[0].0;
@@ -177,6 +181,7 @@ impl Acks {
             Settled::Answered { ack_level, is_up } => (ack_level, is_up),
             Settled::GivenUp => (AckLevel::None, true),
         };
+
         let Lookup::Held(slot) = store.find(id) else {
             // The message is not in the log, so it is not in flight. It may still be kept.
             let is_awaited = is_up && store.is_spared(id);
@@ -188,6 +193,7 @@ impl Acks {
             }
             return;
         };
+
         let acknowledged = store.update_at(slot, |record| {
             record.ack_level = record.ack_level.max(ack_level);
             // Only record links that a copy took or may take: forged senders must cost no memory.

@@ -85,8 +85,10 @@ impl PassedOver {
         let offered_max = (window_max(&fx.config.limits) / 4).clamp(1, OFFERED_MAX) as u64;
         let end = backlog.first.midpoint(backlog.end).min(backlog.first + offered_max);
         self.not_offered = store.suffix_from(backlog, end);
+
         for link in links.awaited().map(|record| record.link).collect::<Vec<Link>>() {
-            let (mut ids, mut bytes) = (Vec::new(), 0);
+            let mut ids = Vec::new();
+            let mut bytes = 0;
             for slot in backlog.first..end {
                 store.update_at(Slot(slot), |record| {
                     if fx.may_forward(record.id) && record.copies.on(link.id).offer() {
@@ -96,10 +98,12 @@ impl PassedOver {
                     }
                 });
             }
+
             if !ids.is_empty() {
                 probes.send_offer(fx, store, links, link, ids, bytes);
             }
         }
+
         // Flow control may already have passed these messages as acknowledged.
         store.rescan_in_flight_from(backlog);
         flow.check_lag(fx, store, links);

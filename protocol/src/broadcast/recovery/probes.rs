@@ -100,7 +100,8 @@ impl Probes {
         bytes: u64,
     ) {
         if links.on_acked(link, messages, bytes).is_some() && links.in_flight == 0 {
-            (self.timer, links.is_window_nearly_full) = (Due::default(), false);
+            self.timer = Due::default();
+            links.is_window_nearly_full = false;
         }
     }
 
@@ -157,6 +158,7 @@ impl Probes {
         backlog_since: impl Fn(NodeId) -> Option<Monotonic>,
     ) {
         links.forget_evicted(|slot| store.messages.get(slot).is_none());
+
         // On a lossy network, a joining neighbour may only have lost its first heartbeat.
         let is_probed = |link: &Link| match link.state {
             LinkState::Alive => true,
@@ -166,11 +168,13 @@ impl Probes {
         let in_use =
             links.iter().filter(|it| it.in_flight.messages > 0 || it.in_flight.health.is_some());
         let probed: Vec<Link> = in_use.map(|record| record.link).filter(is_probed).collect();
+
         for link in probed {
             self.settle_known(fx, store, links, link.id);
             // Senders also wait for queued copies, so sending one of them ends no silence.
             let queued_at = backlog_since(link.node).unwrap_or(fx.now);
             let first_sent = oldest_unprobed(store, links, link.id).map(|at| at.min(queued_at));
+
             let last_probe = links.health_mut(link.id).map(|health| health.last_probe);
             let pause_end =
                 last_probe.map(|at| at + CONGESTED_INTERVAL).filter(|until| *until > fx.now);
@@ -183,6 +187,7 @@ impl Probes {
                     fx.send_timed(link.node, Frame::Have, ids);
                 }
             }
+
             self.check_health(fx, links, link, first_sent);
         }
     }
@@ -194,6 +199,7 @@ impl Probes {
         let Some(record) = links.get(link) else { return };
         let timeout = links.ack_timeout(fx, record);
         let known_before = record.known_before;
+
         while let Some(pending) = links.get_mut(link).map(|record| &mut record.in_flight.pending)
             && let Some(&(sent_at, slot)) = pending.front()
             && sent_at < known_before
@@ -242,14 +248,17 @@ impl Probes {
     ) {
         let record = links.get_mut(link.id).filter(|record| record.in_flight.messages > 0);
         let Some(in_flight) = record.map(|record| &mut record.in_flight) else { return };
+
         // `None` becomes time zero, which does not count as progress, so the silence continues.
-        let (timing, first_sent) = (&fx.config.timing, first_sent.unwrap_or_default());
+        let timing = &fx.config.timing;
+        let first_sent = first_sent.unwrap_or_default();
         let rtt = fx.sessions.likely_rtt(link.node);
         let ping_at = first_sent + in_flight.ping_after(rtt, timing);
         // Most links never need their health allocated.
         if in_flight.health.is_none() && fx.now < ping_at {
             return self.timer.at(ping_at);
         }
+
         let health = in_flight.health.get_or_insert_default();
         health.on_progress(first_sent);
         if health.poll_ping(fx.now, rtt, timing, &mut self.timer) {
@@ -265,20 +274,27 @@ impl Probes {
         links: &mut Links,
         link: Link,
     ) -> Vec<MessageId> {
-        let (now, timing, node) = (fx.now, &fx.config.timing, link.node);
+        let now = fx.now;
+        let timing = &fx.config.timing;
+        let node = link.node;
+
         let Some(record) = links.get(link.id) else { return Vec::new() };
         let timeout = links.ack_timeout(fx, record);
         let retry_timeout = links.retry_timeout(fx, record);
         let Some(record) = links.get_mut(link.id) else { return Vec::new() };
-        let (link, in_flight) = (link.id, &mut record.in_flight);
+        let link = link.id;
+        let in_flight = &mut record.in_flight;
+
         // Entries of acknowledged or evicted messages are removed lazily, here.
         let id_if_in_flight = |record: Option<&Record>| {
             let record = record?;
             record.copies.get(link).is_some_and(LinkCopies::is_in_flight).then_some(record.id)
         };
+
         // Once a probe is certain to go out, retries that are due soon join it.
         let soon = now + timing.ack_timeout_min;
-        let (mut ids, mut retries_until) = (Vec::new(), now);
+        let mut ids = Vec::new();
+        let mut retries_until = now;
         let mut has_retry = false;
         while ids.len() < IDS_PER_FRAME_MAX {
             // Retries first, as they have waited longest; then first probes, in send order.
@@ -296,9 +312,11 @@ impl Probes {
                 retries_until = soon;
             }
         }
+
         if !ids.is_empty() {
             in_flight.on_probe_sent(fx, node, &ids, has_retry, retry_timeout);
         }
+
         // Drop acknowledged messages from the front, so that they do not set the timer.
         while in_flight
             .pending
@@ -311,6 +329,7 @@ impl Probes {
         for time in first_probe_at.into_iter().chain(in_flight.next_retry()) {
             self.timer.at(time.max(now) + GRANULARITY);
         }
+
         ids
     }
 }

@@ -257,12 +257,15 @@ impl Repair {
         from: NodeId,
         ranges: &[IdRange],
     ) -> Offered {
-        let (limits, mut offered) = (&fx.config.limits, Offered::default());
+        let limits = &fx.config.limits;
+        let mut offered = Offered::default();
+
         let missing = ranges.iter().flat_map(|range| store.known().missing_in(*range));
         // Large messages that are being downloaded do not count as missing.
         let nothing_arriving = IdSet::default();
         let missing = missing
             .flat_map(|part| store.arriving().unwrap_or(&nothing_arriving).ids().missing_in(part));
+
         // Counted in ranges, not ids: a single forged range may name 2⁶⁴ − 1 ids.
         for (index, part) in missing.enumerate() {
             offered.lacks_any = true;
@@ -273,6 +276,7 @@ impl Repair {
                 break;
             }
         }
+
         offered
     }
 
@@ -313,24 +317,28 @@ impl Repair {
         let is_busy = |peer: &Source| peer.asked > 0 || !peer.offers.is_empty();
         let busy = self.sources.iter().filter(|(_, peer)| is_busy(peer));
         let busy = Vec::from_iter(busy.map(|(node, _)| *node));
+
         for &node in &busy {
             let count = match self.room_at(&fx.config.limits, downloads, node, busy.len()) {
                 0 => self.make_room_for_head(store, node).map_or(0, |()| 1),
                 count => count,
             };
             let ids = self.take_requests(fx, (store, links, downloads), node, count);
+
             let peer = self.sources.entry(node).or_default();
             peer.announces &= !peer.offers.is_empty();
             if std::mem::take(&mut peer.is_owed_answer) && ids.is_empty() {
                 // An empty answer shows that the link still works.
                 fx.send(node, &Frame::Got(Vec::new()));
             }
+
             // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
             // fetches are not relayed either.
             self.catching_up |= !ids.is_empty()
                 && peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(self.wanted.len()));
             send_request(fx, node, ids);
         }
+
         // Everything on offer may already have arrived by other paths.
         self.catching_up &= !self.wanted.is_empty();
     }
@@ -385,12 +393,15 @@ impl Repair {
         // On a lossy network, a repeated offer more likely indicates loss than a long RTT.
         let presumed_rtt = if links.has_recent_loss() { Duration::ZERO } else { wait / 2 };
         let rtt = fx.sessions.rtt(from).latest().unwrap_or(presumed_rtt);
-        let (now, retry_at) = (fx.now, fx.now + wait);
+        let now = fx.now;
+        let retry_at = fx.now + wait;
+
         let mut requests = Vec::new();
         let bytes = self.reply_bytes(limits);
         // The room in each sender's window, and the id from which it counts.
         let mut rooms = BTreeMap::new();
         let mut skipped = 0;
+
         while requests.len() < count
             && skipped <= rooms.len().min(SKIPPED_MAX)
             && let Some(id) = self.sources[&from].next_offer()
@@ -411,17 +422,20 @@ impl Repair {
                 due.into_iter().for_each(|due| self.timer.at(due));
                 fits = *room > 0 && due.is_none();
             }
+
             let peer = self.sources.entry(from).or_default();
             if !fits {
                 peer.end_turn(id.origin);
                 skipped += 1;
                 continue;
             }
+
             skipped = 0;
             peer.take_offer(id);
             if is_needless {
                 continue;
             }
+
             if let Some(wanted) = self.wanted.get_mut(&id) {
                 // A message is requested from one peer at a time. A repeated offer from that peer
                 // means that the request or its reply was lost, unless the request and the offer
@@ -429,18 +443,21 @@ impl Repair {
                 // a silence of one RTT, plus an eighth as a margin.
                 let silence = now.since(wanted.last_requested.max(peer.replied_at));
                 if wanted.asked == from && silence > rtt * peer.timeout_factor() * 9 / 8 {
-                    (wanted.last_requested, wanted.retry_at) = (now, retry_at);
+                    wanted.last_requested = now;
+                    wanted.retry_at = retry_at;
                     requests.push(id);
                 } else if wanted.asked != from && !wanted.other_sources.contains(&from) {
                     wanted.other_sources.push(from);
                 }
                 continue;
             }
+
             // This is the first request for the message.
             self.wanted.insert(id, Wanted::new(now, from, retry_at, bytes));
             peer.asked += 1;
             requests.push(id);
         }
+
         if !requests.is_empty() {
             self.timer.at(retry_at);
         }
@@ -489,7 +506,8 @@ impl Repair {
     /// Notes that a download has lost its last source, so that its request closes no window for long.
     pub(in crate::broadcast) fn on_orphaned(&mut self, now: Monotonic, id: MessageId) {
         if let Some(wanted) = self.wanted.get_mut(&id) {
-            (wanted.retry_at, wanted.is_overtaken) = (now, true);
+            wanted.retry_at = now;
+            wanted.is_overtaken = true;
             self.timer.at(now);
         }
         self.may_request = true;
@@ -510,6 +528,7 @@ impl Repair {
         self.may_request = true;
         let mut wanted = self.wanted.remove(&rumor.id)?;
         fx.counters.repairs_received += u64::from(rumor.repaired);
+
         // A copy from another path says nothing about the requested peer.
         let is_answer = rumor.repaired && from == wanted.asked;
         // A message from behind the horizon (the ledger's summary of forgotten senders) was probably
@@ -517,6 +536,7 @@ impl Repair {
         // it does not count as missing.
         let was_missing = !store.ledger.is_behind_horizon(rumor.id.origin, rumor.stamp());
         self.repaired_by_non_neighbour |= is_answer && was_missing && links.get(link).is_none();
+
         // A large message is fetched separately, so its arrival says nothing about other requests.
         let is_short_answer =
             is_answer && wanted.reserved_bytes.is_some() && !store.is_arriving(rumor.id);
@@ -526,6 +546,7 @@ impl Repair {
             peer.replies.on_arrival(fx.now, Some(rtt), 1);
             peer.replied_at = fx.now;
             self.reply_bytes = (self.reply_bytes * 255 / 256).max(rumor.payload.len() as u32);
+
             let was_requested_once = wanted.first_requested == wanted.last_requested;
             // Replies arrive in request order, so earlier requests are presumed lost. Retry them
             // after a short reordering window.
@@ -539,11 +560,13 @@ impl Repair {
                         && !other.is_overtaken
                 };
                 for lost in self.wanted.values_mut().filter(is_lost) {
-                    (lost.retry_at, lost.is_overtaken) = (lost.retry_at.min(retry_at), true);
+                    lost.retry_at = lost.retry_at.min(retry_at);
+                    lost.is_overtaken = true;
                     self.timer.at(lost.retry_at);
                 }
             }
         }
+
         Some(self.catching_up)
     }
 
@@ -576,10 +599,12 @@ impl Repair {
         let mut requests: BTreeMap<NodeId, Vec<MessageId>> = BTreeMap::new();
         self.interrupted.retain(|(_, until)| *until > fx.now);
         self.interrupted.iter().for_each(|(_, until)| self.timer.at(*until));
+
         let mut given_up = Vec::new();
         let mut sender = None;
         // The source and time of a request that was probably lost as a whole.
         let mut lost = None;
+
         for (id, wanted) in &mut self.wanted {
             let is_senders_first = sender.replace(id.origin) != Some(id.origin);
             if lost == Some((wanted.asked, wanted.last_requested)) && !store.is_arriving(*id) {
@@ -607,6 +632,7 @@ impl Repair {
                 // By then, this may be the one.
                 wanted.retry_at = due.min(fx.now + wait);
             }
+
             if wanted.retry_at <= fx.now {
                 // Drop a source that is not a neighbour and has stopped answering.
                 let is_silent = |peer: &Source| {
@@ -620,7 +646,9 @@ impl Repair {
                 {
                     self.abandoned.extend(source.offers.ids().iter());
                 }
-                (wanted.attempts, wanted.is_overtaken) = (wanted.attempts + 1, false);
+
+                wanted.attempts += 1;
+                wanted.is_overtaken = false;
                 // Round robin: the source that was just asked moves to the end of the queue.
                 let next = next_source(wanted, &mut self.sources, fx.config.limits.request_max());
                 // Give up after the last attempt, or if no source can take another request now.
@@ -628,6 +656,7 @@ impl Repair {
                     given_up.push(*id);
                     continue;
                 };
+
                 wanted.asked = wanted.other_sources.remove(next);
                 let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
@@ -638,12 +667,14 @@ impl Repair {
                     fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
                 requests.entry(wanted.asked).or_default().push(*id);
             }
+
             // Requests that expire close together share a tick. The granularity grows while they go
             // unanswered, because retries take bandwidth from the replies.
             let granularity =
                 (fx.now.since(wanted.first_requested) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
             self.timer.at(wanted.retry_at.max(fx.now + granularity));
         }
+
         for id in given_up {
             let Some(wanted) = self.wanted.remove(&id) else { continue };
             self.abandoned.push(IdRange::one(id));
@@ -654,6 +685,7 @@ impl Repair {
                 }
             }
         }
+
         for (node, ids) in requests {
             send_request(fx, node, ids);
         }
@@ -681,6 +713,7 @@ impl Repair {
     ) {
         let mut refused = 0;
         let mut scan_budget = SCANNED_PER_LACKS_MAX;
+
         for range in ranges {
             let Some(last) = range.last_id() else { continue };
             self.withdraw_offers(&fx.config.limits, from, *range);
@@ -689,11 +722,13 @@ impl Repair {
                 wanted.other_sources.retain(|node| *node != from);
                 if wanted.asked == from {
                     wanted.release(&mut self.sources);
-                    (wanted.asked, wanted.retry_at) = (NO_SOURCE, fx.now);
+                    wanted.asked = NO_SOURCE;
+                    wanted.retry_at = fx.now;
                     refused += 1;
                 }
             }
         }
+
         if let Some(peer) = self.sources.get_mut(&from).filter(|_| refused > 0) {
             // Otherwise a peer that evicts under a stream could stay ahead of the requests.
             peer.replies.on_arrival(fx.now, fx.sessions.likely_rtt(from).smoothed(), refused);

@@ -75,13 +75,16 @@ impl Replies {
         ranges: &[IdRange],
     ) -> (u64, Vec<IdRange>) {
         let Propagation { store, links, .. } = propagation;
+
         // Evicted messages cannot be sent, so they are reported as lacking.
         let held = store.held();
         let lacks = ranges.iter().flat_map(|range| held.missing_in(*range));
         // An honest peer requests no more than this at a time.
         send_lacks(fx, store, from.node, lacks.take(fx.config.limits.wanted_per_peer_max));
+
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
-        let (mut lost, mut in_transit) = (0, Vec::new());
+        let mut lost = 0;
+        let mut in_transit = Vec::new();
         let is_needed = |id: &MessageId| {
             // A child's queued copy leaves with its payload, however late it is.
             let strategy = &propagation.strategy.handlers;
@@ -92,12 +95,14 @@ impl Replies {
                 true => Some(Fate::InTransit),
                 false => fate_of_copy(fx, store, links, from, *id),
             };
+
             lost += u64::from(fate == Some(Fate::Lost));
             if fate == Some(Fate::InTransit) {
                 in_transit.push(*id);
             }
             fate != Some(Fate::InTransit)
         };
+
         let is_declined = |id: &MessageId| {
             !fx.may_forward(*id) || may_arrive_otherwise(fx, propagation, from, *id)
         };
@@ -105,6 +110,7 @@ impl Replies {
             ids.filter(is_needed).partition(is_declined);
         let declined = set::to_ranges(declined);
         fx.send_ids(from.node, Frame::Lacks, declined.clone());
+
         let Self { queues, queued, stuck, .. } = self;
         let queue_index =
             queues.iter().position(|(to, ..)| *to == from.node).unwrap_or_else(|| {
@@ -112,6 +118,7 @@ impl Replies {
                 queues.len() - 1
             });
         queues[queue_index].2 = links.get(from.link).is_none().then(|| fx.now + REQUEST_LIFE);
+
         for id in ids {
             if queued.len() >= fx.config.limits.repair_replies_max {
                 fx.counters.limit_repair_replies_cut += 1;
@@ -122,6 +129,7 @@ impl Replies {
                 queues[queue_index].1.push_back(id);
             }
         }
+
         (lost, [declined, set::to_ranges(in_transit)].concat())
     }
 
@@ -157,12 +165,14 @@ impl Replies {
         let mut failures = Vec::new();
         let is_repair = true;
         let Self { queues, queued, stuck, .. } = self;
+
         // A queue is kept only if its next reply has to wait.
         queues.retain_mut(|(to, ids, expires_at)| {
             if expires_at.is_some_and(|at| at <= fx.now) {
                 queued.retain(|(node, _)| node != to);
                 return false;
             }
+
             let channel = transport.channel(fx, *to);
             while let Some(&id) = ids.front() {
                 // The message may have been evicted since it was requested.
@@ -175,6 +185,7 @@ impl Replies {
                     let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, is_repair));
                     // Wait if the congestion window is full or the peer's features are unknown.
                     let Some(form) = form.flatten() else { return true };
+
                     let was_repaired_before = record.repairs_sent > 0;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
@@ -187,8 +198,10 @@ impl Replies {
                         store
                             .update_at(slot, count_repair)
                             .or_else(|| store.kept_mut(id).map(count_repair));
+
                         fx.outbox.put(*to, frame.of_copies(1, true).with_purpose(Purpose::Repair));
                         channel.on_repair_sent(fx.now, id, frame.len());
+
                         // The first retransmission usually arrives, so it is not tracked.
                         let may_be_stuck = was_repaired_before && frame.len() > FRAME_BYTES_MAX;
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
@@ -196,11 +209,13 @@ impl Replies {
                         }
                     }
                 }
+
                 ids.pop_front();
                 queued.remove(&(*to, id));
             }
             false
         });
+
         failures
     }
 }
@@ -241,7 +256,9 @@ fn fate_of_copy(
     let record = store.get(id)?;
     let copies =
         record.copies.get(peer.link).filter(|copies| copies.sent > 0 || copies.received > 0)?;
-    let (age, rtt) = (fx.now.since(record.copied), fx.sessions.likely_rtt(peer.node));
+    let age = fx.now.since(record.copied);
+    let rtt = fx.sessions.likely_rtt(peer.node);
+
     // The peer has sent a copy, so it had the message. Either that copy overtook the peer's
     // request, or the peer has since forgotten the sender and needs another copy, whose stamp shows
     // that the message is old and must be refused.
@@ -250,10 +267,12 @@ fn fate_of_copy(
             (rtt.latest().unwrap_or_default() * 2).max(fx.config.timing.recent_window);
         return (age < crossing_time).then_some(Fate::InTransit);
     }
+
     // The copy is still queued, or only announced the message.
     if copies.sent_bare >= copies.sent {
         return None;
     }
+
     let may_be_in_transit = links.get(peer.link)?.in_flight.may_be_in_transit(rtt, age);
     Some(if may_be_in_transit { Fate::InTransit } else { Fate::Lost })
 }
@@ -268,11 +287,13 @@ fn may_arrive_otherwise(
 ) -> bool {
     let Propagation { store, links, transport, is_flooding, .. } = propagation;
     let Some(record) = store.get(id) else { return false };
+
     // The message has already been exchanged with this peer or offered to it, so it was not
     // skipped.
     if record.copies.get(links.counting_link(peer)).is_some() {
         return false;
     }
+
     let is_non_neighbour = links.get(peer.link).is_none();
     // A large message is in transit for as long as it is fetched. Otherwise every node that
     // compared ids with the origin would fetch from there too, and slow down the transfers that all
@@ -280,6 +301,7 @@ fn may_arrive_otherwise(
     if is_non_neighbour && transport.is_uploading_to_others(id, peer.node) {
         return true;
     }
+
     let rtt = fx.sessions.overall_rtt().smoothed().unwrap_or_default() + links.batch_delay();
     let transit_time = if is_non_neighbour {
         (rtt * ROUND_TRIPS_TO_NON_NEIGHBOUR).max(fx.config.timing.recent_window)

@@ -55,7 +55,8 @@ impl StuckMessages {
             }
         }
         let sent = self.0.entry((to, id)).or_insert(Sent { times: 0, last: now });
-        (sent.times, sent.last) = (sent.times.saturating_add(1), now);
+        sent.times = sent.times.saturating_add(1);
+        sent.last = now;
         sent.times == STUCK_FROM
     }
 }
