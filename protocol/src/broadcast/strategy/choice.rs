@@ -246,6 +246,7 @@ impl FromStr for StrategyChoice {
         let found = registry::entries().find(|(_, it)| it.factory.name.eq_ignore_ascii_case(name));
         let (strategy, entry) =
             found.ok_or_else(|| StrategyError::Unknown { name: name.into() })?;
+
         let mut choice = Self::declared(strategy);
         let strategy = entry.factory.name;
         for text in parameters.split(',').filter(|text| !text.is_empty()) {
@@ -253,10 +254,12 @@ impl FromStr for StrategyChoice {
             let index = entry.parameters.iter().position(|parameter| parameter.name == key);
             let unknown = || StrategyError::Parameter { strategy, text: key.into() };
             let index = index.ok_or_else(unknown)?;
+
             let Parameter { name, values, .. } = &entry.parameters[index];
             let refused = || StrategyError::Value { strategy, parameter: name, text: value.into() };
             choice.values[index] = values.read(value).ok_or_else(refused)?;
         }
+
         Ok(choice.reconciled())
     }
 }

@@ -116,7 +116,8 @@ struct Mesh {
 impl Mesh {
     /// Adds random links until the mesh has `degree` links, and returns the new ones.
     fn graft(&mut self, cx: &mut Context<'_>) -> Vec<LinkId> {
-        let (missing, now) = (self.degree.saturating_sub(self.members.len()), cx.now().monotonic);
+        let missing = self.degree.saturating_sub(self.members.len());
+        let now = cx.now().monotonic;
         let candidates = cx.links().filter(|link| {
             !self.members.contains(link) && self.pruned.get(link).is_none_or(|until| *until <= now)
         });
@@ -150,6 +151,7 @@ impl Mesh {
                 cx.signal(link, SignalKind::GRAFT, id);
             }
         }
+
         let onward = cx.links().filter(|link| self.members.contains(link) && Some(*link) != from);
         let is_large = message.payload_bytes() >= DECLINED_BYTES_MIN;
         if self.large == Large::PushUnlessDeclined && is_large && from.is_some() {
@@ -157,6 +159,7 @@ impl Mesh {
         } else {
             onward.for_each(|link| cx.send_copy(link, id));
         }
+
         if let Some(recent) = self.recent.back_mut() {
             recent.push(id);
         }
@@ -234,6 +237,7 @@ impl Strategy for Mesh {
 
     fn on_timer(&mut self, cx: &mut Context<'_>) {
         self.declines.send_due(cx);
+
         let now = cx.now().monotonic;
         if !self.has_started && cx.links().len() > self.degree {
             self.forms_at = Some(now + cx.rng().duration_below(FORMS_WITHIN));
@@ -242,12 +246,15 @@ impl Strategy for Mesh {
         if self.forms_at.take_if(|at| *at <= now).is_some() {
             self.resize(cx);
         }
+
         if !self.heartbeats.begin(cx) {
             return;
         }
+
         self.declines.on_heartbeat();
         self.requested.clear();
         self.pruned.retain(|_, until| *until > now);
+
         if self.forms_at.is_none() {
             self.resize(cx);
         }

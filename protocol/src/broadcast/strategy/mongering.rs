@@ -37,6 +37,7 @@ pub(super) fn factory() -> Factory {
             settings.about("send news, ask for it, or both").choice("mode", modes);
         // A pulling node starts its rounds even without a message.
         let new_rounds = if pulls { Rounds::starting_at_once } else { Rounds::new };
+
         Mongering {
             pushes,
             pulls,
@@ -194,6 +195,7 @@ impl Strategy for Mongering {
         if !self.rounds.begin(cx) {
             return;
         }
+
         let mut rumors = std::mem::take(&mut self.rumors);
         rumors.retain(|id, state| {
             state.is_stopped |= !self.end_round(state, cx.rng());
@@ -201,6 +203,7 @@ impl Strategy for Mongering {
             is_kept && cx.is_stored(*id)
         });
         self.rumors = rumors;
+
         if let Some(partner) = cx.random_link() {
             // Pull first, because the copies may exhaust the limit on actions.
             if self.pulls {
@@ -210,6 +213,7 @@ impl Strategy for Mongering {
                 self.send(cx, partner, &[]);
             }
         }
+
         if self.pulls || !self.rumors.is_empty() {
             self.rounds.repeat(cx);
         }

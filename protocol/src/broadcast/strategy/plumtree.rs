@@ -41,6 +41,7 @@ pub(super) fn factory() -> Factory {
             ("per-source", Roots::PerSource),
             ("separate", Roots::Separate),
         ];
+
         let tree = PlumTree {
             prune_after: settings.about("duplicates in a row that prune a link").integer(
                 "prune-after",
@@ -66,6 +67,7 @@ pub(super) fn factory() -> Factory {
             announced: BTreeMap::new(),
             due: Due::default(),
         };
+
         match tree.roots {
             Roots::Separate => {
                 Box::new(SenderTrees::new(tree.prune_after, tree.timeouts, tree.optimisation))
@@ -73,6 +75,7 @@ pub(super) fn factory() -> Factory {
             _ => Box::new(tree),
         }
     };
+
     Factory { name: "tree", summary, build: Box::new(build) }
 }
 
@@ -167,6 +170,7 @@ impl PlumTree {
         // that tree has another origin.
         let may_optimise = self.optimisation > 0 && !self.is_first_of_sender(message.id());
         let Some(&(link, hops)) = shortest.filter(|_| may_optimise) else { return };
+
         // An announced hop count excludes the announcing link.
         let hops_via_link = hops.saturating_add(1);
         if link != from && hops_via_link.saturating_add(self.optimisation) <= message.hops() {
@@ -206,6 +210,7 @@ impl Strategy for PlumTree {
         kind: CopyKind,
     ) {
         self.timeouts.on_copy(message.id(), from, cx.now().monotonic);
+
         if kind == CopyKind::First {
             let tree = self.tree(message.id());
             tree.lazy.remove(&from);
@@ -213,11 +218,13 @@ impl Strategy for PlumTree {
             self.relay(cx, message, Some(from));
             return self.optimise(cx, message, from);
         }
+
         if kind == CopyKind::Excess {
             // Repair already brought the message over this link, so the copy is late, not
             // redundant.
             return;
         }
+
         let prune_after = self.prune_after;
         let tree = self.tree(message.id());
         let duplicates = tree.duplicates.entry(from).or_default();
@@ -257,17 +264,20 @@ impl Strategy for PlumTree {
         if !self.due.take_if_due(now) {
             return;
         }
+
         let mut announced = std::mem::take(&mut self.announced);
         announced.retain(|id, announced| {
             if announced.due > now {
                 self.due.at(announced.due);
                 return true;
             }
+
             // Skip links that are down.
             announced.announcers.retain(|(link, _)| cx.has_link(*link));
             if cx.is_known(*id) || announced.announcers.is_empty() {
                 return false;
             }
+
             let (link, _) = announced.announcers.remove(0);
             self.tree(*id).lazy.remove(&link);
             cx.signal(link, SignalKind::GRAFT, About { id: *id, value: GRAFT_AND_REQUEST });
@@ -277,6 +287,7 @@ impl Strategy for PlumTree {
             true
         });
         self.announced = announced;
+
         // Link ids are not reused, so forget links that are down.
         for tree in self.trees.values_mut().chain([&mut self.shared]) {
             tree.lazy.retain(|link| cx.has_link(*link));

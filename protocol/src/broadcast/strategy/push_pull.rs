@@ -87,8 +87,8 @@ impl PushPull {
 
     /// Updates a counter at the end of a round. Returns whether to keep spreading.
     fn end_round(&self, counter: &mut MedianCounter) -> bool {
-        let (is_fresh, partners_ahead) =
-            (std::mem::take(&mut counter.is_fresh), std::mem::take(&mut counter.partners_ahead));
+        let is_fresh = std::mem::take(&mut counter.is_fresh);
+        let partners_ahead = std::mem::take(&mut counter.partners_ahead);
         if counter.count > self.count_max {
             counter.count += 1;
         } else if std::mem::take(&mut counter.met_final) {

@@ -99,6 +99,7 @@ pub fn register(factory: Factory) -> Result<StrategyChoice, RegisterError> {
     let strategy = factory.name;
     let mut new = Some(Entry::new(factory)?);
     let tag = tag_of(strategy);
+
     // Threads visit the slots in the same order, so only one can register a name.
     for (index, slot) in (0..).zip(&ENTRIES) {
         let other = entry(index).unwrap_or_else(|| {
@@ -112,6 +113,7 @@ pub fn register(factory: Factory) -> Result<StrategyChoice, RegisterError> {
             return Err(RegisterError::Duplicate { strategy, other: other.factory.name });
         }
     }
+
     Err(RegisterError::TooManyStrategies { strategy })
 }
 
@@ -209,11 +211,13 @@ impl Entry {
         if !(1..=SUMMARY_BYTES_MAX).contains(&summary.len()) || summary.contains(char::is_control) {
             return Err(RegisterError::InvalidSummary { strategy });
         }
+
         let mut parameters = Vec::new();
         (factory.build)(&mut Settings::declaring(&mut parameters));
         if parameters.len() > PARAMETERS_MAX {
             return Err(RegisterError::TooManyParameters { strategy, count: parameters.len() });
         }
+
         check_names(strategy, &parameters.iter().map(|it| it.name).collect::<Vec<_>>())?;
         for parameter in &parameters {
             if let Values::Names(choices) = &parameter.values {
@@ -224,6 +228,7 @@ impl Entry {
                 return Err(RegisterError::InvalidParameter { strategy, parameter });
             }
         }
+
         Ok(Self { factory, parameters, tag: tag_of(strategy) })
     }
 }

@@ -157,6 +157,7 @@ impl SenderTrees {
     fn announce(&mut self, cx: &mut Context<'_>) {
         let now = cx.now().monotonic;
         self.announce_at = now + self.timeouts.first() / ANNOUNCEMENTS;
+
         for origin in std::mem::take(&mut self.unannounced) {
             let Some(tree) = self.trees.get_mut(&origin) else { continue };
             // The handlers see only the first message of a run.
@@ -166,12 +167,14 @@ impl SenderTrees {
                 tree.lazy.retain(|link| cx.has_link(*link));
                 tree.uninformed = tree.lazy.iter().copied().collect();
             }
+
             let about = About { id: MessageId { origin, sequence: tree.latest }, value: tree.hops };
             tree.uninformed.retain(|link| {
                 let Some(peer) = self.peers.get_mut(link).filter(|_| tree.lazy.contains(link))
                 else {
                     return false;
                 };
+
                 // On a link with a queue, more than two per RTT would only lengthen it.
                 let rtt =
                     cx.sessions.zip(cx.peer(*link)).and_then(|(all, to)| all.rtt(to).smoothed());
@@ -183,13 +186,16 @@ impl SenderTrees {
                 }
                 !is_due
             });
+
             self.unannounced.extend((!tree.uninformed.is_empty()).then_some(origin));
         }
     }
 
     fn on_announcement(&mut self, cx: &mut Context<'_>, from: LinkId, about: About) {
-        let (optimisation, timeout) = (self.optimisation, self.timeouts.first());
+        let optimisation = self.optimisation;
+        let timeout = self.timeouts.first();
         let tree = self.tree(cx, about.id);
+
         let is_shorter = optimisation > 0
             && about.value.saturating_add(1 + optimisation) <= tree.hops
             && cx.now().monotonic.since(tree.grafted_at) >= timeout
@@ -202,10 +208,12 @@ impl SenderTrees {
             // It has missed a graft.
             tree.graft(cx, from, about.id.into());
         }
+
         match tree.announcers.iter_mut().find(|(link, _)| *link == from) {
             Some((_, latest)) => *latest = about.max(*latest),
             None => tree.announcers.push((from, about)),
         }
+
         if let Some(wait) = tree.update_wait(cx, about.id.origin, timeout) {
             self.due.at(wait.due);
         }
@@ -244,6 +252,7 @@ impl Tree {
         let now = cx.now().monotonic;
         let (link, About { id: announced, .. }) =
             self.announcers[wait.requests % self.announcers.len()];
+
         if wait.since.since(self.grafted_at) >= CALM_TIME {
             self.doublings = 0;
         }
@@ -251,11 +260,13 @@ impl Tree {
         let lag = now.since(wait.since.max(self.grafted_at));
         let needs_graft = self.from_parent < wait.up_to
             && (silence.min(lag) >= patience || lag >= patience + LAG_MAX * (1 << self.doublings));
+
         if cx.repairs && !needs_graft {
             self.settled = self.settled.max(self.from_parent);
             self.wait = Some(Wait { due: now + timeouts.retry(), ..wait });
             return;
         }
+
         // Later messages are in the parent's queue, unless it had them before a graft.
         let has_grafted = needs_graft || self.grafted_at >= wait.since;
         let last = if has_grafted { wait.up_to } else { wait.up_to.min(self.from_parent) };
@@ -265,6 +276,7 @@ impl Tree {
             self.wait = Some(Wait { due: now + timeouts.retry(), requests: 0, ..wait });
             return;
         }
+
         let last = if needs_graft { announced.sequence } else { last.min(announced.sequence) };
         let ids = ids_after(announced.origin, self.settled).take_while(|id| id.sequence <= last);
         let missing = Vec::from_iter(ids.filter(|id| !cx.is_known(*id)).take(REQUESTED_MAX));
@@ -273,12 +285,14 @@ impl Tree {
             self.grafted_at = now;
             self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
         }
+
         let kind = if self.parent == Some(link) { SignalKind::GRAFT } else { SignalKind::REQUEST };
         // If the parent keeps sending, this node's own link may be full, and only repair has a window.
         let count = if cx.repairs && silence < patience { 0 } else { missing.len() };
         missing[..count]
             .iter()
             .for_each(|&id| cx.signal(link, kind, About { id, value: GRAFT_AND_REQUEST }));
+
         wait.requests += usize::from(!missing.is_empty());
         self.wait = Some(Wait { due: now + timeouts.retry(), ..wait });
     }
@@ -306,17 +320,21 @@ impl Strategy for SenderTrees {
         if kind == CopyKind::First {
             self.relay(cx, message, Some(from));
         }
+
         let prune_after = self.prune_after;
         let tree = self.tree(cx, message.id());
         if kind == CopyKind::First && !tree.parent.is_some_and(|parent| cx.has_link(parent)) {
             tree.parent = Some(from);
         }
+
         if tree.parent == Some(from) {
             if kind == CopyKind::First && message.id().sequence < tree.from_parent {
                 tree.filled_at = Some(cx.now().monotonic);
             }
             tree.from_parent = tree.from_parent.max(message.id().sequence);
-            let (now, peer) = (cx.now().monotonic, self.peer(cx, from));
+
+            let now = cx.now().monotonic;
+            let peer = self.peer(cx, from);
             peer.heard_at = Some(now);
             if peer.told_at.is_none_or(|at| now.since(at) >= LAG_MAX) {
                 peer.told_at = Some(now);
@@ -324,6 +342,7 @@ impl Strategy for SenderTrees {
             }
             return;
         }
+
         let surplus = tree.surplus.entry(from).or_default();
         *surplus += 1;
         if *surplus >= prune_after {
@@ -337,6 +356,7 @@ impl Strategy for SenderTrees {
         if matches!(signal.kind(), SignalKind::NEWS | SignalKind::PRUNE) {
             self.peer(cx, from).has_one_parent = true;
         }
+
         for about in signal.about() {
             match signal.kind() {
                 SignalKind::PRUNE => _ = self.tree(cx, about.id).lazy.insert(from),
@@ -361,9 +381,11 @@ impl Strategy for SenderTrees {
         if !self.unannounced.is_empty() && self.announce_at <= now {
             self.announce(cx);
         }
+
         if !self.due.take_if_due(now) {
             return;
         }
+
         for (origin, tree) in self.trees.iter_mut().filter(|(_, tree)| tree.wait.is_some()) {
             let wait = tree.update_wait(cx, *origin, self.timeouts.first());
             if let Some(wait) = wait.filter(|wait| wait.due <= now) {
