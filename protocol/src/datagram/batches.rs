@@ -46,10 +46,12 @@ impl Batches {
         if outbox.is_empty() && !self.oldest.is_some_and(is_due) {
             return;
         }
+
         let new = outbox.take_items();
         for items in new.chunk_by(|a, b| a.receiver() == b.receiver()) {
             self.hold_or_send(now, items, outbox, slack, &room);
         }
+
         self.held.retain(|_, batch| {
             if is_due(batch.since) {
                 outbox.send_now_from(&batch.items, &batch.bytes);
@@ -99,6 +101,7 @@ impl Batches {
             outbox.send_now(items);
             return;
         };
+
         let leaves_soon = batch.since + self.time <= now + slack;
         for item in items {
             if leaves_soon || waits(item) {

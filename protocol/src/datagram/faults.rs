@@ -123,6 +123,7 @@ pub fn decide(
         if happens(loss, rng) {
             return None;
         }
+
         decided.bandwidth = decided.bandwidth.into_iter().chain(bandwidth).min();
         // The delays of several rules add up.
         let added_delay = delay.saturating_add(timers::between(rng, Duration::ZERO, jitter));
@@ -130,6 +131,7 @@ pub fn decide(
         if happens(reorder, rng) {
             decided.delay = decided.delay.saturating_add(REORDER_HOLD);
         }
+
         if decided.copies == 1 && happens(duplicate, rng) {
             decided.copies = 2;
         }
@@ -219,12 +221,14 @@ impl Faults {
         if self.rules.is_empty() && self.held.is_empty() {
             return counts;
         }
+
         // Delayed datagrams that are due go first, and the rules do not apply to them again.
         let pending = std::mem::take(&mut out.datagrams);
         while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
             let (to, bytes) = first.remove();
             out.push(to, &bytes);
         }
+
         for (to, range) in pending {
             let offset = range.start;
             let delay = self.apply_rules(now, to, range, out, &mut counts);
@@ -252,6 +256,7 @@ impl Faults {
             counts.applied += 1;
             return None;
         };
+
         if let Some(bandwidth) = bandwidth {
             let queue = self.queues.entry(to.node).or_default();
             let Some(queued) = queue.add(now, bytes.len(), bandwidth) else {
@@ -261,6 +266,7 @@ impl Faults {
             delay = delay.saturating_add(queued);
         }
         counts.applied += u64::from(copies > 1 || !delay.is_zero() || changed.is_some());
+
         let overflowed_before = counts.overflowed;
         for _ in 0..copies {
             if delay.is_zero() {
@@ -277,6 +283,7 @@ impl Faults {
                 self.held.insert((now + delay, self.sequence), (to, bytes));
             }
         }
+
         let is_sent = counts.overflowed - overflowed_before < u64::from(copies);
         (is_sent && changed.is_none()).then_some(delay)
     }

@@ -292,6 +292,7 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
             if !rumor.is_valid(sender) {
                 return None;
             }
+
             if frames.is_empty() {
                 // A rumor is usually followed by others of similar size.
                 let used = bytes.len() - rest.len();
@@ -308,6 +309,7 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
             }
         }
     }
+
     (!frames.is_empty()).then_some(frames)
 }
 
@@ -408,13 +410,16 @@ impl<'a> Rumor<'a> {
     /// Removes a rumor from the start of `rest`, as `Deserialize` does but several times as fast.
     #[inline(always)]
     fn take(rest: &mut &'a [u8]) -> Option<Self> {
-        let (node, incarnation) = (codec::take_u32(rest)?, codec::take_u64(rest)?);
+        let node = codec::take_u32(rest)?;
+        let incarnation = codec::take_u64(rest)?;
         let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
         let sent_at = Wall(codec::take_u64(rest)?);
         // `relays` and `repaired` take one byte each, and a boolean must be 0 or 1.
         let &[relays, repaired @ (0 | 1)] = rest.split_off(..2)? else { return None };
-        let (repaired, hops) = (repaired == 1, codec::take_u32(rest)?);
-        let (path, payload) = (codec::take_bytes(rest)?, codec::take_bytes(rest)?);
+        let repaired = repaired == 1;
+        let hops = codec::take_u32(rest)?;
+        let path = codec::take_bytes(rest)?;
+        let payload = codec::take_bytes(rest)?;
         Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
     }
 
@@ -521,6 +526,7 @@ impl MessageInfo {
             payload: &self.payload,
             annotation: &[],
         };
+
         let mut frame = Vec::new();
         codec::encode_into(&Frame::Rumor(copy), &mut frame);
         frame.len() as u64

@@ -239,6 +239,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     if bytes.len() > DATAGRAM_BYTES_MAX {
         return Err(Dropped::Malformed);
     }
+
     // Cheap checks come first: a datagram of another program costs no hash.
     let rest = bytes.strip_prefix(&MAGIC).ok_or(Dropped::Magic)?;
     let (&version, _) = rest.split_first().ok_or(Dropped::Magic)?;
@@ -246,6 +247,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     if version != VERSION {
         return Err(Dropped::Version);
     }
+
     let (signed, tag) = bytes
         .split_last_chunk::<TAG_BYTES>()
         // The tag must not overlap magic and version.
@@ -254,6 +256,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     let mut rest = Reader(&signed[MAGIC.len() + 1..]);
     let header = rest.header().ok_or(Dropped::Malformed)?;
     let frames = rest.0;
+
     let frames_fit_form = match header {
         Header::Hello { .. } | Header::Welcome { .. } => frames.is_empty(),
         Header::Opening { .. } | Header::Session { .. } => !frames.is_empty(),
@@ -262,6 +265,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Sealed<'_>, Dropped> {
     if !frames_fit_form {
         return Err(Dropped::Malformed);
     }
+
     Ok(Sealed { header, frames, signed, tag })
 }
 
@@ -325,7 +329,8 @@ impl Reader<'_> {
 
     /// A node's number and incarnation, neither of which is ever 0.
     fn origin(&mut self) -> Option<Origin> {
-        let (node, incarnation): (NodeId, Incarnation) = (self.node()?, self.value()?);
+        let node = self.node()?;
+        let incarnation: Incarnation = self.value()?;
         (incarnation != 0).then_some(Origin { node, incarnation })
     }
 

@@ -33,6 +33,7 @@ impl Observer {
         }
         let frames = frame::parse(sender, frames)?;
         self.frame_budget = self.frame_budget.saturating_sub(frames.len());
+
         let mut groups: Vec<FrameGroup> = Vec::new();
         for (kind, messages) in frames.iter().map(|frame| classify(sender, frame)) {
             let index = groups.iter().position(|group| group.kind == kind).unwrap_or_else(|| {
@@ -59,7 +60,8 @@ impl Observer {
         purpose: Purpose,
         frames: Vec<FrameGroup>,
     ) {
-        let (bytes, delay) = (range.len() as u32, Some(Duration::ZERO));
+        let bytes = range.len() as u32;
+        let delay = Some(Duration::ZERO);
         self.datagrams.push(Datagram { to, bytes, purpose, frames, delay });
         self.offsets.push(range.start);
     }

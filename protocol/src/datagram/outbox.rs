@@ -176,7 +176,8 @@ impl Encoded {
             return None;
         }
         let id = *classify(from, frame::parse(from, bytes)?.first()?).1.first()?;
-        let (bytes, has_payload) = (bytes.len() as u64, self.has_payload);
+        let bytes = bytes.len() as u64;
+        let has_payload = self.has_payload;
         Some(HeldCopy { id, to, bytes, has_payload, is_released: false })
     }
 
@@ -239,9 +240,11 @@ impl Encoded {
     pub(super) fn take_first(&mut self, buffer: &[u8]) -> Option<Self> {
         let start = self.start;
         // An empty datagram without room takes exactly one frame.
-        let (room, is_datagram_empty) = (0, true);
+        let room = 0;
+        let is_datagram_empty = true;
         let frame = self.take_front(buffer, room, is_datagram_empty);
-        let (end, copies) = (self.start, self.copies.min(1));
+        let end = self.start;
+        let copies = self.copies.min(1);
         (!frame.is_empty()).then_some(Self { start, end, is_run: false, copies, ..*self })
     }
 }
@@ -303,6 +306,7 @@ impl Outbox {
     pub(crate) fn encode(&mut self, frame: &Frame<'_>) -> Encoded {
         let start = self.bytes.len();
         frame.encode_into(&mut self.bytes);
+
         let rumor = matches!(frame, Frame::Rumor(_));
         let summary = matches!(frame, Frame::Summary(_));
         let batching = match frame {
@@ -314,7 +318,9 @@ impl Outbox {
             Frame::Extension { kind: FINGERPRINT, .. } => Batching::Join,
             _ => Batching::Flush,
         };
-        let (end, purpose) = (self.bytes.len(), Purpose::of(frame));
+
+        let end = self.bytes.len();
+        let purpose = Purpose::of(frame);
         Encoded {
             start,
             end,
@@ -360,6 +366,7 @@ impl Outbox {
             _ => self.encode_transfer(&TransferFrame::Annotated(first)),
         };
         on_frame(frames.len());
+
         let mut count = 1;
         for rumor in run.map(|rumor| Rumor { hops, path: &path, ..rumor }) {
             match rumor.annotation {
@@ -371,6 +378,7 @@ impl Outbox {
             frames.is_run = true;
             count += 1;
         }
+
         self.path_scratch = path;
         (frames, if was_cut { count } else { 0 })
     }
@@ -404,12 +412,14 @@ impl Outbox {
         // byte by byte.
         codec::encode_into(&(frame::EXTENSION, kind, self.body_scratch.len()), &mut self.bytes);
         self.bytes.extend_from_slice(&self.body_scratch);
+
         let (purpose, batching) = match frame {
             // A short message, batched like any other copy.
             TransferFrame::Annotated(_) => (Purpose::Payload, Batching::Wait),
             TransferFrame::Chunk(_) => (Purpose::Payload, Batching::Flush),
             _ => (Purpose::Signal, Batching::Flush),
         };
+
         let end = self.bytes.len();
         Encoded {
             start,
@@ -440,7 +450,9 @@ impl Outbox {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frames);
         let end = self.bytes.len();
-        let (summary, batching) = (false, Batching::Flush);
+
+        let summary = false;
+        let batching = Batching::Flush;
         let frame = Encoded {
             start,
             end,

@@ -25,8 +25,10 @@ pub(crate) struct PathInfo {
 /// Validates a received path in one pass, since it may be as long as the network's diameter.
 /// Returns `None` if it has no node, a malformed number or more than one truncation mark.
 pub(crate) fn check(path: &[u8]) -> Option<PathInfo> {
-    let (mut nodes, mut cuts) = (0, 0);
-    let (mut first, mut last) = (None, TRUNCATION_MARK);
+    let mut nodes = 0;
+    let mut cuts = 0;
+    let mut first = None;
+    let mut last = TRUNCATION_MARK;
     for number in numbers(path) {
         let number = number?;
         // A mark at either end yields node 0, which the caller rejects as an origin or a sender.
@@ -37,7 +39,9 @@ pub(crate) fn check(path: &[u8]) -> Option<PathInfo> {
             _ => nodes += 1,
         }
     }
-    let (first, last) = (NodeId(first?), NodeId(last));
+
+    let first = NodeId(first?);
+    let last = NodeId(last);
     (nodes > 0 && cuts <= 1).then_some(PathInfo { nodes, cut: cuts > 0, first, last })
 }
 
@@ -55,18 +59,21 @@ pub(crate) fn cut(path: &mut Vec<u8>, nodes_max: usize, bytes_max: usize) -> boo
     if path.len() <= nodes_max.min(bytes_max) {
         return false;
     }
+
     // Slow path: decode a path that may be too long.
     let all: Vec<u32> = numbers(path).map_while(|number| number).collect();
     let nodes = all.iter().filter(|number| **number != TRUNCATION_MARK).count();
     if nodes <= nodes_max && path.len() <= bytes_max {
         return false;
     }
+
     // Each number takes at most five bytes, and the mark takes one.
     let keep = nodes_max.min(bytes_max.saturating_sub(1) / 5).max(2);
     // A path has at most one mark, so the head stops at an existing mark and the tail omits it.
     let before_mark = all.iter().take_while(|number| **number != TRUNCATION_MARK).count();
     let head_len = before_mark.min(keep / 2).max(1);
     let tail_len = (keep - head_len).min(all.len() - head_len);
+
     path.clear();
     let tail = all[all.len() - tail_len..].iter().filter(|number| **number != TRUNCATION_MARK);
     for number in all[..head_len].iter().chain([&TRUNCATION_MARK]).chain(tail) {

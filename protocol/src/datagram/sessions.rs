@@ -295,6 +295,7 @@ impl Entry {
             return false;
         }
         let may_remember = replayable().count() < ENDED_MAX;
+
         // The peer may be about to send in a session that this node has just opened. If this node
         // has since fallen back to an older session, swap them again, so that the older one is
         // displaced.
@@ -304,6 +305,7 @@ impl Entry {
         {
             self.swap_sessions();
         }
+
         let Some(newest) = &self.newest else {
             self.newest = Some(session);
             return true;
@@ -311,12 +313,15 @@ impl Entry {
         if session.incarnation == newest.incarnation {
             session.features = session.features.or(newest.features);
         }
-        let (nonce_life, previous_addr) = (handshake::NONCE_LIFE_MAX, newest.addr);
+
+        let nonce_life = handshake::NONCE_LIFE_MAX;
+        let previous_addr = newest.addr;
         let is_droppable =
             |s: &Session| s.is_unused() || session.created_at.since(s.created_at) >= nonce_life;
         if session.incarnation > newest.incarnation {
             // A new incarnation invalidates everything from the previous one, including its nonces.
-            (self.previous, self.handshake_state().original_addr) = (None, Some(session.addr));
+            self.previous = None;
+            self.handshake_state().original_addr = Some(session.addr);
         } else if self.previous.as_deref().is_none_or(is_droppable) {
             self.previous = self.newest.take().map(Box::new);
         } else if let Some(previous) = self.previous.as_deref()
@@ -331,6 +336,7 @@ impl Entry {
         } else {
             return false;
         }
+
         // Remember the peer's original address only while it differs from the current one.
         let original_addr = self.handshake_state().original_addr.unwrap_or(previous_addr);
         self.handshake_state().original_addr =
@@ -357,6 +363,7 @@ impl Sessions {
             resumed_at: Monotonic::default(),
             incarnations: None,
         };
+
         if let Some(launch) = config.launch {
             sessions.peers.reserve_exact(config.neighbours.len());
             let incarnation = config.start.incarnation;
@@ -427,6 +434,7 @@ impl Sessions {
         if let Some(index) = known.or_else(|| self.add_from_directory(config, now, node)) {
             return Some(index);
         }
+
         let is_full = self.peers.len() >= peers_max(&config.limits, config.directory.len());
         let kept_min = if is_full { KEPT_MIN } else { KEPT_IF_ROOM };
         let kept = kept_min.max(config.timing.suspect_after * 10);
@@ -437,6 +445,7 @@ impl Sessions {
         if self.peers.len() >= peers_max(&config.limits, config.directory.len()) {
             return None;
         }
+
         let index = self.index_of(node).unwrap_or_else(|index| index);
         self.peers.insert(index, Entry::new(node));
         Some(index)
@@ -461,6 +470,7 @@ impl Sessions {
         {
             return Err(Dropped::Own);
         }
+
         let mut arrival = Incoming { sessions: self, config, now, from, datagram, counters };
         match datagram.header {
             Header::Session { sender, session, counter } => {
@@ -532,6 +542,7 @@ impl Sessions {
                     self.held_copies
                         .extend(held.map(|it| outbox::HeldCopy { is_released: true, ..it }));
                 }
+
                 outbox.put_ahead(node, &waited.frames, waited.rumors, waited.purpose);
                 self.peers[index].handshake_state().released_at = now;
                 self.keep_if_clear(index, now, waited);
@@ -566,6 +577,7 @@ impl Sessions {
             counters.limit_sessions_refused += 1;
             return None;
         };
+
         let entry = &mut self.peers[index];
         let restart_seen_at = entry.handshake_state.as_ref().and_then(|it| it.restart_seen_at);
         let session = entry.last_heard_session().filter(|it| Some(it.heard) >= restart_seen_at);
@@ -582,12 +594,14 @@ impl Sessions {
             }
             _ => (HELLO_INTERVAL_WAITING, true),
         };
+
         let handshake_state = entry.handshake_state();
         if handshake_state.hello_sent_at.is_none_or(|sent_at| now.since(sent_at) >= interval) {
             let previous = handshake_state.hello_sent_at.replace(now);
             let is_only_recent_hello =
                 previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
             handshake_state.timed_hello = is_only_recent_hello.then_some(now);
+
             // Also try the original address: the new one may belong to an attacker that forwarded
             // the handshake and has since left.
             let original_addr = handshake_state
@@ -599,6 +613,7 @@ impl Sessions {
                 self.queue_hello(config, now, target, known, None, counters);
             }
         }
+
         (!must_wait && self.poll_encryption(config.node, index, now)).then_some(index)
     }
 
@@ -625,7 +640,8 @@ impl Sessions {
         counters: &mut Recorded,
     ) {
         let initiator = handshake::initiator_nonce(config, to, now);
-        let (sender, receiver) = (me(config), to.node);
+        let sender = me(config);
+        let receiver = to.node;
         let hello = Header::Hello { sender, receiver, known, elsewhere, initiator };
         self.replies.push((to, sealed(&hello, self.first_key(config))));
         counters.hellos_sent += 1;
@@ -653,8 +669,8 @@ impl Sessions {
         out: &mut Outputs,
         frames: impl FnOnce(&mut Vec<u8>),
     ) -> usize {
-        let (node, is_required) =
-            (self.peers[index].node, self.encryption() == Encryption::Required);
+        let node = self.peers[index].node;
+        let is_required = self.encryption() == Encryption::Required;
         let session = self.peers[index].sending().filter(|it| !is_required || it.can_encrypt());
         let session = session.expect("a ready peer has a usable session");
         let start = out.bytes.len();

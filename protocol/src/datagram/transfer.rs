@@ -191,6 +191,7 @@ impl<'a> TransferFrame<'a> {
         fn prefix<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
             codec::decode_prefix(body).ok().map(|(value, _)| value)
         }
+
         let frame = match kind {
             COPY => {
                 let ((rumor, manifest), used): ((Rumor<'_>, _), _) =

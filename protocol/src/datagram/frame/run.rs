@@ -24,7 +24,10 @@ pub(crate) fn pack(run: &[u8], room: usize, to: &mut Vec<u8>) -> usize {
     };
     let end = to.len() + room;
     to.extend_from_slice(&run[..taken]);
-    let (start, mut fitting, mut count) = (to.len(), to.len(), 0);
+
+    let start = to.len();
+    let mut fitting = to.len();
+    let mut count = 0;
     to.extend_from_slice(&HEADER);
     while count < COPIES_MAX
         && let Some((next, length)) = copy_at(&run[taken..])
@@ -34,11 +37,17 @@ pub(crate) fn pack(run: &[u8], room: usize, to: &mut Vec<u8>) -> usize {
         if to.len() > end {
             break;
         }
-        (last, taken, fitting, count) = (next, taken + length, to.len(), count + 1);
+
+        last = next;
+        taken += length;
+        fitting = to.len();
+        count += 1;
     }
+
     to.truncate(fitting);
     if let [_, _, _, low, high, body @ ..] = &mut to[start..] {
-        ([*low, *high], body[0]) = ((body.len() as u16).to_le_bytes(), count);
+        [*low, *high] = (body.len() as u16).to_le_bytes();
+        body[0] = count;
     }
     taken
 }
@@ -65,10 +74,12 @@ pub(super) fn unpack<'a>(
 ) -> Option<()> {
     // Runs hold only small copies. A long path would be multiplied by their number.
     let is_small = |copy: &Rumor<'_>| copy.path.len() + copy.annotation.len() <= EXPANSION_MAX;
-    let (mut copy, before) = (frames.last()?.copy(sender).filter(is_small)?, frames.len());
+    let mut copy = frames.last()?.copy(sender).filter(is_small)?;
+    let before = frames.len();
     let count = codec::take_u64(&mut body)
         .filter(|count| *count <= COPIES_MAX.into() && before <= EXPANSION_MAX)?;
     frames.reserve(count as usize);
+
     let unpacked = (0..count).try_for_each(|_| {
         copy.id.sequence = copy.id.sequence.checked_add(1)?;
         copy.sent_at.0 = copy.sent_at.0.wrapping_add(codec::take_u64(&mut body)?);

@@ -175,8 +175,8 @@ impl Exchange {
     /// Drops, and thereby zeroes, old keys. They must not stay in memory just because the peer is
     /// silent or an attacker blocks the exchange.
     pub(super) fn expire(&mut self, now: Monotonic, rekey_after: Duration) {
-        let (current, age_max) =
-            ([self.sending, self.receiving], rekey_after.saturating_add(EXPIRY_MARGIN));
+        let current = [self.sending, self.receiving];
+        let age_max = rekey_after.saturating_add(EXPIRY_MARGIN);
         self.generations.retain(|it| {
             now.since(it.created_at) < age_max
                 && (current.contains(&Some(it.number)) || now.since(it.used_at) < UNUSED_KEPT)
@@ -198,8 +198,8 @@ impl Exchange {
         key: &Wiped,
         ring: &mut Keyring,
     ) -> Option<Step> {
-        let (rekey_after, is_required) =
-            (ring.security.rekey_after, ring.security.encryption == Encryption::Required);
+        let rekey_after = ring.security.rekey_after;
+        let is_required = ring.security.encryption == Encryption::Required;
         let age_max = if goes_first { rekey_after - rekey_after / 8 } else { rekey_after };
         let interval = match self.sending_generation() {
             Some(generation) if now.since(generation.created_at) < age_max => return None,
@@ -208,6 +208,7 @@ impl Exchange {
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
             None => RETRY_INTERVAL,
         };
+
         if self.last_initiation_at.is_some_and(|at| now.since(at) < interval) {
             return None;
         }
@@ -216,6 +217,7 @@ impl Exchange {
             // After the pause that follows the last attempt, the count starts again at 1.
             self.attempts = self.attempts % TRANSITION_ATTEMPTS + 1;
         }
+
         // A retry resends the same message, so a late response to an earlier attempt is valid.
         if self.pending.is_none() {
             let (initiator, message) = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
@@ -245,6 +247,7 @@ impl Exchange {
                         return (!earlier.is_confirmed).then_some(Step::Response(response));
                     }
                 }
+
                 let (ciphers, response) = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
                     noise::respond(&psk(key), ring.draw_secret(), &message)
                 })?;
@@ -257,9 +260,12 @@ impl Exchange {
                 let initiator = &self.pending.as_ref()?.initiator;
                 let ciphers =
                     scrubbed::<DERIVATION_STACK_BYTES, _>(|| initiator.finish(&response))?;
-                (self.pending, self.attempts) = (None, 0);
+
+                self.pending = None;
+                self.attempts = 0;
                 self.add(now, ciphers, None);
-                (self.sending, self.owes_confirmation) = (Some(self.latest_generation), true);
+                self.sending = Some(self.latest_generation);
+                self.owes_confirmation = true;
                 ring.key_exchanges += 1;
                 Some(Step::Confirmation)
             }
@@ -278,6 +284,7 @@ impl Exchange {
         {
             self.generations.remove(oldest);
         }
+
         self.latest_generation += 1;
         self.generations.push(Generation {
             number: self.latest_generation,
@@ -317,12 +324,14 @@ impl Exchange {
         if is_newest {
             self.receiving = Some(number);
         }
+
         let confirms = !std::mem::replace(&mut generation.is_confirmed, true);
         if confirms {
             // A late confirmation must not bring older keys back.
             self.sending = self.sending.max(Some(number));
             // These keys make any initiation of our own unnecessary.
-            (self.pending, self.attempts) = (None, 0);
+            self.pending = None;
+            self.attempts = 0;
         }
         confirms
     }

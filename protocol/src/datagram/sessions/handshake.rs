@@ -146,7 +146,8 @@ fn secret(hasher: &blake3::Hasher) -> Secret {
     // Read the key and the id together, because each read hashes again.
     let mut output = zeroize::Zeroizing::new([0; 36]);
     hasher.finalize_xof().fill(&mut *output);
-    let (mut key, mut id) = (Wiped(Key([0; 32])), [0; 4]);
+    let mut key = Wiped(Key([0; 32]));
+    let mut id = [0; 4];
     key.0.0.copy_from_slice(&output[..32]);
     id.copy_from_slice(&output[32..]);
     Secret { key, id: SessionId(id), serial: KeySerial::default() }

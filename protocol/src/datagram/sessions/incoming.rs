@@ -38,7 +38,7 @@ impl<'a> Incoming<'a, '_> {
         id: SessionId,
         counter: u64,
     ) -> Result<Datagram<'a>, Dropped> {
-        let (now, from, datagram) = (self.now, self.from, self.datagram);
+        let Self { now, from, datagram, .. } = *self;
         let (sender, receipt) = self
             .validate_in_session(index, id, |it| it.authenticate(now, from, counter, &datagram))?;
         self.decode_frames(sender, receipt, datagram.frames)
@@ -52,17 +52,20 @@ impl<'a> Incoming<'a, '_> {
         key_and_counter: (KeyId, u64),
         plaintext: &'a mut Vec<u8>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
-        let (now, from, datagram) = (self.now, self.from, self.datagram);
+        let Self { now, from, datagram, .. } = *self;
         let could_encrypt = self.sessions.can_encrypt(index);
+
         let authenticate = |session: &mut Session| {
             session.authenticate_encrypted(now, from, key_and_counter, &datagram, plaintext)
         };
         let (sender, (receipt, completes_exchange)) =
             self.validate_in_session(index, id, authenticate)?;
+
         if let Some(ring) = self.sessions.keyring.as_mut().filter(|_| completes_exchange) {
             ring.key_exchanges += 1;
         }
         let has_first_keys = self.sessions.release_if_newly_encrypted(index, now, could_encrypt);
+
         let datagram = self.decode_frames(sender, receipt, plaintext)?;
         // Like a completed handshake, the first key exchange is reported even without frames.
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
@@ -79,6 +82,7 @@ impl<'a> Incoming<'a, '_> {
         let node = entry.node;
         let is_superseded = entry.is_superseded(id);
         let session = entry.session(id).ok_or(Dropped::Session)?;
+
         // A superseded session accepts nothing except an awaited key exchange response. That
         // exception is needed if the two ends send in different sessions: the one in which this
         // node sends then looks superseded, because nothing else arrives in it.
@@ -90,7 +94,9 @@ impl<'a> Incoming<'a, '_> {
         if is_superseded && !is_awaited_response(&*session) {
             return Err(Dropped::Session);
         }
-        let (incarnation, heard) = (session.incarnation, session.heard);
+
+        let incarnation = session.incarnation;
+        let heard = session.heard;
         match authenticate(session) {
             Ok(receipt) if is_superseded => {
                 // Undo the update of `heard`, so that the session stays superseded.
@@ -124,8 +130,8 @@ impl<'a> Incoming<'a, '_> {
         let entry = &mut self.sessions.peers[index];
         if entry.handshake_state().next_address_probe <= self.now {
             entry.handshake_state().next_address_probe = self.now + HELLO_INTERVAL;
-            let (remote, known) =
-                (PeerAddr { node: entry.node, addr: self.from }, entry.incarnation());
+            let remote = PeerAddr { node: entry.node, addr: self.from };
+            let known = entry.incarnation();
             self.queue_hello(remote, known, None);
         }
     }
@@ -161,6 +167,7 @@ impl<'a> Incoming<'a, '_> {
     ) -> Result<(SessionId, Datagram<'a>), Dropped> {
         let Self { config, now, from, datagram, .. } = *self;
         let secrets = self.secrets(sender, me(config), nonces);
+
         // The peer sends openings until it hears from this node, so the session may already exist.
         if let Ok(index) = self.sessions.index_of(sender.node)
             && let Some(id) = secrets
@@ -170,13 +177,16 @@ impl<'a> Incoming<'a, '_> {
         {
             return Ok((id, self.in_session(index, id, counter)?));
         }
+
         let remote = PeerAddr { node: sender.node, addr: from };
         let age = handshake::verify_welcome(config, remote, now, nonces).ok_or(Dropped::Session)?;
         let secret = self.matching_secret(secrets)?;
         let id = secret.id;
+
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
         let receipt = session.authenticate(now, from, counter, &datagram)?;
         let datagram = self.decode_frames(sender, receipt, datagram.frames)?;
+
         self.add_session(sender, session)?;
         self.on_nonce_returned(sender.node, age);
         Ok((id, datagram))
@@ -221,6 +231,7 @@ impl<'a> Incoming<'a, '_> {
         }
         let key = self.sessions.keys(config).find(|(_, key)| self.datagram.is_tagged(&key.0));
         let key = Wiped(*key.ok_or(Dropped::Key)?.1);
+
         let remote = PeerAddr { node: sender.node, addr: from };
         // A hello with this node's own nonce is one that it has sent to itself.
         if sender.node == config.node
@@ -228,12 +239,14 @@ impl<'a> Incoming<'a, '_> {
         {
             return Err(Dropped::Own);
         }
+
         // The sender has a session with another node that has our number. Check whether that node
         // is still running.
         if let Some(addr) = elsewhere {
             self.probe_own_number(addr);
             return Ok(());
         }
+
         if sender.node == config.node {
             // Two nodes have the same number. The rule is that a node stops when it receives a
             // welcome from its own number, and the younger node should be the one to stop. In such
@@ -248,6 +261,7 @@ impl<'a> Incoming<'a, '_> {
             // acting on a replayed hello is harmless.
             return Err(Dropped::Outdated(known));
         }
+
         let entry =
             self.sessions.index_of(sender.node).ok().map(|index| &self.sessions.peers[index]);
         let latest_incarnation = entry.map_or(0, Entry::incarnation);
@@ -263,6 +277,7 @@ impl<'a> Incoming<'a, '_> {
             self.queue_hello(remote, latest_incarnation, active_addr);
             return Err(active_addr.map_or(Dropped::Stale, |_| Dropped::WrongAddress));
         }
+
         if self.may_reply() {
             let responder = handshake::responder_nonce(config, remote, now, initiator);
             let nonces = Nonces { initiator, responder };
@@ -290,6 +305,7 @@ impl<'a> Incoming<'a, '_> {
         if sender.node == config.node {
             return Err(Dropped::NumberTaken);
         }
+
         // No new session is needed if a working one exists, if this welcome is a repeat, or if
         // another session with the peer has just been opened.
         if let Ok(index) = self.sessions.index_of(sender.node)
@@ -300,8 +316,8 @@ impl<'a> Incoming<'a, '_> {
         if let Ok(index) = self.sessions.index_of(sender.node)
             && let Some(session) = self.sessions.peers[index].session(secret.id)
         {
-            let (is_unconfirmed, entry) =
-                (session.is_unconfirmed(), &mut self.sessions.peers[index]);
+            let is_unconfirmed = session.is_unconfirmed();
+            let entry = &mut self.sessions.peers[index];
             // A repeated welcome shows that the peer lacks the session that we send in.
             if is_unconfirmed && entry.previous.as_ref().is_some_and(|s| s.id() == secret.id) {
                 entry.swap_sessions();
@@ -313,6 +329,7 @@ impl<'a> Incoming<'a, '_> {
         {
             return Ok(None);
         }
+
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
         self.add_session(sender, session)?;
         if let Ok(index) = self.sessions.index_of(sender.node)
@@ -321,8 +338,9 @@ impl<'a> Incoming<'a, '_> {
             self.sessions.on_rtt_sample(now, sender.node, now.since(sent));
         }
         self.on_nonce_returned(sender.node, age);
-        let (sender, incarnation) = (remote, sender.incarnation);
-        Ok(Some(Datagram { sender, incarnation, is_newest: true, frames: Frames::new() }))
+
+        let incarnation = sender.incarnation;
+        Ok(Some(Datagram { sender: remote, incarnation, is_newest: true, frames: Frames::new() }))
     }
 
     /// Takes the age of a returned nonce as a peer's first RTT sample. That works only with repair
@@ -347,6 +365,7 @@ impl<'a> Incoming<'a, '_> {
         }
         self.counters.sessions_made += 1;
         self.sessions.on_usable(index, self.now);
+
         // Probe the original address. If the peer is still there, an attacker forwarded its
         // handshake (RFC 9000, section 9.3.3).
         if let Some(original_addr) = self.sessions.peers[index].handshake_state().original_addr {

@@ -110,7 +110,8 @@ impl Ciphers {
     /// Returns the ciphers of the other end, and a hash of the key with which this end sends.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn mirrored(&self) -> (Self, [u8; 32]) {
-        let (sending, receiving) = (self.receiving.clone(), self.sending.clone());
+        let sending = self.receiving.clone();
+        let receiving = self.sending.clone();
         (Self { id: self.id, sending, receiving }, blake3::hash(&self.sending.0.0).into())
     }
 }

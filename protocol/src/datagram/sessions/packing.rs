@@ -64,7 +64,9 @@ impl Packing<'_> {
             }
             return;
         };
+
         items.iter().for_each(|item| item.frame.count_copies(counters));
+
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
         let room = room(is_loopback(addr), config);
@@ -72,16 +74,22 @@ impl Packing<'_> {
         let has_bursts = !is_loopback(addr) && sessions.supports(to.node, HEADS) == Some(true);
         let may_pad = has_bursts
             && items.iter().map(|item| item.frame.len()).sum::<usize>() >= room * PADDED_BURST_MIN;
-        let (mut packed, mut previous) = (0, 0);
+
+        let mut packed = 0;
+        let mut previous = 0;
         let mut frames = items.iter().map(|item| item.frame).peekable();
         while frames.peek().is_some() {
-            let (mut has_rumors, mut purpose) = (false, Purpose::default());
+            let mut has_rumors = false;
+            let mut purpose = Purpose::default();
             // Take the observer out of `out`, which `seal` borrows.
-            let (mut observer, mut described) = (out.observer.take(), None);
+            let mut observer = out.observer.take();
+            let mut described = None;
+
             let length = sessions.seal(peer_index, config, out, |datagram| {
                 let mut used = 0;
                 while let Some(frame) = frames.peek_mut() {
-                    let (before, left) = (datagram.len(), room.saturating_sub(used));
+                    let before = datagram.len();
+                    let left = room.saturating_sub(used);
                     if !(has_bursts && frame.pack_run(buffer, left, datagram)) {
                         datagram.extend_from_slice(frame.take_front(buffer, left, used == 0));
                     }
@@ -92,25 +100,31 @@ impl Packing<'_> {
                         // repair, signal and idle that any of its frames has.
                         purpose = purpose.min(frame.purpose);
                     }
+
                     // Whatever did not fit begins the next datagram.
                     if frame.len() > 0 {
                         break;
                     }
                     frames.next();
                 }
+
                 if let Some(observer) = &mut observer {
                     described = observer.describe(config.node, &datagram[datagram.len() - used..]);
                 }
+
                 // The first datagram often has control frames, so the second sets the size.
                 if may_pad && packed >= 2 && used != previous && frames.peek().is_some() {
                     used += pad(datagram, room.checked_sub(used));
                 }
-                (packed, previous) = (packed + 1, used);
+                packed += 1;
+                previous = used;
             });
+
             out.observer = observer;
             if let Some(frames) = described {
                 out.observe(purpose, frames);
             }
+
             count(has_rumors, length, counters);
             traffic.count(purpose, length);
         }

@@ -134,11 +134,13 @@ impl Gaps {
             // Start the next period where the last one ended, or a silence would lengthen it.
             let ended = self.period_start + FLOOR_PERIOD;
             let period_start = if now.since(ended) < FLOOR_PERIOD { ended } else { now };
-            (self.floor, self.next_floor, self.period_start) =
-                (self.floor_at(now, top), top, period_start);
+            self.floor = self.floor_at(now, top);
+            self.next_floor = top;
+            self.period_start = period_start;
             // Let the loss threshold decay, in case the path has stopped reordering.
             self.loss_threshold -= self.loss_threshold / 8;
         }
+
         let is_newest = counter >= top;
         if is_newest {
             // Clear the words that the ring reuses between the previous highest counter and this

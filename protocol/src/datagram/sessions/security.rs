@@ -127,7 +127,8 @@ impl Sessions {
         let is_on = |ring: &&mut Keyring| ring.security.encryption != Encryption::Off;
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
         let entry = &mut self.peers[index];
-        let (goes_first, rtt) = (me < entry.node, entry.rtt.or(self.overall_rtt));
+        let goes_first = me < entry.node;
+        let rtt = entry.rtt.or(self.overall_rtt);
         if let Some(session) = &mut entry.newest
             && let Some(step) = session.poll_exchange(now, goes_first, rtt, ring)
         {
@@ -146,7 +147,8 @@ impl Sessions {
         id: SessionId,
         mut datagram: Datagram<'a>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
-        let (step, encryption) = (Step::of(&datagram.frames), self.encryption());
+        let step = Step::of(&datagram.frames);
+        let encryption = self.encryption();
         match step {
             None if encryption != Encryption::Required => return Ok(Some(datagram)),
             Some(Step::Initiation { is_required: true, .. }) if encryption == Encryption::Off => {
@@ -160,10 +162,12 @@ impl Sessions {
             }
             _ => {}
         }
+
         let index = self.index_of(datagram.sender.node).map_err(|_| Dropped::Session)?;
-        let (entry, ring) =
-            (&mut self.peers[index], self.keyring.as_deref_mut().ok_or(Dropped::Session)?);
+        let entry = &mut self.peers[index];
+        let ring = self.keyring.as_deref_mut().ok_or(Dropped::Session)?;
         let could_encrypt = entry.can_encrypt();
+
         let Some(step) = step else {
             // These are ordinary frames in clear text, and this node requires encryption.
             ring.dropped_clear += 1;
@@ -174,6 +178,7 @@ impl Sessions {
             let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
             return Err(Dropped::Clear { is_persistent });
         };
+
         // The peer requires encryption, so it has dropped what this node sent in clear text.
         if !could_encrypt && matches!(step, Step::Initiation { is_required: true, .. }) {
             entry.on_clear_text_refused(now);
@@ -182,6 +187,7 @@ impl Sessions {
         if let Some(step) = session.on_step(now, step, ring) {
             self.steps.push(Unsent { to: entry.node, session: id, step });
         }
+
         // Like a completed handshake, the first key exchange is reported as an empty datagram.
         datagram.frames.clear();
         Ok(self.release_if_newly_encrypted(index, now, could_encrypt).then_some(datagram))
@@ -198,7 +204,8 @@ impl Sessions {
         let is_new = !could_encrypt && self.peers[index].can_encrypt();
         if is_new {
             let state = self.peers[index].handshake_state();
-            (state.clear_since, state.sent_clear) = (None, None);
+            state.clear_since = None;
+            state.sent_clear = None;
             self.on_usable(index, now);
         }
         is_new
@@ -218,6 +225,7 @@ impl Sessions {
         for Unsent { to, session, step } in std::mem::take(&mut self.steps) {
             let entry = self.index_of(to).ok().map(|index| &mut self.peers[index]);
             let Some(session) = entry.and_then(|entry| entry.session(session)) else { continue };
+
             let start = out.bytes.len();
             match step.encode() {
                 Some((kind, body)) => session.seal_clear(config, &mut out.bytes, |datagram| {
@@ -228,6 +236,7 @@ impl Sessions {
                 None if !session.owes_confirmation() => continue,
                 None => session.seal(config, &mut out.bytes, |_| ()),
             }
+
             let has_rumors = false;
             outbox::count(has_rumors, out.bytes.len() - start, counters);
             out.datagrams.push((PeerAddr { node: to, addr: session.addr }, start..out.bytes.len()));
@@ -245,6 +254,7 @@ impl Sessions {
     ) {
         let Some(ring) = &mut self.keyring else { return };
         ring.set(keys);
+
         let mut disconnected = Vec::new();
         for entry in &mut self.peers {
             let loses_active_session =
@@ -252,16 +262,18 @@ impl Sessions {
             let peer = entry.last_heard_session().filter(loses_active_session);
             let peer =
                 peer.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
+
             entry.retain_keys(now, ring);
             if let Some(peer) = peer {
                 // The peer keeps sending in the old session until a datagram opens the new one.
                 // Schedule a summary, so that there is such a datagram.
                 let handshake_state = entry.handshake_state();
-                (handshake_state.waiting.summary, handshake_state.hello_sent_at) =
-                    (true, Some(now));
+                handshake_state.waiting.summary = true;
+                handshake_state.hello_sent_at = Some(now);
                 disconnected.push(peer);
             }
         }
+
         for (peer, incarnation) in disconnected {
             self.queue_hello(config, now, peer, incarnation, None, counters);
         }
@@ -285,7 +297,8 @@ impl Sessions {
             entry.newest.iter().chain(entry.previous.as_deref()).find(|it| it.id() == session)?;
         let (frames, tag) = datagram.noise_message()?;
         session.exchange()?.with_id(key).find_map(|ciphers| {
-            let ((theirs, hash), mut plaintext) = (ciphers.mirrored(), frames.to_vec());
+            let (theirs, hash) = ciphers.mirrored();
+            let mut plaintext = frames.to_vec();
             theirs.decrypt(counter, &mut plaintext, tag).then_some((plaintext, hash))
         })
     }
@@ -300,7 +313,8 @@ impl Sessions {
     /// the node encrypts.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn forge(&mut self, config: &Config, to: NodeId, frames: &[u8]) -> Option<Vec<u8>> {
-        let (index, mut bytes) = (self.index_of(to).ok()?, Vec::new());
+        let index = self.index_of(to).ok()?;
+        let mut bytes = Vec::new();
         self.peers[index].newest.as_mut()?.seal_clear(config, &mut bytes, |it| it.extend(frames));
         Some(bytes)
     }

@@ -52,7 +52,8 @@ impl Session {
         nonces: Option<Nonces>,
         now: Monotonic,
     ) -> Self {
-        let (window, nonces) = (ReplayWindow::default(), nonces.map(Box::new));
+        let window = ReplayWindow::default();
+        let nonces = nonces.map(Box::new);
         Self {
             key,
             serial,
@@ -197,16 +198,20 @@ impl Session {
         let Some(ciphers) = self.exchange.as_ref().and_then(|exchange| exchange.ciphers()) else {
             return self.seal_clear(config, to, frames);
         };
-        let (sender, counter) = (config.node, self.next_counter);
+
+        let sender = config.node;
+        let counter = self.next_counter;
         self.next_counter += 1;
         header::write(
             &Header::Encrypted { sender, session: self.id, key: ciphers.id, counter },
             to,
         );
+
         let start = to.len();
         frames(to);
         let tag = ciphers.encrypt(counter, &mut to[start..]);
         to.extend_from_slice(&tag);
+
         if let Some(exchange) = &mut self.exchange {
             exchange.owes_confirmation = false;
         }
@@ -219,7 +224,9 @@ impl Session {
         to: &mut Vec<u8>,
         frames: impl FnOnce(&mut Vec<u8>),
     ) {
-        let (start, node, counter) = (to.len(), config.node, self.next_counter);
+        let start = to.len();
+        let node = config.node;
+        let counter = self.next_counter;
         self.next_counter += 1;
         let header = match self.nonces.as_deref() {
             None => Header::Session { sender: node, session: self.id, counter },

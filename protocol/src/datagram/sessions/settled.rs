@@ -34,6 +34,7 @@ impl Sessions {
             return;
         };
         let theirs = table[position];
+
         let session = self.index_of(node).ok().and_then(|index| self.peers[index].newest.as_mut());
         match session.filter(|session| session.incarnation >= theirs) {
             Some(session) => session.heard = now,
