@@ -153,16 +153,19 @@ pub(crate) enum Linkage {
 
 impl MemberTable {
     pub(crate) fn new(fx: &Effects, cluster: Option<&ClusterOptions>) -> Self {
-        let (me, advertised) = (fx.me(), cluster.and_then(|it| it.advertise));
+        let me = fx.me();
+        let advertised = cluster.and_then(|it| it.advertise);
         let name = cluster.and_then(|it| it.name.clone());
         let details =
             Details { name, version: env!("CARGO_PKG_VERSION").into(), tags: Tags::new() };
+
         // The epoch identifies this table in readers' cursors, so it must differ from that of any
         // earlier table of this node.
         let epoch = mix(mix(me.incarnation) ^ fx.now.0);
         let mut records = Records::new(epoch);
         let own = Record::new(me.node, me.incarnation, &details);
         records.insert(Record { addr: advertised, ..own }, NO_GRACE);
+
         let mut due = Due::default();
         due.at(fx.now);
         Self {
@@ -298,27 +301,36 @@ impl MemberTable {
     /// Updates the node's own record and the table's status, and sends the queued frames.
     pub(crate) fn flush(&mut self, fx: &mut Effects, linkage: Linkage) {
         self.advance_clock(fx);
-        let (addr, is_border) = (self.own_addr(), self.neighbours_without_table().next().is_some());
-        let (own, incarnation) = (self.own(), fx.me().incarnation);
+
+        let addr = self.own_addr();
+        let is_border = self.neighbours_without_table().next().is_some();
+        let own = self.own();
+        let incarnation = fx.me().incarnation;
         if (own.addr, own.is_border, own.incarnation) != (addr, is_border, incarnation) {
             self.change_own(|own| {
-                (own.addr, own.is_border, own.incarnation) = (addr, is_border, incarnation);
+                own.addr = addr;
+                own.is_border = is_border;
+                own.incarnation = incarnation;
             });
         }
+
         match linkage {
             Linkage::Linked => self.is_current |= self.has_matched_all_neighbours(),
             Linkage::Alone => self.is_current = true,
             Linkage::CutOff => self.mark_not_current(),
         }
         self.set_caught_up(self.is_caught_up);
+
         fx.counters.live_members = self.records.live as u64;
         fx.counters.failed_members = self.records.failed as u64;
+
         let settling_time =
             if self.is_current && self.is_caught_up { SETTLING_TIME } else { AWAY_MAX };
         if self.settling_since.take_if(|since| fx.now.since(*since) >= settling_time).is_some() {
             // The table has settled, so readers may now drop the members that it lacks.
             self.records.cursor.removals += 1;
         }
+
         self.update_successor(fx);
         self.flush_peers(fx);
         self.needs_flush = false;
@@ -378,6 +390,7 @@ impl MemberTable {
             });
             self.discard(fx);
         }
+
         self.table_time.value = self.table_time.value.saturating_add(elapsed);
         let has_removed = self.records.expire(self.table_time.millis(), self.me);
         self.needs_flush |= has_removed;

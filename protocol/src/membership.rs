@@ -95,6 +95,7 @@ impl Membership {
             changes: Vec::new(),
             needs_summary: Vec::new(),
         };
+
         let until = fx.now + timing.first_contact_timeout;
         for peer in &config.neighbours {
             let neighbour = membership.peers.ensure(*peer, fx.now);
@@ -102,6 +103,7 @@ impl Membership {
             neighbour.configured = true;
             membership.report_link(peer.node);
         }
+
         membership.due.at(membership.trickle.next());
         membership
     }

@@ -83,7 +83,8 @@ impl Peer {
     /// Drops the queued records. If the peer is a neighbour with a table, the next flush compares
     /// the two tables.
     pub(super) fn on_table_discarded(&mut self) {
-        (self.outgoing, self.last_pull) = (Outgoing::default(), None);
+        self.outgoing = Outgoing::default();
+        self.last_pull = None;
         self.compare_when_idle = self.link.is_some() && self.has_table == Some(true);
     }
 }
@@ -95,7 +96,8 @@ impl MemberTable {
         let is_neighbour = self.peers.get(&to).is_some_and(|peer| peer.link.is_some());
         if is_neighbour || !self.is_current || self.records.has_border() {
             let may_skip = is_periodic && is_neighbour && self.is_reliable();
-            let (peer, hash) = (self.peers.entry(to).or_default(), Some(self.records.hash()));
+            let peer = self.peers.entry(to).or_default();
+            let hash = Some(self.records.hash());
             if peer.sent_hash.take() != hash || peer.matched_at.is_none() || !may_skip {
                 peer.sent_hash = hash;
                 self.compare_with(fx, to);
@@ -163,33 +165,40 @@ impl MemberTable {
             // to every node, and so would an override from every member.
             self.discard(fx);
         }
-        let (their_count, own_count) = (theirs.count as usize, self.records.len());
+
+        let their_count = theirs.count as usize;
+        let own_count = self.records.len();
         if theirs.is_current && !is_peer_stale && own_count == 1 {
             // That table was current without this node, so it counts however small it is.
             self.absence.iter_mut().for_each(|absence| absence.minority = 0);
         }
+
         let is_much_larger = their_count > own_count + own_count / 8 + 1;
         if !is_peer_stale && is_much_larger {
             self.mark_not_current();
             self.needs_flush = true;
         }
+
         let peer = self.peers.entry(from).or_default();
         let is_first_fingerprint = peer.has_table.replace(true) != Some(true);
         if is_first_fingerprint && !self.is_current {
             // This node may have just joined, so it introduces itself.
             peer.outgoing.queued.insert(self.me);
         }
+
         // A stale peer needs this node's clock, to notice that it was away.
         peer.needs_fingerprint |= theirs.is_request || is_peer_stale;
         let addr = theirs.receiver_addr.or(peer.sees_me_at);
         self.needs_flush |=
             is_first_fingerprint || peer.needs_fingerprint || addr != peer.sees_me_at;
-        (peer.heard_at, peer.sees_me_at) = (Some(fx.now), addr);
+        peer.heard_at = Some(fx.now);
+        peer.sees_me_at = addr;
 
         // An update can pass for the answer to a pull, which would have had the peer's own record.
         if !is_peer_stale && their_count == own_count && self.records.get(from).is_some() {
             peer.synced_at = peer.answered_pull;
         }
+
         let difference = theirs.hash ^ self.records.hash();
         peer.sent_hash.take_if(|_| difference != 0);
         if difference == 0 {
@@ -273,6 +282,7 @@ impl MemberTable {
         if !self.on_peer_clock(fx, table_time) {
             return;
         }
+
         if bytes.len() > BATCH_BYTES_MAX / 2 && !self.is_current {
             // A large batch means that the table is still being fetched. Postpone the next pull,
             // and restart the settling period, in which readers keep the members that the table
@@ -280,6 +290,7 @@ impl MemberTable {
             self.pause_pulls(fx, from.node);
             self.settling_since = self.settling_since.map(|_| fx.now);
         }
+
         // A small batch has emptied the peer's queue, which had the answer by then.
         let rtt = fx.sessions.likely_rtt(from.node).smoothed().unwrap_or_default();
         if bytes.len() <= BATCH_BYTES_MAX / 2
@@ -289,9 +300,11 @@ impl MemberTable {
         {
             peer.answered_pull = Some(pull.sent_at);
         }
+
         for mut record in records {
             // A loopback address in a record means the sender's host, so translate it.
-            let (node, reporter) = (record.node, Some(from.addr));
+            let node = record.node;
+            let reporter = Some(from.addr);
             record.addr =
                 record.addr.map(|addr| PeerAddr { node, addr }.reported_by(reporter).addr);
             self.on_record(fx, from.node, record);
@@ -319,6 +332,7 @@ impl MemberTable {
                 peer.outgoing.queued.extend(self.records.differing(digest));
                 peer.compare_when_idle = true;
             }
+
             peer.incoming.flush(fx, node);
             peer.outgoing.flush(
                 fx,
@@ -327,12 +341,14 @@ impl MemberTable {
                 &mut self.batches_sent,
             );
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));
+
             let needs_comparison =
                 peer.outgoing.is_idle() && std::mem::take(&mut peer.compare_when_idle);
             if std::mem::take(&mut peer.needs_fingerprint) || needs_comparison {
                 fingerprints.push((node, needs_comparison));
             }
         }
+
         for (node, is_request) in fingerprints {
             send(fx, node, &self.fingerprint(fx, node, is_request));
         }
@@ -342,7 +358,8 @@ impl MemberTable {
     pub(super) fn tick_peers(&mut self, fx: &mut Effects) {
         for (&node, peer) in &mut self.peers {
             if peer.link.is_none() && peer.outgoing.timeouts() >= CONTACT_TIMEOUTS_MAX {
-                (peer.outgoing, peer.compare_when_idle) = (Outgoing::default(), false);
+                peer.outgoing = Outgoing::default();
+                peer.compare_when_idle = false;
             }
             peer.outgoing.tick(fx, node);
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));

@@ -63,10 +63,12 @@ impl Evidence {
 impl MemberTable {
     /// Merges a record from the peer `from` into the table.
     pub(super) fn on_record(&mut self, fx: &mut Effects, from: NodeId, record: Record) {
-        let (node, known) = (record.node, self.records.get(record.node));
+        let node = record.node;
+        let known = self.records.get(record.node);
         let order = known.map_or(Ordering::Greater, |known| record.rank().cmp(&known.rank()));
         let is_new_run = known.is_none_or(|known| known.incarnation != record.incarnation);
         let is_expired = record.expires_at().is_some_and(|at| at <= self.table_time.millis());
+
         match order {
             // Two different records of this node have the same rank, because the node has had
             // another table earlier in this run. Override the peer's record.
@@ -87,6 +89,7 @@ impl MemberTable {
                 self.store(fx, record);
             }
         }
+
         // A peer that sent an outdated record gets the newer one. Otherwise it already has this
         // record, so there is no need to send it.
         let queued = &mut self.peers.entry(from).or_default().outgoing.queued;
@@ -173,6 +176,7 @@ impl MemberTable {
             // No member has this number, and peers would reject its record.
             return Ok(());
         }
+
         let known = self.records.get(node).cloned();
         let mut record = known.unwrap_or_else(|| Record::new(node, 0, &Details::default()));
         if matches!(record.status, Status::Forgotten(_)) {
@@ -194,11 +198,13 @@ impl MemberTable {
 
     /// Stores another member's record, and passes it on.
     fn store(&mut self, fx: &mut Effects, mut record: Record) {
-        let (node, version) = (record.node, record.version);
+        let node = record.node;
+        let version = record.version;
         if self.records.len() >= MEMBERS_MAX && self.records.get(node).is_none() {
             fx.counters.members_dropped += 1;
             return;
         }
+
         let same_run = self.records.get(node).filter(|it| it.incarnation == record.incarnation);
         match (record.status, same_run.and_then(Record::ending), &mut self.absence) {
             (Status::Forgotten(at), left @ Some(State::Left), _) => {
@@ -207,10 +213,12 @@ impl MemberTable {
             (Status::Alive, _, Some(absence)) => _ = absence.missing.remove(&node),
             _ => {}
         }
+
         let grace = self.grace_for(fx, &record);
         if record.is_alive() && self.records.is_in_grace(node) {
             self.refuted_at = Some(fx.now);
         }
+
         self.records.insert(record, grace.is_some());
         self.push(node);
         match grace {
@@ -233,9 +241,11 @@ impl MemberTable {
     /// still see the member as alive, and [`Grace::is_late`]. `None` means that the record is shown
     /// at once.
     fn grace_for(&self, fx: &Effects, record: &Record) -> Option<(Duration, bool)> {
-        let (table_time, timing) = (self.table_time.millis(), &fx.config.timing);
+        let table_time = self.table_time.millis();
+        let timing = &fx.config.timing;
         let is_shown_alive = self.records.is_shown_alive(record.node);
         let is_known = self.records.get(record.node).is_some();
+
         match record.status {
             Status::Alive | Status::Left(_) => None,
             Status::Failed(at) => match Duration::from_millis(at.saturating_sub(table_time)) {

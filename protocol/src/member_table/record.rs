@@ -66,7 +66,8 @@ pub(super) struct Details {
 impl Record {
     /// A live member without an address.
     pub(super) fn new(node: NodeId, incarnation: Incarnation, details: &Details) -> Self {
-        let (version, details) = (incarnation, codec::encode(details).into());
+        let version = incarnation;
+        let details = codec::encode(details).into();
         Self {
             node,
             incarnation,

@@ -128,7 +128,8 @@ impl Records {
         let is_pending = |entry: &&mut Entry| entry.is_in_grace && entry.record.version == version;
         let Some(entry) = self.entries.get_mut(&node).filter(is_pending) else { return false };
         self.cursor.revision += 1;
-        (entry.is_in_grace, entry.changed_in_revision) = (false, self.cursor.revision);
+        entry.is_in_grace = false;
+        entry.changed_in_revision = self.cursor.revision;
         let shown = entry.shown();
         self.recount(Some(State::Alive), shown);
         true
@@ -147,6 +148,7 @@ impl Records {
         if self.next_expiry.is_none_or(|at| at > table_time) {
             return false;
         }
+
         let before = self.len();
         self.entries.retain(|node, entry| {
             let is_kept = *node == me || entry.record.expires_at().is_none_or(|at| at > table_time);
@@ -154,9 +156,11 @@ impl Records {
             self.hash ^= if is_kept { 0 } else { entry.record.hash() };
             is_kept
         });
+
         self.next_expiry = self.after(me).filter_map(Record::expires_at).min();
         let count = |state| self.entries.values().filter(|it| it.shown() == Some(state)).count();
-        (self.live, self.failed) = (count(State::Alive), count(State::Failed));
+        self.live = count(State::Alive);
+        self.failed = count(State::Failed);
         self.len() < before
     }
 
@@ -189,6 +193,7 @@ impl Records {
         if since == self.cursor {
             return None;
         }
+
         let is_new_reader = since == Cursor::default();
         // A cursor from another table says nothing about this one, so start from the beginning.
         let since = if since.epoch == self.cursor.epoch { since } else { Cursor::default() };
@@ -198,7 +203,9 @@ impl Records {
             .filter(|entry| entry.changed_in_revision > since.revision)
             .collect();
         changed.sort_unstable_by_key(|entry| entry.changed_in_revision);
-        let (mut page, mut bytes) = (Changes::none(self.cursor), 0);
+
+        let mut page = Changes::none(self.cursor);
+        let mut bytes = 0;
         for entry in changed {
             if bytes >= PAGE_BYTES {
                 // The next page starts at this entry. Only the last page reports removals.
@@ -207,6 +214,7 @@ impl Records {
                 page.has_more = true;
                 break;
             }
+
             bytes += MEMBER_BYTES + entry.record.details.len();
             match entry.to_member() {
                 Some(member) => page.members.push(member),
@@ -217,6 +225,7 @@ impl Records {
                 }
             }
         }
+
         page.members.sort_unstable_by_key(|member| member.node);
         // Removed entries leave no trace, so list all remaining ones. The reader drops the rest.
         if page.cursor.removals != since.removals {

@@ -97,6 +97,7 @@ impl MemberTable {
         {
             self.roll_call.next = self.roll_call.next.max(at + INTERVAL);
         }
+
         if self.roll_call.next <= fx.now {
             let round = self.roll_call.round.take().unwrap_or_else(|| {
                 self.roll_call.is_requested = false;
@@ -136,6 +137,7 @@ impl MemberTable {
         // Stop at the first member that answers, because it is responsible for those after it.
         let silent: Vec<NodeId> =
             round.probed.iter().copied().take_while(|node| !has_answered(node)).collect();
+
         // The round is obsolete if the successor is not among the probed members, because a member
         // has since joined or overridden its verdict.
         let is_obsolete = self.successors().next().is_none_or(|it| !round.probed.contains(&it));
@@ -144,6 +146,7 @@ impl MemberTable {
             let was_silent = round.width > 1;
             return self.end_roll_call(fx, was_silent);
         }
+
         if round.attempts < fx.config.timing.probes {
             silent.iter().for_each(|node| self.probe(fx, *node, round.attempts));
             round.attempts += 1;
@@ -155,6 +158,7 @@ impl MemberTable {
             self.roll_call.round = Some(round);
             return;
         }
+
         // Without a live neighbour, this node may be the one that is cut off, so the verdicts below
         // are suspect.
         self.has_isolated_verdicts |=
@@ -163,11 +167,13 @@ impl MemberTable {
             self.roll_call.last_silent = self.first_successor().map(|silent| (silent, fx.now));
         }
         silent.iter().for_each(|node| self.declare_failed(fx, *node, Evidence::Weak));
+
         if silent.len() < round.probed.len() {
             // The successor was silent, but a later member answered.
             let was_silent = true;
             return self.end_roll_call(fx, was_silent);
         }
+
         // No probed member answered, so the rest of the round's width is declared failed without a
         // probe. That is unsafe if some nodes keep no table: the verdict might not reach a live
         // member behind them, which then could not override it.
@@ -175,6 +181,7 @@ impl MemberTable {
         for node in self.successors().take(unprobed).collect::<Vec<_>>() {
             self.declare_failed(fx, node, Evidence::Weak);
         }
+
         let next = self.new_round(fx, round.width.saturating_mul(PROBED_MAX));
         self.continue_round(fx, next);
     }

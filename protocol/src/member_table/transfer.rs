@@ -74,6 +74,7 @@ impl Outgoing {
         if self.in_flight.is_some() || self.queued.is_empty() {
             return;
         }
+
         let mut bytes = codec::encode(&table_time);
         while let Some(&node) = self.queued.first() {
             let before = bytes.len();
@@ -84,9 +85,11 @@ impl Outgoing {
             }
             self.queued.remove(&node);
         }
+
         *batches_sent = batches_sent.wrapping_add(1);
         let resend_at = fx.now + timeout(fx, to);
-        let (batch, is_recovering) = (*batches_sent, false);
+        let batch = *batches_sent;
+        let is_recovering = false;
         let in_flight = InFlight { batch, bytes, acked: 0, timeouts: 0, is_recovering, resend_at };
         in_flight.missing().for_each(|index| in_flight.send_part(fx, to, index));
         self.in_flight = Some(in_flight);
@@ -95,7 +98,8 @@ impl Outgoing {
     pub(super) fn on_ack(&mut self, fx: &mut Effects, from: NodeId, ack: Ack) {
         let is_progress = |it: &&mut InFlight| it.batch == ack.batch && it.acked != ack.parts;
         let Some(in_flight) = self.in_flight.as_mut().filter(is_progress) else { return };
-        (in_flight.acked, in_flight.timeouts) = (ack.parts, 0);
+        in_flight.acked = ack.parts;
+        in_flight.timeouts = 0;
         in_flight.resend_at = fx.now + timeout(fx, from);
         let Some(index) = in_flight.missing().next() else {
             self.in_flight = None;
@@ -112,7 +116,8 @@ impl Outgoing {
         let Some(in_flight) = self.in_flight.as_mut().filter(|it| it.resend_at <= fx.now) else {
             return;
         };
-        (in_flight.timeouts, in_flight.is_recovering) = (in_flight.timeouts + 1, true);
+        in_flight.timeouts += 1;
+        in_flight.is_recovering = true;
         let backoff = 1 << (in_flight.timeouts - 1).min(DOUBLINGS_MAX);
         in_flight.resend_at = fx.now + timeout(fx, to) * backoff;
         in_flight.missing().take(1).for_each(|index| in_flight.send_part(fx, to, index));

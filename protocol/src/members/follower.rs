@@ -108,6 +108,7 @@ impl Follower {
     pub fn apply_at(&mut self, now: Duration, changes: Changes) -> Vec<Event> {
         let Changes { members, mut forgotten, listed, cursor, .. } = changes;
         self.cursor = cursor;
+
         let mut events = Vec::new();
         for member in members {
             let since = self.waiting.remove(&member.node).map_or(now, |(_, since)| since);
@@ -118,6 +119,7 @@ impl Follower {
                 events.extend(self.update(member));
             }
         }
+
         if let Some(listed) = listed {
             let known = self.members.keys().chain(self.waiting.keys());
             forgotten.extend(known.filter(|it| listed.binary_search(it).is_err()));
@@ -131,12 +133,14 @@ impl Follower {
             }
             events.push(Event { kind: EventKind::Forgotten, member });
         }
+
         events.sort_by_key(|event| is_alive(&event.member));
         // A reader may have dropped a live member along with one that had the same key.
         let departed =
             events.iter().filter(|it| matches!(it.kind, EventKind::Left | EventKind::Failed));
         let remaining = self.holders(departed.map(|event| &event.member)).into_iter().cloned();
         events.extend(remaining.map(|member| Event { kind: EventKind::Updated, member }));
+
         events.extend(self.end_waits(now));
         events
     }

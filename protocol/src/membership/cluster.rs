@@ -243,16 +243,19 @@ impl Membership {
         if is_self || self.leaving.is_some() {
             return true;
         }
+
         let seed = PeerAddr { node: identity.sender.node, addr };
         if seed.node == fx.config.node {
             fx.contest_own_number(addr);
             return true;
         }
+
         fx.sessions.on_identified(fx.now, identity.sender);
         let contacts = identity.contacts.iter().map(|contact| contact.reported_by(Some(addr)));
         let contacts: Vec<PeerAddr> = contacts.chain([seed]).collect();
         let is_linked = self.peers.get(seed.node).is_some_and(Peer::is_linked);
         let known_incarnation = self.peers.get(seed.node).map(|peer| peer.incarnation);
+
         if known_incarnation.is_some_and(|known| known < identity.sender.incarnation) {
             // The seed has restarted, so even its known address may be stale. The probe triggers a
             // handshake, which updates it.
@@ -263,9 +266,11 @@ impl Membership {
                 self.forget(seed.node);
             }
         }
+
         if self.wants_links() {
             self.add_to_sample(fx, &contacts, seed.node);
         }
+
         // Find first neighbours, merge a split overlay, or offer addresses to a seed that needs
         // links.
         if self.is_isolated() {
@@ -310,9 +315,11 @@ impl Membership {
         if cluster.next_step > fx.now {
             return self.due.at(cluster.next_step);
         }
+
         cluster.walk_steps_left -= 1;
         cluster.next_step = fx.now + WALK_INTERVAL;
         self.due.at(cluster.next_step);
+
         // Request the link before shuffling, because a shuffle removes its partner from the sample
         // until it answers. Before the final steps, request only one link: the sample still holds
         // mostly nodes near the seed, so nodes that join together would form dense groups, which
@@ -338,12 +345,14 @@ impl Membership {
         if self.random_links().is_none() {
             return;
         }
+
         self.shed_link(fx);
         for node in self.peers.nodes() {
             if self.is_known_gone(node) && self.sample.list.contains(node) {
                 self.sample.remove(node);
             }
         }
+
         let is_expired = |peer: &&Peer| {
             (peer.is_lost() || peer.status == PeerStatus::Removed)
                 && !peer.configured
@@ -358,6 +367,7 @@ impl Membership {
         if !self.wants_links() {
             return false;
         }
+
         let is_candidate = |peer: &PeerAddr| self.is_candidate(fx, peer.node);
         let mut candidates: Vec<PeerAddr> = self.sample.list.iter().filter(is_candidate).collect();
         // After most nodes have gone, a few nodes may have only each other in their samples, so
@@ -368,6 +378,7 @@ impl Membership {
             let theirs = alive.flat_map(|peer| peer.neighbours.iter()).filter(is_candidate);
             candidates.extend(theirs.filter(|peer| !self.is_known_gone(peer.node)));
         }
+
         let Some(&chosen) = candidates.choose(&mut fx.rng) else { return false };
         let peer = self.ensure_peer(fx, chosen);
         peer.history = LinkHistory { is_random: true, ..LinkHistory::default() };
@@ -434,6 +445,7 @@ impl Membership {
         if missing.is_empty() {
             return;
         }
+
         if cluster.next_fixed_probe <= fx.now {
             // This finds a peer within half of the discovery time.
             cluster.next_fixed_probe = fx.now + seeds::interval(fx) * 3 / 5;
@@ -451,7 +463,8 @@ impl Membership {
             return;
         }
         if let Some(peer) = self.peers.get_mut(node).filter(|it| it.status == PeerStatus::Contact) {
-            (peer.configured, peer.history) = (true, LinkHistory::default());
+            peer.configured = true;
+            peer.history = LinkHistory::default();
             self.join(fx, node, fx.now + fx.config.timing.first_contact_timeout);
             self.reset_trickle(fx);
         }

@@ -73,16 +73,20 @@ impl Membership {
             }
             _ => {}
         }
+
         let peer = self.ensure_peer(fx, sender);
         // A late datagram from an earlier incarnation says nothing about the current one.
         if incarnation < peer.incarnation {
             return false;
         }
+
         peer.silent_since = fx.now;
         peer.last_heard = Some(fx.now);
-        let (before, was_confirmed) = (peer.status, peer.unconfirmed_since.is_none());
+        let before = peer.status;
+        let was_confirmed = peer.unconfirmed_since.is_none();
         // Incarnation 0 means that the peer has not been heard from before, which is not a restart.
         let restarted = peer.incarnation != 0 && incarnation > peer.incarnation;
+
         // On first contact with a stand-in, the link request still needs a round trip after the
         // handshake, so restart its timeout.
         match &mut peer.status {
@@ -91,12 +95,14 @@ impl Membership {
             }
             _ => {}
         }
+
         peer.incarnation = incarnation;
         // The session has already verified this address.
         peer.addr.addr = sender.addr;
         if restarted {
             self.on_peer_restart(sender.node, fx.now);
         }
+
         match before {
             // A peer that does not hear this node stays suspected, however much it sends.
             PeerStatus::Suspected { .. } if was_confirmed => {
@@ -126,6 +132,7 @@ impl Membership {
     fn on_peer_restart(&mut self, node: NodeId, now: Monotonic) {
         self.changes.push(LinkChange::Gone(node));
         self.peers.renew_link(node);
+
         if let Some(peer) = self.peers.get_mut(node) {
             // Only the earlier incarnation left. This one may become a neighbour again.
             if peer.status == PeerStatus::Removed {
@@ -139,14 +146,17 @@ impl Membership {
             // not wait for it until the link is confirmed.
             peer.unconfirm_link(now);
         }
+
         self.report_link(node);
     }
 
     /// Records evidence that a peer has just heard this node, so the link works in both directions.
     pub(super) fn confirm_link(&mut self, fx: &mut Effects, node: NodeId) {
         let Some(peer) = self.peers.get_mut(node) else { return };
-        (peer.unconfirmed_since, peer.history.unanswered) = (None, false);
+        peer.unconfirmed_since = None;
+        peer.history.unanswered = false;
         let was_awaited = std::mem::replace(&mut peer.awaited, true);
+
         if matches!(peer.status, PeerStatus::Joining { .. }) {
             self.due.at(fx.now + fx.config.timing.suspect_after);
         }
@@ -165,6 +175,7 @@ impl Membership {
         let Some(peer) = self.peers.get_mut(node) else { return };
         let before = peer.status;
         peer.status = status;
+
         // Other transitions emit their events elsewhere, or are of no interest to users.
         let event = match (before, status) {
             (PeerStatus::Alive, PeerStatus::Suspected { .. }) => {
@@ -189,6 +200,7 @@ impl Membership {
         if late_by <= fx.config.timing.late_tick {
             return false;
         }
+
         fx.sessions.on_resumed(fx.now);
         // A neighbour that is still joining gets the same timeout as at startup.
         let join_deadline = fx.now + fx.config.timing.first_contact_timeout;
@@ -209,6 +221,7 @@ impl Membership {
             }
         }
         cleared.into_iter().for_each(|node| self.report_link(node));
+
         self.due.at(fx.now);
         late_by > fx.config.timing.suspect_after
     }
@@ -293,6 +306,7 @@ impl Membership {
         peer.status = PeerStatus::Suspected { probes: probes + 1, next };
         let target = peer.addr;
         self.due.at(next);
+
         fx.send(node, &Frame::Probe { on_behalf_of: None });
         // The suspect may still hear this node, and be waiting for acknowledgements. A heartbeat
         // informs it that its datagrams do not arrive. The first probes carry no heartbeat, because
@@ -301,6 +315,7 @@ impl Membership {
             self.send_heartbeat_only(fx, node);
         }
         fx.counters.probes_sent += 1;
+
         self.probe_indirectly(fx, target);
     }
 
@@ -355,6 +370,7 @@ impl Membership {
             self.declare_dead(fx, node);
             return;
         }
+
         peer.configured = false;
         peer.history.unlinked_at = Some(fx.now);
         peer.history.unanswered = true;
@@ -363,6 +379,7 @@ impl Membership {
         if self.random_links().is_some() {
             self.sample.remove(node);
         }
+
         if let Some(dead) = replaced {
             // Remove the unresponsive stand-in from the dead peer's neighbour list, or a long run
             // of dead nodes would be asked in an endless cycle. If the dead peer returns, it sends
@@ -374,6 +391,7 @@ impl Membership {
             }
             self.link_around_lost(fx, dead);
         }
+
         // Look for a replacement. The heartbeats are not sped up here, because `find_links` does
         // that if it finds another node to ask.
         if self.leaving.is_none() {

@@ -36,6 +36,7 @@ impl Membership {
         if self.cluster.as_ref().is_none_or(|cluster| cluster.options.name.is_none()) {
             return;
         }
+
         let alive = peers.filter(|peer| peer.status == PeerStatus::Alive);
         for peer in alive.filter(|peer| peer.answered_name().is_none()) {
             // `None` means that the peer has not reported its features yet, so ask for those first.

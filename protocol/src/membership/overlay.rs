@@ -78,7 +78,8 @@ impl Overlay {
     }
 
     pub(super) fn set_list(&mut self, list: PeerList, version: u32) {
-        (self.list, self.version) = (list, version);
+        self.list = list;
+        self.version = version;
     }
 }
 
@@ -185,6 +186,7 @@ impl Membership {
         if self.peers.get(addr.node).is_some_and(|peer| peer.is_linked() || peer.is_lost()) {
             return;
         }
+
         let until = self.link_request_deadline(fx);
         let peer = self.peers.ensure(addr, fx.now);
         peer.history.stand_in_for = Some(lost);
@@ -194,6 +196,7 @@ impl Membership {
         let replaces_peer = lost != fx.config.node;
         peer.history.is_random = replaces_peer;
         peer.configured = false;
+
         let was_silent = peer.history.unanswered || self.sample.lost.contains(addr.node);
         self.join(fx, addr.node, until);
         // Heartbeats repeat the request. The heartbeats are not sped up for a node that failed to
@@ -291,10 +294,12 @@ impl Membership {
         if linked >= wanted || self.sample.list.is_empty() {
             return;
         }
+
         // The links stand in for a lost neighbour, if any, and are dropped when it returns.
         let is_gone = |peer: &&Peer| peer.configured && (peer.is_lost() || is_overdue(peer));
         let lost = self.peers.iter().find(is_gone);
         let lost = lost.map_or(fx.config.node, |peer| peer.addr.node);
+
         // Half of the sample may be dead too, so ask twice as many nodes as are missing.
         for _ in 0..(wanted - linked) * 2 {
             // Recompute the candidates each time, because the previous pick is now linked.
@@ -327,6 +332,7 @@ impl Membership {
         if !fx.config.spreading.healing || !has_link_to_spare() || !are_all_alive() {
             return;
         }
+
         let ranks_highest_in_triangle = |peer: &&Peer| {
             let link_rank = rank(me, peer.addr.node);
             alive().any(|third| {
@@ -339,6 +345,7 @@ impl Membership {
                     && rank(third.addr.node, peer.addr.node) < link_rank
             })
         };
+
         let redundant = alive()
             // The other end must have a link to spare, and not be a fixed peer (see `cluster`).
             .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
@@ -359,13 +366,15 @@ impl Membership {
             let was_linked = self.peers.get(addr.node).is_some_and(Peer::is_linked);
             let peer = self.peers.ensure(*addr, fx.now);
             peer.configured = true;
-            (peer.history.stand_in_for, peer.history.unlinked_at) = (None, None);
+            peer.history.stand_in_for = None;
+            peer.history.unlinked_at = None;
             if was_linked {
                 self.report_link(addr.node);
             } else {
                 self.join(fx, addr.node, until);
             }
         }
+
         // The degree does not fall when a neighbour leaves, so a new link first fills that vacancy.
         let configured = self.peers.iter().filter(|peer| peer.configured).count();
         self.overlay.configured_degree = self.overlay.configured_degree.max(configured);
@@ -379,6 +388,7 @@ impl Membership {
         // A rewiring replaces one that is not finished yet.
         self.overlay.links_to_retire.clear();
         self.retain_fixed(peers);
+
         for peer in self.peers.iter_mut().filter(|peer| !kept(peer.addr.node)) {
             peer.configured = false;
             if peer.is_linked() {
@@ -390,6 +400,7 @@ impl Membership {
                 peer.history.unlinked_at = Some(fx.now);
             }
         }
+
         // A pending link carries messages only while it is configured. Report the links again, so
         // that broadcast stops using the old ones that were never established.
         self.peers.nodes().into_iter().for_each(|node| self.report_link(node));

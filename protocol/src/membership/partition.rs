@@ -163,6 +163,7 @@ impl Membership {
             partition.lose_root();
             partition.adopt(me, partition.own_beat, fx.now);
         }
+
         if partition.early_shuffles > 0
             && partition.is_stable(fx.now)
             && partition.suspected_split.is_none()
@@ -171,6 +172,7 @@ impl Membership {
             // The last root was lost, so shuffle now to look for it in another component.
             self.sample.shuffle_at = fx.now;
         }
+
         if partition.root == me {
             // Adopting its own beat keeps the root from timing itself out.
             partition.own_beat += 1;
@@ -222,6 +224,7 @@ impl Membership {
         }
         partition.announcement_due = false;
         partition.quiet_until = fx.now + ANNOUNCE_INTERVAL_MIN;
+
         let root = self.component(fx.now);
         let frame = fx.outbox.encode(&Frame::Component(root));
         let others = self.peers.linked().filter(|peer| Some(peer.addr.node) != from);
@@ -255,6 +258,7 @@ impl Membership {
             }
             return;
         }
+
         // Roots are still changing while a network starts or heals, so compare again later.
         if !mine.stable || !theirs.stable {
             if fx.config.spreading.healing {
@@ -265,11 +269,13 @@ impl Membership {
             }
             return;
         }
+
         if precedes(mine.root, theirs.root) {
             // The node with the later root requests the link, so it needs to know this node's root.
             fx.send(from, &Frame::Component(mine));
             return;
         }
+
         // Add a link only if the roots still differ when the same two nodes compare again.
         let Some((_, since)) = earlier_mismatch else {
             if self.partition.suspected_split.is_none() {
@@ -281,7 +287,8 @@ impl Membership {
         };
         if fx.now.since(since) >= SPLIT_AFTER {
             self.partition.suspected_split = None;
-            let (peer, me) = (self.peers.get(from).map(|peer| peer.addr), fx.config.node);
+            let peer = self.peers.get(from).map(|peer| peer.addr);
+            let me = fx.config.node;
             if let Some(peer) = peer {
                 // Passing this node's own number says that the link replaces no lost peer.
                 self.request_stand_in(fx, peer, me);

@@ -224,7 +224,8 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(super) fn with_capacity(peers: usize) -> Self {
-        let (numbers, list) = (Vec::with_capacity(peers), Vec::with_capacity(peers));
+        let numbers = Vec::with_capacity(peers);
+        let list = Vec::with_capacity(peers);
         Self { numbers, list, newest_link: LinkId::NONE }
     }
 

@@ -96,14 +96,17 @@ impl Membership {
             self.due.at(self.sample.shuffle_at);
             return;
         }
+
         let interval = fx.config.timing.shuffle_interval;
         // The interval is random, so that nodes that started together do not shuffle together.
         self.sample.shuffle_at =
             fx.now + timers::between(&mut fx.rng, interval / 2, interval * 3 / 2);
         self.due.at(self.sample.shuffle_at);
+
         let to_compare = self.next_to_compare(fx.now);
         self.forget_contacts(fx);
         self.shuffle_with_one(fx);
+
         // Also contact one more node: one that may be in another component (see the `partition`
         // module), or else occasionally a lost one.
         let lost = self.sample.lost.to_vec();
@@ -112,6 +115,7 @@ impl Membership {
         if let Some(peer) = to_compare.or(lost.get(index).copied()) {
             self.send_shuffle(fx, peer, Vec::new());
         }
+
         // Without a live neighbour, retry all lost nodes.
         if self.peers.linked().all(|peer| peer.status != PeerStatus::Alive) {
             lost.into_iter().for_each(|peer| self.send_shuffle(fx, peer, Vec::new()));
@@ -131,10 +135,12 @@ impl Membership {
         if sample.is_empty() {
             return;
         }
+
         // The partner is random, as in Cyclon's basic shuffle, since entries have no age here. It
         // is removed from the sample and added again when it answers, so dead nodes drop out.
         let partner = sample.swap_remove(timers::below(&mut fx.rng, sample.len()));
         self.sample.list = sample.into_iter().collect();
+
         let is_neighbour =
             self.peers.get(partner.node).is_some_and(|peer| peer.status == PeerStatus::Alive);
         if is_neighbour && self.sample.next_partner.is_none() {
@@ -226,11 +232,14 @@ impl Membership {
             }
             _ => nodes,
         };
-        let (sender, reporter) = (peer.public_addr(), Some(peer.addr.addr));
+        let sender = peer.public_addr();
+        let reporter = Some(peer.addr.addr);
+
         if !answer {
             let nodes = self.pick_entries(fx, from);
             fx.send(from, &Frame::Shuffle { nodes, answer: true });
         }
+
         if self.sample.lost.contains(from) {
             self.sample.lost = self.sample.lost.iter().filter(|lost| lost.node != from).collect();
         }
@@ -272,6 +281,7 @@ impl Membership {
             // `send_shuffle` set `silent_since`, so a peer not heard since then did not answer.
             .map(|peer| (peer.addr, peer.last_heard < Some(peer.silent_since)))
             .collect();
+
         for (peer, is_lost) in idle {
             if is_lost {
                 self.sample.mark_lost(fx, peer);
@@ -297,6 +307,7 @@ impl Membership {
         if others.clone().count() < fx.config.limits.contacts_max {
             return;
         }
+
         // A dead neighbour matters most: it is probed until it returns.
         let rank = |peer: &Peer| match peer.status {
             PeerStatus::Contact if !peer.configured => 0,

@@ -116,10 +116,12 @@ impl Seeds {
         if self.list.is_empty() {
             return None;
         }
+
         let is_isolated = is_isolated && self.has_others();
         if !is_isolated {
             self.isolated_polls = 0;
         }
+
         let is_unlinked = |seed: &Seed| !seed.node.is_some_and(&is_neighbour);
         let unlinked = self.list.iter().filter(|seed| is_unlinked(seed)).count();
         // The last round skipped that seed, which may have restarted by then.
@@ -132,16 +134,20 @@ impl Seeds {
                 if is_isolated { backoff.min(ISOLATED_INTERVAL_MAX).min(slowest) } else { slowest };
             self.isolated_polls = self.isolated_polls.saturating_add(is_isolated.into());
             self.next_round = fx.now + timers::between(&mut fx.rng, mean * 3 / 4, mean * 5 / 4);
-            (self.polls_left, self.next_poll) = (unlinked.min(POLLS_PER_ROUND), fx.now);
+            self.polls_left = unlinked.min(POLLS_PER_ROUND);
+            self.next_poll = fx.now;
         }
+
         while self.polls_left > 0 && self.next_poll <= fx.now {
             self.polls_left -= 1;
             let Some(index) = self.list.iter().position(is_unlinked) else { continue };
             let seed = &mut self.list[index];
+
             // On a long path, a seed that answered last time is given the time to do so again.
             let is_live = seed.node.is_some() && seed.pending.is_none() && !seed.is_self;
             let rtt = fx.sessions.overall_rtt().smoothed().filter(|_| is_live);
             let timeout = ANSWER_TIMEOUT.max(rtt.unwrap_or_default() * 2);
+
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
@@ -151,6 +157,7 @@ impl Seeds {
             self.next_poll = fx.now + if is_isolated { Duration::ZERO } else { timeout };
             self.list.rotate_left(index + 1);
         }
+
         Some(if self.polls_left > 0 { self.next_poll } else { self.next_round })
     }
 
@@ -166,7 +173,9 @@ impl Seeds {
             seed.pending.is_some_and(|(sent, _)| constant_time_eq_16(&sent, &nonce))
         };
         let seed = self.list.iter_mut().find(is_awaited)?;
-        (seed.pending, seed.node, seed.is_self) = (None, Some(node), is_self);
+        seed.pending = None;
+        seed.node = Some(node);
+        seed.is_self = is_self;
         self.has_answered = true;
         if !is_self {
             self.polls_left = 0;

@@ -60,8 +60,10 @@ impl Membership {
     pub(crate) fn skip_greetings(&mut self, fx: &mut Effects) {
         self.trickle.fire(fx.now, fx.config.timing.summary_interval_max, &mut fx.rng);
         for peer in self.peers.iter_mut() {
-            (peer.status, peer.incarnation) = (PeerStatus::Alive, fx.config.start.incarnation);
-            (peer.last_heard, peer.unconfirmed_since) = (Some(fx.now), None);
+            peer.status = PeerStatus::Alive;
+            peer.incarnation = fx.config.start.incarnation;
+            peer.last_heard = Some(fx.now);
+            peer.unconfirmed_since = None;
         }
         self.peers.nodes().into_iter().for_each(|node| self.report_link(node));
     }
@@ -74,21 +76,26 @@ impl Membership {
         latency: impl Fn(NodeId, NodeId) -> (Duration, Duration),
     ) {
         self.skip_greetings(fx);
-        let (me, timing) = (fx.config.node, &fx.config.timing);
+
+        let me = fx.config.node;
+        let timing = &fx.config.timing;
         let own = profile_of(me);
         self.overlay.set_list(own.neighbours.clone(), LIST_VERSION);
         self.trickle = Trickle::in_phase(fx.now, timing.summary_interval_max, &own.heartbeats);
         if let Some((node, beat)) = own.root {
             self.partition = PartitionDetection::stable(Origin { node, ..fx.me() }, beat, fx.now);
         }
+
         self.due = Due::default();
         self.due.at(self.trickle.next().min(self.sample.shuffle_at));
+
         let since_sample = fx.rng.random_range(0..=HEARTBEATS_PER_SAMPLE);
         let sample_age =
             own.heartbeats.since_last + timing.summary_interval_max * since_sample.into();
         for peer in self.peers.iter_mut() {
             let node = peer.addr.node;
             let theirs = profile_of(node);
+
             let [inbound, outbound] = [latency(node, me), latency(me, node)]
                 .map(|(low, high)| between(&mut fx.rng, low, high));
             // A long RTT is measured periodically, so the peer may have last sent an echo.
@@ -96,11 +103,16 @@ impl Membership {
             let echo_age = sample_age.checked_sub(outbound).filter(|_| is_long);
             let age = theirs.heartbeats.since_last.min(echo_age.unwrap_or(Duration::MAX));
             peer.rtt_schedule.heartbeats_since_sample = since_sample;
+
             // This is in the future if that datagram would still be on its way.
             let heard = fx.now + inbound - age;
-            (peer.silent_since, peer.last_heard) = (heard, Some(heard));
+            peer.silent_since = heard;
+            peer.last_heard = Some(heard);
+
             peer.neighbours = theirs.neighbours.clone();
-            (peer.neighbours_version, peer.seen_version) = (LIST_VERSION, LIST_VERSION);
+            peer.neighbours_version = LIST_VERSION;
+            peer.seen_version = LIST_VERSION;
+
             fx.sessions.settle(node, heard, inbound + outbound);
             self.due.at(fx.now.max(heard + timing.suspect_after));
         }

@@ -27,6 +27,7 @@ impl Membership {
             self.forget(node);
             return;
         }
+
         let timing = &fx.config.timing;
         let last_seen = peer.last_heard.max(peer.last_vouched).unwrap_or_default();
         // A cut peer that was not heard or vouched for recently may have died. Probe it indirectly,
@@ -40,6 +41,7 @@ impl Membership {
             self.due.at(next);
             return;
         }
+
         // A cut peer counts as dead once a full series of indirect probes has gone unanswered.
         let probes = timing.probes.saturating_mul(LINK_PROBES_FACTOR);
         let probing_time = timing.dead_probe_interval_min.saturating_mul(probes);
@@ -50,6 +52,7 @@ impl Membership {
         } else if !dead && fx.now.since(last_seen) > dead_after {
             self.declare_dead(fx, node);
         }
+
         let Some(target) = self.probe_lost(fx, node) else { return };
         // Indirect probes of dead peers are rate-limited: they are rarely alive, and all their
         // neighbours probe them.

@@ -68,6 +68,7 @@ impl Membership {
         if self.leaving.is_some() {
             return;
         }
+
         let max = fx.config.timing.summary_interval_max;
         if self.trickle.fire(fx.now, max, &mut fx.rng) {
             // Change the links first, so that this round already announces the change.
@@ -76,6 +77,7 @@ impl Membership {
             self.drop_redundant_link(fx);
             self.prune_overlay(fx);
             self.update_list();
+
             self.renew_component(fx);
             self.send_heartbeats(fx);
             self.probe_dead_indirectly(fx);
@@ -109,23 +111,27 @@ impl Membership {
     /// needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
         for peer in self.peers.iter_mut().filter(|peer| peer.is_linked()) {
-            let (node, is_loopback) = (peer.addr.node, is_loopback(peer.addr.addr));
+            let node = peer.addr.node;
+            let is_loopback = is_loopback(peer.addr.addr);
             // Without a session, the timestamp would be queued until the handshake completes, which
             // would inflate the RTT.
             if peer.rtt_schedule.is_awaited(fx.now) || fx.sessions.addr_of(node).is_none() {
                 continue;
             }
+
             let rtt = fx.sessions.rtt(node);
             let needs_rtt =
                 peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some());
             // A peer reports all its features at once, so any one shows whether they are known.
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
+
             if needs_rtt {
                 fx.send_timestamp(node);
             }
             if needs_features {
                 fx.send(node, &fx.capability_probe());
             }
+
             // On loopback, an unanswered first timestamp was probably lost, not delayed. It is
             // therefore repeated with every heartbeat.
             let repeats_at_once = is_loopback && rtt.latest().is_none();
@@ -153,6 +159,7 @@ impl Membership {
         }
         let next = nodes.partition_point(|node| Some(*node) <= self.overlay.last_list_recipient);
         nodes.rotate_left(next);
+
         let list_frame = fx.outbox.encode(&Frame::Neighbours(self.overlay.neighbours()));
         for node in nodes {
             if !self.overlay.reserve_list_bytes(list_frame.len()) {
@@ -229,6 +236,7 @@ impl Membership {
             return;
         }
         let Some(peer) = self.peers.get_mut(from) else { return };
+
         let heard = heartbeat.heard.map(|millis| Duration::from_millis(millis.into()));
         let timing = &fx.config.timing;
         // How long ago the peer heard this node, if that is within the suspicion timeout.
@@ -237,6 +245,7 @@ impl Membership {
         // The link is confirmed only if the peer heard this node after it became unconfirmed.
         let confirms_link = recently_heard
             .is_some_and(|ago| peer.unconfirmed_since.is_none_or(|since| fx.now - ago >= since));
+
         let is_new_link = match peer.status {
             PeerStatus::Joining { .. } => {
                 peer.begin_link(fx.now);
@@ -259,10 +268,12 @@ impl Membership {
         if confirms_link {
             self.confirm_link(fx, from);
         }
+
         let Some(peer) = self.peers.get_mut(from) else { return };
         // Record the version only after the link is accepted, so that a refused peer's
         // acknowledgement is ignored.
         peer.seen_version = heartbeat.seen;
+
         if recently_heard.is_none() && peer.unconfirmed_since.is_none() {
             // The peer has not heard this node recently, so the link may work in one direction
             // only.
@@ -277,6 +288,7 @@ impl Membership {
             // wait for it.
             self.probe_indirectly(fx, target);
         }
+
         if is_new_link || heartbeat.asking {
             self.greet(fx, from);
         }
@@ -293,6 +305,7 @@ impl Membership {
         // has timed out. Such an answer is accepted.
         let is_late_answer = peer.history.unanswered && self.random_links().is_some();
         let is_stale = was_just_dropped && !is_late_answer && !asking;
+
         let full = self.peers.linked().count() >= fx.config.limits.neighbours_max;
         if full {
             fx.counters.limit_neighbours_refused += 1;
@@ -302,6 +315,7 @@ impl Membership {
             fx.send(peer.addr.node, &Frame::Unlink);
             return false;
         }
+
         fx.counters.links_made += 1;
         fx.events.push(Event::LinkMade { node });
         // The peer may be unable to receive, so its request neither confirms the link nor makes
@@ -317,7 +331,8 @@ impl Membership {
     pub(crate) fn on_neighbours(&mut self, fx: &Effects, from: NodeId, theirs: &Neighbours) {
         let list_max = fx.config.limits.neighbours_max;
         if let Some(peer) = self.peers.get_mut(from).filter(|peer| peer.is_linked()) {
-            let (list, reporter) = (theirs.list.iter().take(list_max), Some(peer.addr.addr));
+            let list = theirs.list.iter().take(list_max);
+            let reporter = Some(peer.addr.addr);
             peer.neighbours = list.map(|entry| entry.reported_by(reporter)).collect();
             peer.reported_neighbours = None;
             peer.neighbours_version = theirs.version;

@@ -68,17 +68,20 @@ impl RttSchedule {
         self.heartbeats_since_sample = self.heartbeats_since_sample.saturating_add(1);
         let rtt = fx.sessions.rtt(peer);
         let Some(latest) = rtt.latest() else { return true };
+
         // A jump is doubtful if the RTT is now more than twice the usual one. Between hosts, the
         // usual RTT is the average over all peers. On loopback it is close to zero.
         let overall = fx.sessions.overall_rtt().smoothed().unwrap_or_default();
         let usual = if is_loopback { Duration::ZERO } else { overall };
         let is_doubtful = latest > CONFIRM_ABOVE.max(usual * 2);
+
         // A long overall RTT also calls for new samples. It may have come from a peer that was
         // paused and is no longer measured, so only other peers' samples can correct it.
         let is_long = latest.max(overall) > fx.config.timing.probe_interval;
         let is_steady = is_in_cluster && rtt.is_steady();
         let interval = if is_steady { HEARTBEATS_PER_STEADY_SAMPLE } else { HEARTBEATS_PER_SAMPLE };
         let is_old = self.heartbeats_since_sample > interval;
+
         (rtt.has_jumped() && is_doubtful) || (is_old && is_long)
     }
 }
