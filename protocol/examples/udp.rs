@@ -28,8 +28,11 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
         monotonic: Monotonic(start.elapsed().as_nanos() as u64),
         wall: Wall(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos() as u64)),
     };
+
     let mut node = Node::new(config, now());
-    let (mut out, mut buffer) = (Outputs::default(), vec![0; 1 << 16]);
+    let mut out = Outputs::default();
+    let mut buffer = vec![0; 1 << 16];
+
     if let Some(message) = message {
         // The send window starts open. A real driver retries `Refused::Full` after each datagram
         // and tick.
@@ -37,21 +40,25 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
         node.send(now(), message, copies_per_link)
             .expect("a short message, and an open send window");
     }
+
     while !node.has_left(now()) {
         // 1. Wait for a datagram until the next deadline.
         let wait = node.deadline().map_or(Duration::MAX, |due| due.since(now().monotonic));
         let wait = wait.clamp(Duration::from_millis(1), Duration::from_secs(1));
         socket.set_read_timeout(Some(wait)).expect("a wait above zero");
+
         // 2. Pass it to the node, which validates it.
         match socket.recv_from(&mut buffer) {
             Ok((bytes, from)) => node.receive(now(), from, &buffer[..bytes]),
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(_) => node.count_socket_errors(/* sending */ 0, /* receiving */ 1),
         }
+
         // 3. Run expired timers.
         if node.deadline().is_some_and(|due| due <= now().monotonic) {
             node.tick(now());
         }
+
         // 4. Send the output. A failed send counts as ordinary loss.
         node.flush(&mut out);
         for (to, bytes) in out.datagrams() {
@@ -59,6 +66,7 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
                 node.count_socket_errors(/* sending */ 1, /* receiving */ 0);
             }
         }
+
         // 5. Handle events.
         for event in &out.events {
             if let Event::Delivered { payload, hops, .. } = event {
@@ -68,6 +76,7 @@ fn run(config: &Config, socket: &UdpSocket, message: Option<&[u8]>, lines: &Send
             }
         }
         out.clear();
+
         // 6. Leave gracefully, so that neighbours need not wait for a timeout.
         let delivered = node.status().messages > 0;
         if delivered && node.in_flight() == 0 && !node.is_leaving() {
@@ -91,6 +100,7 @@ fn main() {
         node: NodeId(index as u32 + 1),
         addr: sockets[index].local_addr().expect("it is bound"),
     };
+
     let (sender, lines) = channel();
     thread::scope(|scope| {
         for (index, socket) in sockets.iter().enumerate() {
@@ -99,9 +109,11 @@ fn main() {
             let mut config = Config::new(peer(index).node, fresh_start(), Key([7; 32]), rng_seed);
             config.neighbours = (0..3).filter(|other| *other != index).map(peer).collect();
             config.validate().expect("the defaults are valid");
+
             let message = (index == 0).then_some(&b"banana"[..]);
             scope.spawn(move || run(&config, socket, message, &sender));
         }
+
         drop(sender);
         for line in lines {
             println!("{line}");

@@ -105,6 +105,7 @@ impl Node {
         let membership = Membership::new(config, &mut fx);
         let broadcast = Broadcast::new(config);
         fx.pushes_payloads = broadcast.strategy.handlers.pushes_payloads();
+
         let mut node = Self {
             fx,
             membership,
@@ -118,6 +119,7 @@ impl Node {
             last_was_in_session: false,
             may_be_known: true,
         };
+
         node.sync_layers();
         node.update_catch_up();
         node
@@ -195,9 +197,11 @@ impl Node {
         // Check this first, so that a paused node does not mistake its pause for silent peers.
         self.detect_own_pause();
         self.sync_layers();
+
         self.fx.counters.datagrams_received += 1;
         self.fx.counters.bytes_received += bytes.len() as u64;
         self.last_was_in_session = false;
+
         if bytes.is_empty() {
             self.fx.counters.dropped_empty += 1;
             return None;
@@ -206,8 +210,10 @@ impl Node {
             self.on_discovery(from, bytes);
             return None;
         }
+
         let Effects { sessions, config, counters, .. } = &mut self.fx;
-        let (lost_before, late_before) = (counters.datagrams_lost, counters.datagrams_late);
+        let lost_before = counters.datagrams_lost;
+        let late_before = counters.datagrams_late;
         let datagram = match sessions.open(config, now.monotonic, from, bytes, plaintext, counters)
         {
             Ok(Some(datagram)) => datagram,
@@ -222,10 +228,12 @@ impl Node {
             }
         };
         self.last_was_in_session = true;
+
         self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost_before);
         if self.fx.counters.datagrams_late > late_before {
             self.broadcast.on_reordering();
         }
+
         // The session proves that this incarnation of the sender is alive at this address. Only the
         // session's newest datagram counts, because an older one may have been withheld.
         let sender = datagram.sender;
@@ -240,6 +248,7 @@ impl Node {
             counters.dropped_stale += 1;
             return None;
         }
+
         // Sync before handling the frames, because a sender that recovered or restarted has a new
         // link.
         self.sync_layers();
@@ -247,6 +256,7 @@ impl Node {
             self.membership.on_session(&mut self.fx, sender.node);
             self.sync_layers();
         }
+
         let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
         if !summaries_owed.is_empty() {
             // These summaries had to wait for a session. Like periodic ones, they are exempt from
@@ -280,9 +290,12 @@ impl Node {
             && frames.iter().all(|frame| Pause::of(frame).is_some());
         let is_shuffle = frames.iter().any(|frame| matches!(frame, Frame::Shuffle { .. }))
             && !frames.iter().any(|frame| matches!(frame, Frame::Beat(_)));
-        let (mut rest, mut rumors) = (frames, Run::new());
+
+        let mut rest = frames;
+        let mut rumors = Run::new();
         while let [frame, ..] = rest {
             let Some(sender) = self.membership.sender(from) else { return };
+
             rumors.clear();
             rumors.extend(rest.iter().take(RUN_MAX).map_while(|frame| frame.copy(from)));
             if !rumors.is_empty() {
@@ -294,6 +307,7 @@ impl Node {
                     self.broadcast.on_wave_forwarded(&self.fx, from, pause);
                 }
             }
+
             self.sync_layers();
             // Skip the run, or the one other frame.
             rest = &rest[rumors.len().max(1)..];
@@ -314,6 +328,7 @@ impl Node {
         if frame.is_repair() && !fx.config.spreading.repair {
             return;
         }
+
         match frame {
             Frame::Rumor(rumor) => broadcast.on_rumor(fx, sender, rumor, None),
             Frame::Have(ids) => broadcast.on_have(fx, sender, ids),
@@ -405,6 +420,7 @@ impl Node {
             was_isolated |= self.broadcast.check_isolation(*change);
             self.broadcast.on_link_change(&self.fx, *change);
         }
+
         for change in changes {
             self.report_link_to_table(change);
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
@@ -414,6 +430,7 @@ impl Node {
         if was_isolated {
             self.on_isolated();
         }
+
         if std::mem::take(&mut self.broadcast.anti_entropy.found_difference) {
             self.membership.reset_trickle(&mut self.fx);
         }
@@ -440,12 +457,14 @@ impl Node {
     pub fn tick(&mut self, now: Now) {
         self.fx.set_time(now);
         self.detect_own_pause();
+
         let membership_ticked = self.membership.tick(&mut self.fx);
         if membership_ticked {
             self.fx.sessions.expire_keys(now.monotonic);
         }
         self.sync_layers();
         self.send_summaries(SummaryCause::Periodic);
+
         self.broadcast.tick(&mut self.fx, membership_ticked);
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
         self.sync_layers();
@@ -453,6 +472,7 @@ impl Node {
             surveys.tick(&mut self.fx);
         }
         self.tick_member_table(membership_ticked);
+
         if membership_ticked {
             for addr in self.membership.silent_seeds(now.monotonic) {
                 self.report_once.on_silent_seed(addr);
@@ -488,6 +508,7 @@ impl Node {
         self.update_catch_up();
         let Self { fx, membership, broadcast, .. } = self;
         broadcast.count_misses(fx);
+
         // Report the peers whose release is too old for something that broadcast had to send.
         if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
             && let Some(addr) = fx.sessions.addr_of(node)
@@ -503,6 +524,7 @@ impl Node {
         {
             self.report_once.on_signals_unsupported(addr);
         }
+
         fx.flush(|node| membership.addr_of(node), out);
         for copy in std::mem::take(&mut fx.sessions.held_copies) {
             let link = membership.sender(copy.to).map_or(LinkId::NONE, |peer| peer.link);

@@ -216,6 +216,7 @@ impl Subscription {
                 let newest = cursor.positions().filter_map(stamp_of).max();
                 let began = Moment::before(now, Duration::ZERO);
                 new.losses.since = newest.map_or(Since::New, |stamp| Since::Stamp(stamp, began));
+
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
                 let missed_stamp =
                     forgotten.filter(|stamp| newest.is_some_and(|it| it.time < *stamp));
@@ -235,6 +236,7 @@ impl Subscription {
                         cursor.extend([Position::new(id, stamp_time)]);
                     }
                 }
+
                 new.losses.since = Since::Start;
                 let start = Some(Moment::before(now, Duration::ZERO));
                 let known_at_start = cursor.positions().map(|position| position.id).collect();
@@ -268,6 +270,7 @@ impl Subscription {
         let state = || if self.lacks_value(store) { Connectivity::CutOff } else { state() };
         let state =
             self.reports_connectivity.then(state).filter(|it| Some(*it) != self.reported)?;
+
         if state == Connectivity::CaughtUp {
             let mut awaited = awaited.unwrap_or_else(|| store.ledger.last_awaited());
             let is_awaited =
@@ -278,6 +281,7 @@ impl Subscription {
                 return None;
             }
         }
+
         self.reported = Some(state);
         self.reported
     }
@@ -308,6 +312,7 @@ impl Subscription {
         {
             return None;
         }
+
         let topics = self.unknown_topics(&broadcast.store).take(UNKNOWN_MAX + 1).enumerate();
         let topics = topics.map(|(index, topic)| if index < UNKNOWN_MAX { topic } else { "" });
         let topics: BTreeSet<_> = topics.map(Topic::from_checked).collect();
@@ -316,6 +321,7 @@ impl Subscription {
         let is_refused = |topic: &&Topic| broadcast.store.is_value_refused(topic.as_str());
         let refused = topics.iter().find(is_refused).cloned();
         let unknown = UnknownValues { topics, arriving, has_all_others, refused };
+
         let before = std::mem::replace(&mut self.reported_unknown, unknown);
         (before != self.reported_unknown).then(|| self.reported_unknown.clone())
     }
@@ -358,7 +364,9 @@ impl Subscription {
         senders_max: usize,
         fill_bytes: usize,
     ) -> (Vec<Entry<'a>>, Batch) {
-        let (mut entries, mut batch) = (Vec::new(), Batch::default());
+        let mut entries = Vec::new();
+        let mut batch = Batch::default();
+
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
@@ -373,6 +381,7 @@ impl Subscription {
             self.prune(store, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
+
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         (entries, batch)
     }
@@ -423,7 +432,8 @@ impl Subscription {
 
     /// Marks as pending the senders with new messages or gaps since the last call.
     fn find_pending(&mut self, store: &Store) {
-        let (ledger, end) = (&store.ledger, store.messages.end);
+        let ledger = &store.ledger;
+        let end = store.messages.end;
         let gap_count = ledger.gap_count();
         // Scan only the new messages, unless a gap has appeared, some of them are already evicted,
         // or scanning all senders is cheaper.
@@ -432,6 +442,7 @@ impl Subscription {
                 && (store.messages.first..=end).contains(&last.end)
                 && end - last.end <= ledger.len().max(STEPS_MAX) as u64
         };
+
         let last = self.last_scan.replace(Scan { end, gap_count, version: ledger.version });
         if let Some(scan) = last.filter(is_incremental) {
             let arrived =
@@ -463,8 +474,10 @@ impl Subscription {
             self.next_of(now, store, origin).map(Reverse)
         });
         let mut heads: BinaryHeap<_> = heads.collect();
+
         // One step is reserved for the unnamed gap.
-        let (mut steps, mut bytes) = (usize::from(ledger.has_overflowed()), 0);
+        let mut steps = usize::from(ledger.has_overflowed());
+        let mut bytes = 0;
         // A batch does not end between a retained value and the gap after it; see `losses`.
         let fits = |steps: usize, bytes: usize, slot: u64| {
             let record = || store.at(Slot(slot));
@@ -472,6 +485,7 @@ impl Subscription {
             let fills = || record().is_some_and(|it| bytes + it.payload().len() <= fill_bytes);
             (steps + 1 < STEPS_MAX || !is_value()) && (bytes < BATCH_BYTES || fills())
         };
+
         while steps < STEPS_MAX
             && heads.peek().is_some_and(|Reverse(next)| match next {
                 Next::Message { slot, .. } => fits(steps, bytes, *slot),
@@ -509,12 +523,15 @@ impl Subscription {
                     };
                     match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
                         Some(next) if steps < STEPS_MAX && fits(steps, bytes, slot + 1) => {
-                            (stamp, slot, steps) = (next, slot + 1, steps + 1);
+                            stamp = next;
+                            slot += 1;
+                            steps += 1;
                         }
                         _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),
                     }
                 },
             };
+
             self.cursor.extend([position]);
             // Any sooner, and a consumer that resumes for each batch would get it again and again.
             has_unnamed_gap |= self.missed_stamp.is_some_and(|it| position.stamp_time >= Some(it));
@@ -526,6 +543,7 @@ impl Subscription {
             }
             heads.extend(self.next_of(now, store, position.id.origin).map(Reverse));
         }
+
         if has_unnamed_gap {
             self.missed_stamp = None;
             entries.insert(0, Entry::Gap(Gap::unnamed()));
@@ -535,6 +553,7 @@ impl Subscription {
             let began = Moment::before(now.monotonic, Duration::ZERO);
             self.losses.since = Since::FirstBatch(began, ledger.version);
         }
+
         // An idle sender has no stored message, so with only those next, none is left to read.
         let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { .. });
         self.read_version = if heads.iter().all(is_stored) {
@@ -542,6 +561,7 @@ impl Subscription {
         } else {
             self.read_version.max(ledger.forgotten_version())
         };
+
         // The senders that still have something to read stay pending for the next batch.
         self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
             Next::Gap { first: id, .. }
@@ -589,15 +609,18 @@ impl Subscription {
         {
             return Some(Next::Skip { last: self.known_at_start[index] });
         }
+
         let id = MessageId { origin, sequence: last_read.checked_add(1)? };
         if let Some(sequence) = self.start.and_then(|start| store.last_sent_before(start, now, id))
         {
             return Some(Next::Skip { last: MessageId { origin, sequence } });
         }
+
         if let Some(slot) = store.slot(id) {
             let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
             return Some(Next::Message { stamp, slot: slot.0 });
         }
+
         // The next message is not stored. Messages that were evicted, or that the node has given up
         // waiting for, form a gap. The gap ends before the first message that is stored or still
         // awaited. If that is the very next message, there is no gap.

@@ -24,7 +24,9 @@ impl Node {
     #[doc(hidden)]
     pub fn receive_burst(&mut self, now: Now, from: SocketAddr, datagrams: &[&[u8]]) {
         let mut plaintexts = vec![Vec::new(); datagrams.len()];
-        let (mut copies, mut copies_from) = (Vec::new(), None);
+        let mut copies = Vec::new();
+        let mut copies_from = None;
+
         for (bytes, plaintext) in datagrams.iter().zip(&mut plaintexts) {
             let Some(datagram) = self.open(now, from, bytes, plaintext) else { continue };
             let sender = (datagram.sender.node, datagram.incarnation);
@@ -32,6 +34,7 @@ impl Node {
                 // The sender has restarted, and no longer has these messages. They count as lost.
                 copies.clear();
             }
+
             let frames = match &datagram.frames[..] {
                 [frames @ .., Frame::Extension { kind: PADDING, .. }] | frames => frames,
             };
@@ -42,12 +45,14 @@ impl Node {
                     _ => copies.extend(frame.copy(sender.0)),
                 }
             }
+
             if copies.len() < before + frames.len() {
                 self.on_copies(sender.0, &copies[..before]);
                 copies.clear();
                 self.on_frames(sender.0, frames, datagram.is_newest);
             }
         }
+
         if let Some((sender, _)) = copies_from {
             self.on_copies(sender, &copies);
             self.send_summaries(SummaryCause::Reply);

@@ -140,6 +140,7 @@ impl Node {
             let is_whole_cluster = self.is_only_member() && self.discovery_deadline().is_none();
             return if is_whole_cluster { Reach::Complete } else { Reach::CutOff };
         }
+
         let timing = &fx.config.timing;
         let is_launching =
             self.is_launched() && !self.knows_stamps() && fx.running_time() < timing.suspect_after;
@@ -147,6 +148,7 @@ impl Node {
         if is_launching || !fx.config.spreading.repair {
             return Reach::Complete;
         }
+
         let discovery = membership.discovery_time(fx);
         let memory = discovery.max(timing.summary_interval_max * MEMORY_HEARTBEATS);
         // A node that was alone has waited already.
@@ -160,12 +162,15 @@ impl Node {
         } else if self.broadcast.catch_up.is_done() {
             return;
         }
+
         let reach = self.reach();
         let Self { fx, membership, broadcast, member_table, .. } = self;
         let vouched_for = broadcast.update_catch_up(fx, reach, member_table);
+
         let is_done = broadcast.catch_up.is_done();
         fx.counters.is_caught_up = is_done.into();
         member_table.iter_mut().for_each(|table| table.set_caught_up(is_done));
+
         if !vouched_for.is_empty() {
             membership.needs_summary.extend(vouched_for);
             self.send_summaries(SummaryCause::Reply);

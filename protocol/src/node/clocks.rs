@@ -87,7 +87,8 @@ impl Node {
     #[must_use]
     pub fn save_clock(&self) -> Vec<u8> {
         let Some(lead) = self.broadcast.stamps.lead(self.fx.now()) else { return Vec::new() };
-        let (wall, lead) = (self.fx.wall.0, u64::try_from(lead.as_nanos()).unwrap_or(u64::MAX));
+        let wall = self.fx.wall.0;
+        let lead = u64::try_from(lead.as_nanos()).unwrap_or(u64::MAX);
         codec::encode(&(wall - wall % SAVED_WALL_STEP_NS, lead - lead % SAVED_LEAD_STEP_NS))
     }
 
@@ -111,16 +112,19 @@ impl Node {
         if self.clocks.is_none() && lead.is_none() && !is_in_cluster {
             return;
         }
+
         let Self { broadcast, clocks, .. } = self;
         let clocks = clocks.get_or_insert_default();
         clocks.peers.retain(|_, peer| broadcast.links.get(peer.link).is_some());
         for link in broadcast.links.alive().collect::<Vec<_>>() {
             self.compare_clock_on(link);
         }
+
         let Self { fx, broadcast, clocks: Some(clocks), report_once, .. } = self else { return };
         if let Some(lead) = lead.filter(|lead| *lead > CLOCK_TOLERANCE) {
             report_once.on_stamps_ahead(lead);
         }
+
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let neighbours = broadcast.links.iter().map(|record| record.link.node);
         let voters = neighbours.filter(|node| fx.sessions.supports(*node, CLOCKS) != Some(false));
@@ -151,16 +155,19 @@ impl Node {
         if peer.link != link.id {
             *peer = PeerClock { link: link.id, ..PeerClock::default() };
         }
+
         let Some(addr) = fx.sessions.addr_of(link.node) else { return };
         let offset = peer.sample.map_or(0, |sample| sample.offset(fx.now()));
         if magnitude(offset) > CLOCK_TOLERANCE {
             report_once.on_clock_offset(addr, offset > 0, magnitude(offset));
         }
+
         if peer.due > fx.now {
             return;
         }
         let rtt = fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default();
         peer.due = fx.now + RETRY_INTERVAL + rtt;
+
         let is_far_ahead = broadcast.stamps.lead(fx.now()).is_some_and(|it| it > CLOCK_TOLERANCE);
         match fx.sessions.supports(link.node, CLOCKS) {
             None => fx.send(link.node, &fx.capability_probe()),
@@ -174,13 +181,16 @@ impl Node {
     /// request or records the reply's wall time.
     pub(super) fn on_clock(&mut self, from: PeerAddr, reading: ClockReading) {
         let Self { fx, broadcast, clocks, .. } = self;
-        let (clocks, stamps) = (clocks.get_or_insert_default(), &mut broadcast.stamps);
+        let clocks = clocks.get_or_insert_default();
+
+        let stamps = &mut broadcast.stamps;
         let before = stamps.lead(fx.now()).unwrap_or_default();
         stamps.advance_to(fx.now, reading.stamp);
         if stamps.lead(fx.now()).is_some_and(|lead| lead > before + CLOCK_TOLERANCE) {
             clocks.jumped_at = fx.now;
             clocks.peers.values_mut().for_each(|peer| peer.due = fx.now);
         }
+
         let peer_count = clocks.peers.len();
         if !reading.is_reply {
             send_reading(fx, broadcast, from, Some(reading.asked_at));
@@ -200,6 +210,7 @@ impl Node {
                 peer.due = fx.now + INTERVAL.mul_f64(fraction);
             }
         }
+
         // Propagate a jump of the stamp clock at once. Anything else can wait for the next
         // heartbeat.
         if clocks.jumped_at == fx.now {
@@ -237,7 +248,8 @@ fn send_reading(
     to: PeerAddr,
     asked_at: Option<Monotonic>,
 ) {
-    let (is_reply, asked_at) = (asked_at.is_some(), asked_at.unwrap_or(fx.now));
+    let is_reply = asked_at.is_some();
+    let asked_at = asked_at.unwrap_or(fx.now);
     let stamp = broadcast.stamps.extrapolate(fx.now);
     let reading = Extension::Clock(ClockReading { is_reply, asked_at, wall: fx.wall, stamp });
     if broadcast.links.to(to.node).is_some() {

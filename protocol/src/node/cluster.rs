@@ -206,6 +206,7 @@ impl Node {
                 table.compare_with(&mut self.fx, from);
             }
         }
+
         self.broadcast.anti_entropy.dates.send_waiting(&mut self.fx, from);
         if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
             surveys.capabilities.on_reply(&mut self.fx, from);
@@ -217,6 +218,7 @@ impl Node {
         if let Some(frame) = TableFrame::decode(kind, body) {
             return self.on_table_frame(from, frame);
         }
+
         let Some(extension) = Extension::decode(kind, body) else { return };
         match extension {
             Extension::Capabilities(features) => self.on_features(from.node, features),

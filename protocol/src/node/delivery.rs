@@ -43,6 +43,7 @@ impl Node {
         self.fx.set_time(now);
         // Validate first, so that an invalid message gets its own error and not `Refused::Full`.
         self.check(payload, relays)?;
+
         // `payload` takes one slot of the window, and the rest is room for `more`.
         let Some(room) = self.broadcast.send_window(&self.fx, payload.len()).checked_sub(1) else {
             // Count only the first refusal of a series.
@@ -51,6 +52,7 @@ impl Node {
             }
             return Err(Refused::Full);
         };
+
         let more = &more[..room.min(more.len())];
         let label = (topic.as_str(), Retain::No);
         let ids = self.broadcast.send(&mut self.fx, label, (payload, more), relays);
@@ -143,7 +145,8 @@ impl Node {
             self.broadcast.misses.as_ref().map_or((0, 0), |misses| (misses.gaps, misses.messages));
         let late_messages = store.ledger.gaps.as_ref().map_or(0, |gaps| gaps.late);
         let storage = self.broadcast.delivery.as_ref().and_then(|it| it.storage.clone());
-        let (durable, storage_error) = (storage.is_some(), storage.and_then(Result::err));
+        let durable = storage.is_some();
+        let storage_error = storage.and_then(Result::err);
         DeliveryStatus { gaps, gap_messages, late_messages, durable, storage_error }
     }
 

@@ -35,17 +35,20 @@ impl Subscription {
         if entries.is_empty() {
             return Vec::new();
         }
+
         let size = |entry: &Entry<'_>| match entry {
             Entry::Gap(_) => FIELDS_BYTES,
             Entry::Message(record, _) => FIELDS_BYTES + record.payload().len(),
         };
         let mut bytes = Vec::with_capacity(entries.iter().map(size).sum());
+
         put_u64(entries.len() as u64, &mut bytes);
         for entry in entries {
             match *entry {
                 Entry::Gap(gap) => codec::encode_into(&Item::Gap(gap), &mut bytes),
                 Entry::Message(record, slot) => {
-                    let (copy, to) = (record.first_copy(), &mut bytes);
+                    let copy = record.first_copy();
+                    let to = &mut bytes;
                     to.push(MESSAGE);
                     put_id(copy.id, to);
                     // A `Stamp` is a time and the id again.
@@ -99,7 +102,8 @@ fn take_message(rest: &mut &[u8]) -> Option<Message> {
         topic => std::str::from_utf8(topic).ok()?.parse().ok()?,
     };
     let payload = take_bytes(rest)?.to_vec();
-    let (sent_at, received_at) = (Wall(take_u64(rest)?), Wall(take_u64(rest)?));
+    let sent_at = Wall(take_u64(rest)?);
+    let received_at = Wall(take_u64(rest)?);
     let replayed = match *rest.split_off_first()? {
         0 => false,
         1 => true,

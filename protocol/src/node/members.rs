@@ -26,7 +26,8 @@ impl Node {
     /// Returns what has changed since `follower` last read the table, which is nothing if the table
     /// is off. Call it after a flush. Several changes to a member yield only their net effect.
     pub fn member_events(&self, follower: &mut Follower) -> Vec<Event> {
-        let (mut events, now) = (Vec::new(), Duration::from_nanos(self.fx.now.0));
+        let mut events = Vec::new();
+        let now = Duration::from_nanos(self.fx.now.0);
         while let Ok(Some(changes)) = self.member_changes(follower.cursor()) {
             events.extend(follower.apply_at(now, changes));
         }
@@ -149,6 +150,7 @@ impl Node {
             self.membership.forget_dead(node);
         }
         self.sync_layers();
+
         let linkage = if self.is_cut_off() {
             Linkage::CutOff
         } else if self.membership.peers.linked().next().is_some() {

@@ -20,15 +20,18 @@ impl Node {
             self.fx.batches.get_or_insert_default().time = options.batch;
             self.broadcast.links.batch_us = options.batch.as_micros() as u32;
         }
+
         if options.delivery() != self.options().delivery() {
             self.broadcast.set_delivery(&mut self.fx, options.delivery());
         }
+
         self.broadcast.flow.slow_peers = options.slow_peers;
         options.discovery_time = options.discovery_time.min(NodeOptions::DISCOVERY_TIME_MAX);
         self.fx.discovery_time = options.discovery_time;
         self.fx.is_relaying = options.relaying;
         // `None` leaves the table on or off, as it is.
         options.member_table.inspect(|is_on| self.keep_member_table(*is_on));
+
         // Default options are not stored, to keep simulated nodes small.
         self.options = (options != NodeOptions::DEFAULT).then(|| Box::new(options));
     }

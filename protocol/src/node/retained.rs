@@ -55,7 +55,8 @@ impl Node {
         after: Option<&'a Topic>,
         mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> impl Iterator<Item = Message> {
-        let (store, replayed) = (&self.broadcast.store, true);
+        let store = &self.broadcast.store;
+        let replayed = true;
         let slots = store.values_by_topic(prefix, after.map_or("", Topic::as_str));
         slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed, &mut copy)))
     }

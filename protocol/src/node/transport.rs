@@ -60,6 +60,7 @@ impl Node {
         let waiting_for: Vec<PeerAddr> =
             lagging.into_iter().filter_map(|node| Some(membership.peers.get(node)?.addr)).collect();
         let used = broadcast.downloads.as_ref().map(|downloads| downloads.used).unwrap_or_default();
+
         TransportStatus {
             slow_peers: broadcast.flow.slow_peers,
             senders_held: !waiting_for.is_empty() || broadcast.holds_large_messages(fx),

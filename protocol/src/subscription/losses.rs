@@ -47,6 +47,7 @@ impl Losses {
         let previous = store.get(MessageId { sequence: first.sequence.saturating_sub(1), ..first });
         let is_value = |record: &Record| record.first_copy().retained().is_some();
         let follows_value = previous.is_some_and(is_value);
+
         match (self.since, store.ledger.entry(first.origin)) {
             (Since::New, _) => false,
             (Since::Start, _) | (_, None) => true,
