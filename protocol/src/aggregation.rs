@@ -129,6 +129,7 @@ impl Aggregation {
                 return;
             }
         }
+
         if let Some(participant) = self
             .participants
             .get_mut(&share.id)

@@ -74,12 +74,14 @@ impl Capabilities {
                 self.peers.remove(&node);
             }
         }
+
         let peer = self.peers.entry(to.node).or_default();
         if peer.probed_at.is_none_or(|at| fx.now.since(at) >= PROBE_INTERVAL) {
             peer.probed_at = Some(fx.now);
             peer.queued.clear();
             fx.send_to(to, &fx.capability_probe());
         }
+
         if peer.queued.len() < QUEUED_MAX {
             peer.queued.push((feature, extension));
         }

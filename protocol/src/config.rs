@@ -454,11 +454,14 @@ impl Limits {
                 return Err(ConfigError::Zero { limit });
             }
             if value > most {
-                let (value, most) = (value as u64, most as u64);
+                let value = value as u64;
+                let most = most as u64;
                 return Err(ConfigError::TooLarge { limit, value, most });
             }
         }
-        let (nodes, defaults) = (nodes as usize, Self::default());
+
+        let nodes = nodes as usize;
+        let defaults = Self::default();
         // The minimums for `messages_max` and `retained_bytes_max` grow with the network, but are
         // capped at the defaults. The defaults are therefore valid for any size. This is acceptable
         // because, in a very large network, it is rare for all nodes to start sending at once.
@@ -472,7 +475,9 @@ impl Limits {
             let bytes_each = self.text_bytes_max.min(WHOLE_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES;
             payloads.saturating_mul(bytes_each).min(defaults.retained_bytes_max)
         };
-        let (lost, slow) = ("messages in flight could be lost", "repair could take minutes");
+
+        let lost = "messages in flight could be lost";
+        let slow = "repair could take minutes";
         for (limit, value, least, harm) in [
             ("messages_max", self.messages_max, messages_min, lost),
             ("retained_bytes_max", self.retained_bytes_max, bytes_min, lost),
@@ -482,7 +487,8 @@ impl Limits {
             ("repair_replies_max", self.repair_replies_max, REQUEST_MIN, slow),
         ] {
             if value < least {
-                let (value, least) = (value as u64, least as u64);
+                let value = value as u64;
+                let least = least as u64;
                 return Err(ConfigError::TooSmall { harm, limit, value, least });
             }
         }
@@ -668,6 +674,7 @@ impl Timing {
                 return Err(ConfigError::TooLong { interval, value, most });
             }
         }
+
         // Compare each interval named `x_min` with `x_max`, if that exists.
         for &(min_name, low, _) in &all {
             let Some(stem) = min_name.strip_suffix("_min") else { continue };

@@ -126,7 +126,8 @@ impl Effects {
 
     /// Sets the current time. Every entry point of the node calls this first.
     pub(crate) fn set_time(&mut self, now: Now) {
-        (self.now, self.wall) = (now.monotonic, now.wall);
+        self.now = now.monotonic;
+        self.wall = now.wall;
     }
 
     /// Returns how long peers have been able to reach the node.
@@ -239,6 +240,7 @@ impl Effects {
         out: &mut Outputs,
     ) {
         out.events.append(&mut self.events);
+
         let Self { config, now, outbox, sessions, counters, traffic, batches, .. } = self;
         if let Some(batches) = batches {
             let room =
@@ -250,6 +252,7 @@ impl Effects {
                 outbox.reset();
             }
         }
+
         sessions.release(config, *now, outbox, counters);
         // Most flushes find nothing to send.
         if !outbox.is_empty() {
@@ -260,6 +263,7 @@ impl Effects {
             let addr_of = |node| addr_of(node).or_else(|| in_directory(node));
             Packing { config, now: *now, sessions, out, counters, traffic }.pack(outbox, addr_of);
         }
+
         sessions.flush(config, out, counters);
     }
 

@@ -104,6 +104,7 @@ pub fn rumors(bytes: &[u8], mut visit: impl FnMut(RumorSeen)) {
 pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
     const REQUESTED: bool = true;
     const SUPPLIED: bool = false;
+
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
         match (frame, &transfer_in(&header, frame)) {
@@ -171,7 +172,9 @@ fn describe_transfer(frame: &TransferFrame<'_>) -> String {
         }
         TransferFrame::Announce { id, manifest } => format!("Announce {id} {} B", manifest.length),
         TransferFrame::Chunk(chunk) => {
-            let (id, index, packet) = (chunk.id, chunk.index, chunk.packet);
+            let id = chunk.id;
+            let index = chunk.index;
+            let packet = chunk.packet;
             format!("Chunk {id} #{index} packet {packet} {} B", chunk.bytes.len())
         }
         other => format!("{other:?}"),
@@ -187,6 +190,7 @@ pub fn describe(bytes: &[u8]) -> String {
     let Some((header, frames)) = parse(bytes) else {
         return format!("invalid datagram ({length} B)");
     };
+
     let mut text = match header {
         Header::Hello { sender, .. } => format!("hello #{} {length} B", sender.incarnation),
         Header::Welcome { sender, .. } => format!("welcome #{} {length} B", sender.incarnation),
@@ -201,6 +205,7 @@ pub fn describe(bytes: &[u8]) -> String {
         Some(_) => return text + " key response",
         None => {}
     }
+
     for frame in &frames {
         let shown = match frame {
             Frame::Rumor(rumor) => {
@@ -402,21 +407,27 @@ impl Node {
     /// Returns a description of the first violation.
     pub fn audit(&self) -> Result<(), String> {
         let Self { fx, membership, broadcast, .. } = self;
-        let (limits, store, peers) = (&fx.config.limits, &broadcast.store, &membership.peers);
+        let limits = &fx.config.limits;
+        let store = &broadcast.store;
+        let peers = &membership.peers;
+
         within("messages held", store.len(), limits.messages_max.max(1))?;
         if store.len() > 1 {
             within("bytes retained", store.bytes(), limits.retained_bytes_max)?;
         }
+
         within("neighbours", peers.linked().count(), limits.neighbours_max)?;
         let others = peers.iter().filter(|peer| !peer.is_linked()).count();
         // Dead and dropped neighbours count as other peers.
         within("other peers", others, limits.contacts_max + limits.neighbours_max)?;
         within("nodes in the sample", membership.sample.list.len(), limits.sample_max)?;
         within("lost nodes in the sample", membership.sample.lost.len(), limits.sample_max)?;
+
         if !store.ledger.fits(limits.ledger_max()) {
             return Err("the ledger exceeds its capacity".into());
         }
         within("aggregations", self.aggregation.len(), limits.aggregations_max)?;
+
         within(
             "replies waiting",
             broadcast.recovery.replies.queued.len(),
@@ -426,10 +437,12 @@ impl Node {
             within("messages asked of one peer", peer.asked, limits.wanted_per_peer_max)?;
             within("ranges on offer", peer.offers.ranges(), limits.ledger_max())?;
         }
+
         if let Some(used) = broadcast.downloads.as_ref().map(|downloads| downloads.used) {
             within("incomplete messages", used.messages, DOWNLOADS_MAX)?;
             within("reassembly bytes", used.bytes, reassembly_bytes_max(limits))?;
         }
+
         fx.sessions.audit(&fx.config)?;
         self.audit_links()?;
         if !fx.outbox.is_empty() {
@@ -461,7 +474,8 @@ impl Node {
     pub fn audit_in_flight(&self) -> Result<(), String> {
         let mut total = 0;
         for record in self.broadcast.links.iter() {
-            let (mut messages, mut bytes) = (0, 0);
+            let mut messages = 0;
+            let mut bytes = 0;
             let all = &self.broadcast.store.messages;
             for message in (all.first..all.end).filter_map(|index| all.get(Slot(index))) {
                 let copies = message.copies.get(record.link.id);
@@ -470,13 +484,16 @@ impl Node {
                     bytes += message.in_flight_bytes();
                 }
             }
+
             let counted = (record.in_flight.messages, record.in_flight.bytes);
             if counted != (messages, bytes) {
-                let (node, held) = (record.link.node, (messages, bytes));
+                let node = record.link.node;
+                let held = (messages, bytes);
                 return Err(format!("{counted:?} counted as in flight to {node}, not {held:?}"));
             }
             total += u64::from(messages);
         }
+
         let counted = self.broadcast.links.in_flight;
         if counted == total {
             return Ok(());

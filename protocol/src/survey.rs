@@ -116,6 +116,7 @@ impl Surveys {
         let route = &request.envelope.route;
         // Find this node on the route. The request must have come from the node before it.
         let own_index = route.windows(2).position(|hop| hop == [from.node, fx.config.node])? + 1;
+
         let failure = match route.get(own_index + 1) {
             Some(&next) => match self.forward(fx, next, request) {
                 Ok(()) => return None,
@@ -162,6 +163,7 @@ impl Surveys {
         let Some(index) = route.windows(2).position(|hop| hop == [fx.config.node, from]) else {
             return;
         };
+
         if index > 0 {
             let node = route[index - 1];
             // The previous hop sent the request, so it supports extensions.

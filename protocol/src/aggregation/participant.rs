@@ -135,7 +135,8 @@ impl Participant {
         let received = std::mem::take(&mut self.received);
         self.mass = combine(self.task.aggregate, self.mass, received);
         self.history.resize(round as usize + 1, self.mass);
-        (self.round, self.began) = (round, began);
+        self.round = round;
+        self.began = began;
         self.replies.retain(|(_, given_in), _| *given_in + REPLY_CACHE_ROUNDS > round);
         // Push-pull sends at a random time within the round, and push-sum at its start.
         let wait = match self.task.mixing {
@@ -183,7 +184,9 @@ impl Participant {
 
     /// Returns a frame of this aggregation that carries no mass.
     pub(super) fn share(&self, step: Step) -> Share {
-        let (id, task, round) = (self.id, self.task, self.round);
+        let id = self.id;
+        let task = self.task;
+        let round = self.round;
         Share { id, task, round, step, given_in: 0, mass: Mass::default() }
     }
 
@@ -194,10 +197,12 @@ impl Participant {
         if share.round > self.round && !self.is_over() {
             self.begin(fx, share.round, fx.now);
         }
+
         match share.step {
             Step::Start => {}
             Step::Half => {
-                let (given_in, mass) = (share.given_in, self.on_half(fx.now, from, share));
+                let given_in = share.given_in;
+                let mass = self.on_half(fx.now, from, share);
                 let answer = Share { given_in, mass, ..self.share(Step::Answer) };
                 fx.send(from.node, &Frame::Share(answer));
             }
@@ -216,6 +221,7 @@ impl Participant {
         if let Some(answer) = self.replies.get(&(from, share.given_in)) {
             return *answer;
         }
+
         let rounds_since = self.round.saturating_sub(share.given_in);
         let age = now.since(self.began) + self.task.round() * rounds_since;
         // Accept the mass only in the first half of the retransmission period, which leaves the
@@ -223,6 +229,7 @@ impl Participant {
         if age > self.task.answered_within() / 2 || self.replies.len() >= self.replies_max {
             return share.mass;
         }
+
         let is_push_pull = self.task.mixing == Mixing::PushPull;
         let answer = if is_push_pull { self.halve() } else { Mass::default() };
         if !self.add(share.mass) {
@@ -230,6 +237,7 @@ impl Participant {
             self.add(answer);
             return share.mass;
         }
+
         self.replies.insert((from, share.given_in), answer);
         answer
     }
@@ -237,12 +245,14 @@ impl Participant {
     /// Advances the round, sends this round's half, and retransmits or reclaims unanswered halves.
     pub(super) fn tick(&mut self, fx: &mut Effects, peers: &dyn AggregationPeers) {
         self.advance_rounds(fx);
+
         if self.send_at.take_if(|at| *at <= fx.now).is_some()
             && let Some(to) = peers.draw(&mut fx.rng)
         {
             let sent = SentHalf { to, half: self.halve(), tries: 0, retry_at: fx.now };
             self.sent.insert(self.round, sent);
         }
+
         let interval = self.task.answered_within() / ATTEMPTS_MAX;
         let template = self.share(Step::Half);
         let mut reclaimed = Vec::new();
@@ -260,6 +270,7 @@ impl Participant {
             fx.send(sent.to, &Frame::Share(half));
             true
         });
+
         for half in reclaimed {
             self.add(half);
         }

@@ -79,6 +79,7 @@ impl<T: Default> ByOrigin<T> {
             // Never converted back: a node that has seen many origins is likely to see more.
             *self = Self::Many(std::mem::take(list).into_iter().collect());
         }
+
         match self {
             Self::Few(list) => {
                 let index = search(list, origin).unwrap_or_else(|index| {

@@ -45,6 +45,7 @@ impl Numbers {
             *end = last;
             return;
         }
+
         // Merge the ranges in `start..end`, which overlap or touch the new one.
         let start = self.0.partition_point(|range| range.1.saturating_add(1) < first);
         let end = self.0.partition_point(|range| range.0 <= last.saturating_add(1));
@@ -63,8 +64,10 @@ impl Numbers {
         let Some(range) = self.0.get(index).copied().filter(|range| range.0 <= first) else {
             return;
         };
+
         // Keep the parts of the containing range that lie below `first` and above `last`.
-        let (keeps_below, keeps_above) = (range.0 < first, last < range.1);
+        let keeps_below = range.0 < first;
+        let keeps_above = last < range.1;
         match (keeps_below, keeps_above) {
             (false, false) => drop(self.0.remove(index)),
             (false, true) => self.0[index].0 = last + 1,

@@ -317,17 +317,21 @@ impl<'a, T> Ids<'a, T> {
 
     /// The parts of `range` that are not in this set, in order.
     pub(crate) fn missing_in(self, range: IdRange) -> impl Iterator<Item = IdRange> + use<'a, T> {
-        let (origin, last) = (range.origin, range.last());
+        let origin = range.origin;
+        let last = range.last();
         // The first number not yet examined, or `None` at the end.
         let mut next = last.map(|_| range.first);
         let mut known = self.common_with(range);
+
         std::iter::from_fn(move || {
             loop {
-                let (first, last) = (next?, last?);
+                let first = next?;
+                let last = last?;
                 let Some(part) = known.next() else {
                     next = None;
                     return Some(IdRange { origin, first, more: last - first });
                 };
+
                 // Skip the known part, and yield the missing range before it, if any.
                 next = part.first.saturating_add(part.more).checked_add(1).filter(|n| *n <= last);
                 if first < part.first {

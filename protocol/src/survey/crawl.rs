@@ -92,7 +92,8 @@ struct Transfer {
 impl Crawl {
     /// Starts a crawl from `own`, this node's answer, which names the first members to ask.
     pub(super) fn new(now: Monotonic, id: u64, query: Query, timeout: Duration, own: Body) -> Self {
-        let (me, timeout) = (own.0.node, timeout.max(TIMEOUT_MIN));
+        let me = own.0.node;
+        let timeout = timeout.max(TIMEOUT_MIN);
         let member = Member { node: me, addr: None, state: MemberState::Alive, answer: None };
         let mut crawl = Self {
             id,
@@ -109,7 +110,9 @@ impl Crawl {
             bytes: 0,
             truncated: false,
         };
-        let (rtt, clock_offset_ns) = (Duration::ZERO, 0);
+
+        let rtt = Duration::ZERO;
+        let clock_offset_ns = 0;
         crawl.on_answer(&[me], own, (rtt, clock_offset_ns));
         crawl
     }
@@ -134,6 +137,7 @@ impl Crawl {
             self.in_flight.clear();
             self.queued.clear();
         }
+
         loop {
             while self.in_flight.len() < IN_FLIGHT_MAX
                 && let Some(transfer) = self.queued.pop_front()
@@ -144,6 +148,7 @@ impl Crawl {
                     ..transfer
                 });
             }
+
             let Some(index) = self.in_flight.iter().position(|it| it.send_at <= fx.now) else {
                 return;
             };
@@ -169,9 +174,11 @@ impl Crawl {
         if waited >= self.timeout / 2 {
             self.go_direct(index);
         }
+
         let transfer = &mut self.in_flight[index];
         transfer.send_at = fx.now + self.timeout / ATTEMPTS;
         transfer.burst_end = transfer.received.len() + BURST_PAGES * PAGE_BYTES;
+
         let detours = self.detours.get(&transfer.target.node).into_iter().flatten();
         let mut routes = std::iter::once(&transfer.route).chain(detours).cycle();
         let route = routes.nth(transfer.attempts).unwrap_or(&transfer.route).clone();
@@ -184,6 +191,7 @@ impl Crawl {
                 None => return Ok(()),
             },
         };
+
         let request = Request {
             envelope: Envelope { route, survey: self.id, sent_at: fx.now },
             offset: transfer.received.len() as u32,
@@ -252,16 +260,20 @@ impl Crawl {
         {
             return;
         }
+
         transfer.received.extend_from_slice(&page.bytes);
-        (transfer.progressed_at, transfer.attempts) = (fx.now, 0);
+        transfer.progressed_at = fx.now;
+        transfer.attempts = 0;
         transfer.route.clone_from(&envelope.route);
         self.bytes += page.bytes.len();
+
         let rtt = fx.now.since(envelope.sent_at);
         // As in NTP, assume that the member read its clock halfway through the round trip.
         let midpoint = i128::from(fx.wall.0) - rtt.as_nanos() as i128 / 2;
         let offset = i64::try_from(i128::from(page.wall.0) - midpoint).unwrap_or(i64::MAX);
         let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
         transfer.timing = Some(timing);
+
         if transfer.received.len() < length {
             // Request the next burst as soon as this one is complete.
             if transfer.received.len() >= transfer.burst_end {
@@ -269,6 +281,7 @@ impl Crawl {
             }
             return;
         }
+
         match codec::decode_prefix::<Body>(&transfer.received) {
             Ok((body, _)) if body.0.node == transfer.target.node => {
                 self.in_flight.swap_remove(index);
@@ -287,12 +300,14 @@ impl Crawl {
     ) {
         self.detours.remove(&info.node);
         let reporter_addr = self.members.get(&info.node).and_then(|member| member.addr);
+
         for (peer, incarnation) in info.peers.iter().zip(&info.peer_incarnations) {
             if self.latest.len() < 2 * MEMBERS_MAX || self.latest.contains_key(&peer.node) {
                 let latest = self.latest.entry(peer.node).or_default();
                 // A later incarnation wins. For the same one, a report that it has left wins.
                 *latest = (*incarnation, peer.state == PeerState::Removed).max(*latest);
             }
+
             let target = PeerAddr { node: peer.node, addr: peer.addr }.reported_by(reporter_addr);
             if peer.node == self.me && peer.state == PeerState::Alive {
                 let own = self.members.get_mut(&self.me).expect("the surveying node is a member");
@@ -300,6 +315,7 @@ impl Crawl {
                 // can use.
                 own.addr = own.addr.filter(|addr| !addr.ip().is_loopback()).or(Some(peer.addr));
             }
+
             let known = self.members.get(&peer.node).map(|member| member.state);
             let neighbours = || peer.neighbours.iter().map(|it| it.reported_by(Some(target.addr)));
             // A node that one member reports as dead is still asked if another reports it as alive.
@@ -323,6 +339,7 @@ impl Crawl {
                 _ => {}
             }
         }
+
         if let Some(member) = self.members.get_mut(&info.node) {
             member.addr = info.advertised.or(member.addr);
             member.state = MemberState::Alive;
@@ -335,6 +352,7 @@ impl Crawl {
         if !self.insert(target, MemberState::NoAnswer) {
             return;
         }
+
         let route = match route.filter(|route| route.len() < ROUTE_NODES_MAX) {
             Some(route) => [route, &[target.node]].concat(),
             None if self.direct_count < DIRECT_MAX => {
@@ -346,6 +364,7 @@ impl Crawl {
                 return;
             }
         };
+
         self.queued.push_back(Transfer {
             target,
             route,

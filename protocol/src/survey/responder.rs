@@ -85,6 +85,7 @@ impl Responder {
             };
             send_response(fx, to, &request.envelope, Outcome::Page(page));
         }
+
         if length > PAGE_BYTES {
             if self.cache.len() == CACHED_MAX {
                 self.cache.pop_front();

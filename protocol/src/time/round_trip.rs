@@ -43,10 +43,14 @@ impl RoundTrip {
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX).max(1);
         self.has_jumped = self.latest == 0 || sample / 2 > self.latest;
         self.latest = sample;
+
         if self.smoothed == 0 || self.is_provisional {
-            (self.smoothed, self.variation, self.is_provisional) = (sample, sample / 2, false);
+            self.smoothed = sample;
+            self.variation = sample / 2;
+            self.is_provisional = false;
             return;
         }
+
         // A moving average in which the new value has the weight `1 / divisor`. The RFC uses 1/4
         // for the variation and 1/8 for the RTT.
         let smooth = |before: u32, new: u32, divisor: u64| {
@@ -79,7 +83,9 @@ impl RoundTrip {
     pub(crate) fn raise_to(&mut self, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         if micros > self.smoothed {
-            (self.smoothed, self.variation, self.is_provisional) = (micros, micros / 2, true);
+            self.smoothed = micros;
+            self.variation = micros / 2;
+            self.is_provisional = true;
         }
     }
 

@@ -9,7 +9,8 @@ use crate::time::Monotonic;
 /// A random duration in `from..to`, or `from` if that range is empty.
 pub(crate) fn between(rng: &mut impl Rng, from: Duration, to: Duration) -> Duration {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    let (from, to) = (nanos(from), nanos(to));
+    let from = nanos(from);
+    let to = nanos(to);
     Duration::from_nanos(if from < to { rng.random_range(from..to) } else { from })
 }
 
