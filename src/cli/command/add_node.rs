@@ -28,6 +28,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let peers = args.peers.iter().map(|peer| peer.local(global)).collect::<Result<Vec<_>, _>>()?;
     let peers = (!peers.is_empty()).then_some(peers.as_slice());
+
     let program = launched::this_program()?;
     let state = StateDir::from_env()?;
     let added = state.add_node(&global.network, peers, &program)?;
@@ -36,6 +37,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         &changed(global, added.node, started_json(&added)),
         &started_text(&added),
     )?;
+
     // The node has started, so a failure to reload the record is not an error.
     if let Ok(record) = state.load(&global.network) {
         open_partitions(&record.faults, added.node).iter().for_each(|note| output::note(note));

@@ -97,12 +97,14 @@ fn round_ms(text: &str) -> Result<u32, String> {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let interrupt = interrupt::watch()?;
-    let (round_ms, rounds) = (args.round, args.rounds);
+    let round_ms = args.round;
+    let rounds = args.rounds;
     let task = AggregationTask { aggregate: args.figure, mixing: args.mixing, round_ms, rounds };
     let value_from = args.value_from.as_deref().map(|command| {
         let interrupt = &interrupt;
         move |node| values::from_command(command, node, interrupt)
     });
+
     let convergence = if args.simulated {
         let mut nodes = Simulated::new(&args.simulation, value_from)?;
         driver::run(&mut nodes, task, &interrupt)?
@@ -110,6 +112,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let mut nodes = Processes::new(&global.network, value_from, &interrupt)?;
         driver::run(&mut nodes, task, &interrupt)?
     };
+
     output::answer(global, &convergence.json(), &convergence.text())?;
     convergence.verdict(interrupt.seen())
 }

@@ -56,6 +56,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         process: process.map_err(|error| Error::no_process_info("cannot attach a node", &error))?,
         interrupt: interrupt::watch()?,
     };
+
     let mut found = Some(attachment.find().map_err(|error| unreachable(args.port, &error))?);
     let mut was_rejected = false;
     loop {
@@ -67,6 +68,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         if !attachment.pause() {
             return Ok(());
         }
+
         attachment.reload_keys();
         let result = attachment.find();
         let rejected = result.as_ref().err().filter(|error| is_authentication_failure(error));
@@ -95,18 +97,22 @@ impl Attachment<'_> {
         let Response::Status(status) = client.ask(&Request::Status)? else {
             return Err(client::Error::Rubbish(addr));
         };
-        let (node, incarnation) = (status.node, status.incarnation);
+        let node = status.node;
+        let incarnation = status.incarnation;
         Ok((client, NodeRecord { node, addr, incarnation, process, removed: false, peers: vec![] }))
     }
 
     /// Records the node for as long as it answers. Returns whether to wait for its return.
     fn keep(&mut self, mut client: Client, record: NodeRecord) -> Result<bool, Error> {
-        let (network, node) = (&self.global.network.clone(), record.node);
+        let network = &self.global.network.clone();
+        let node = record.node;
         self.state.register_with_keys(network, &self.keys, record)?;
+
         let document = api::NodeAttached { network: network.clone(), node, addr: self.addr };
         let text =
             format!("node {node} is attached to network {network}; press Ctrl-C to detach\n");
         let printed = output::answer(self.global, &document, &text);
+
         let mut is_lost = false;
         while printed.is_ok() && !is_lost && self.pause() && !self.is_removed(node) {
             if self.reload_keys() {
@@ -116,6 +122,7 @@ impl Attachment<'_> {
             let answer = client.ask(&Request::Confirm);
             is_lost = !matches!(answer, Ok(Response::Ready { node: now, .. }) if now == node);
         }
+
         self.state.unregister(network, node)?;
         if is_lost {
             output::note(&format!("lost node {node}; waiting for a node at {}", self.addr));

@@ -55,12 +55,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             Err(error) if main_pid.is_none_or(is_running) => Err(error),
             done => Ok(done),
         })??;
+
     let state = match checked.ready {
         _ if args.caught_up => "has caught up",
         true => "is ready",
         false => "responds, but is not ready",
     };
-    let (node, neighbours) = (checked.node, count(checked.alive_neighbours, "live neighbour"));
+    let node = checked.node;
+    let neighbours = count(checked.alive_neighbours, "live neighbour");
     output::answer(global, &checked, &format!("node {node} {state}, with {neighbours}\n"))
 }
 
@@ -103,12 +105,14 @@ fn select(record: &Record, text: &str) -> Result<api::NodeChecked, Error> {
     if let Ok(node) = args::node(text) {
         return check(record, record.find_up(node)?);
     }
+
     let up = record.nodes.iter().filter(|node| record.is_up(node) && !node.removed);
     let mut matching: Vec<&NodeRecord> = up.collect();
     if text != LOCAL {
         let has_name = |it: api::NodeChecked| it.name.as_deref() == Some(text);
         matching.retain(|node| check(record, node).is_ok_and(has_name));
     }
+
     match matching[..] {
         [node] => check(record, node),
         [] => Err(Error::failed(

@@ -110,6 +110,7 @@ fn strategies(text: &str) -> Result<Strategies, String> {
             _ => names.push(part.trim().into()),
         }
     }
+
     let mut strategies: Vec<(String, StrategyChoice)> = Vec::new();
     for name in names {
         let strategy = strategy_options::strategy(&name)?;
@@ -135,6 +136,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         page: open(args.html.as_deref(), "the page", "html")?,
         csv: open(args.csv.as_deref(), "the CSV", "csv")?,
     };
+
     let first = args::seed(args.seed)?;
     check_seeds(first, args.runs)?;
     let cases = cases(args, first)?;
@@ -142,6 +144,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut axes = vec!["strategy".to_owned()];
     axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
     no_effect::warn_before(&axes, &cases, args.runs)?;
+
     let round = |run| (0..cases.len()).map(move |case| (case, first + run));
     let plan = PlannedRun::numbered((0..u64::from(args.runs)).flat_map(round));
     let runner = Runner { observer: &interrupt::watch()?, ports_origin: args.ports_origin };
@@ -149,6 +152,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if runs.is_empty() {
         return Err(interrupted("before any run was complete"));
     }
+
     no_effect::warn_after(&axes, &cases, &runs)?;
     show(global, args, &axes, &cases, &runs, files)?;
     verdict(&cases, &runs, plan.len())
@@ -159,6 +163,7 @@ fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
     let mut cases = Vec::new();
     let mut common = args.scenario.scenario(StrategyChoice::default());
     common.workload.read_regions()?;
+
     for (name, strategy) in &args.strategies.0 {
         let name = strategy_options::as_run(name);
         let mut scenario = Scenario { strategy: *strategy, ..common.clone() };
@@ -171,6 +176,7 @@ fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
             cases.push(Case::new(values, scenario.clone(), *backend, first)?);
         }
     }
+
     if args.world == Worlds::Both {
         cases.iter_mut().for_each(Case::match_simulated_delay);
     }
@@ -208,6 +214,7 @@ fn show(
 ) -> Result<(), Error> {
     let comparison = Comparison::new(axes, cases, runs)?;
     let setup = Setup::of(axes, cases, args.runs)?;
+
     if let Some(file) = files.page {
         let mut blocks: Vec<Block> = setup.description.iter().cloned().map(Block::Text).collect();
         blocks.extend(comparison.page());
@@ -217,6 +224,7 @@ fn show(
     if let Some(file) = files.csv {
         file.write(&runs_csv(axes, cases, runs))?;
     }
+
     if [&args.html, &args.csv].into_iter().flatten().any(|path| output::is_stdout(path)) {
         return Ok(());
     }

@@ -102,13 +102,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let (connection, first) = Connection::open(&record, node, &Follower::default())?;
     output::note(&format!("following the members of node {node}; press Ctrl-C to stop"));
+
     // Without a buffer, changes are fetched only as fast as events are handled.
     let (sender, events) = bounded(0);
-    let (network, choice, marks) = (global.clone(), args.node.clone(), args.mark_listed);
+    let network = global.clone();
+    let choice = args.node.clone();
+    let marks = args.mark_listed;
     let read = move || read(&network, &choice, connection, first, marks, &sender);
     let spawned = thread::Builder::new().name("follow".into()).spawn(read);
     spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
-    let (zone, mut delivered, mut owes_marker) = (TimeZone::system(), 0, args.mark_listed);
+
+    let zone = TimeZone::system();
+    let mut delivered = 0;
+    let mut owes_marker = args.mark_listed;
     while !stop.is_requested() && (owes_marker || args.count.is_none_or(|it| delivered < it)) {
         let Some(report) = stop.receive(&events, RECONNECT_MAX) else { continue };
         let is_event = report.member.is_some();
@@ -117,6 +123,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             owes_marker &= is_event;
         }
     }
+
     let Some(timeout) = args.timeout.filter(|_| stop.has_timed_out()) else { return Ok(()) };
     let what = match args.count {
         Some(wanted) if delivered < wanted => {
@@ -146,12 +153,14 @@ fn deliver(
         let values = member.map(|values| values.map(Some)).unwrap_or_default();
         let variables = MEMBER_VARIABLES.into_iter().zip(values).collect();
         let job = Job { subject, event: &event, variables, stdin: json.as_bytes() };
+
         let handler = Handler { command, timeout: args.exec_timeout, spares_stdout: global.json };
         let has_succeeded = handler.run_until_success(&job, stop);
         if !has_succeeded || !global.json {
             return Ok(has_succeeded);
         }
     }
+
     let line = if global.json {
         json
     } else {
@@ -171,11 +180,13 @@ fn read(
     mut owes_marker: bool,
     events: &Sender<Report>,
 ) {
-    let (mut follower, mut was_complete) = (Follower::default(), true);
+    let mut follower = Follower::default();
+    let mut was_complete = true;
     // Whether the node had caught up before `page` was read.
     let mut was_caught_up = false;
     loop {
-        let (node, is_complete) = (connection.node, page.cursor.is_complete);
+        let node = connection.node;
+        let is_complete = page.cursor.is_complete;
         match (std::mem::replace(&mut was_complete, is_complete), is_complete) {
             (true, false) => output::warn(&format!(
                 "the member table of node {node} is incomplete: {INCOMPLETE_WHY}"
@@ -183,6 +194,7 @@ fn read(
             (false, true) => output::note(&format!("the member table of node {node} is complete")),
             _ => {}
         }
+
         let is_last = !page.has_more && (is_complete || was_caught_up);
         let now = Duration::from_nanos(clock::monotonic().0);
         let reports = follower.apply_at(now, page).into_iter().map(Report::of);
@@ -191,6 +203,7 @@ fn read(
         if reports.any(|report| events.send(report).is_err()) {
             return;
         }
+
         was_caught_up = owes_marker && has_caught_up(&mut connection.client);
         page = connection.next(&follower).unwrap_or_else(|_| {
             was_caught_up = false;
@@ -202,7 +215,8 @@ fn read(
 }
 
 fn reconnect(global: &Global, choice: &NodeChoice, follower: &Follower) -> (Connection, Changes) {
-    let (mut delay, mut is_reported) = (RECONNECT_MIN, false);
+    let mut delay = RECONNECT_MIN;
+    let mut is_reported = false;
     loop {
         let found = follow::find_again(global, choice).transpose();
         let open = |(record, node)| Connection::open(&record, node, follower);
@@ -216,6 +230,7 @@ fn reconnect(global: &Global, choice: &NodeChoice, follower: &Follower) -> (Conn
             Some(Err(error)) => output::detail(|| error.on_one_line()),
             None => {}
         }
+
         // Not before the first attempt: a node closes a connection that a slow reader left idle.
         if !std::mem::replace(&mut is_reported, true) {
             output::note("lost the node; waiting for it to return");

@@ -116,6 +116,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "leave out --cursor",
         ));
     }
+
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, &args.topics));
     let (mut file, saved) = opened.transpose()?.unzip();
     let saved = saved.flatten();
@@ -125,6 +126,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         Some(file) => Some(file.begin_at(clock::uptime())),
         None => Some(clock::uptime()),
     };
+
     let stop = Stop::watch(args.timeout)?;
     let mut consumer = Consumer {
         global,
@@ -139,10 +141,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         unknown: BTreeSet::new(),
         connectivity: None,
     };
+
     let followed = consumer.follow();
     // Also after a failure, so that what was delivered is not repeated.
     consumer.save()?;
     followed?;
+
     match args.count.zip(args.timeout) {
         Some((wanted, timeout)) if consumer.delivered < wanted && stop.has_timed_out() => {
             Err(Error::failed(
@@ -180,6 +184,7 @@ impl Consumer<'_> {
         let mut source = Source::connect(self.global, self.args, &self.start(), self.since)?;
         // A file that cannot be written fails before anything is delivered.
         self.save()?;
+
         let mut is_announced = false;
         while !self.is_done() {
             let Some(batch) = source.next(self.stop, &|| self.start())? else {
@@ -187,6 +192,7 @@ impl Consumer<'_> {
                 self.report(Connectivity::CutOff)?;
                 continue;
             };
+
             // Once this is announced, nothing is missed even if the process is killed.
             if !std::mem::replace(&mut is_announced, true) {
                 if self.cursor.is_none() {
@@ -196,6 +202,7 @@ impl Consumer<'_> {
                 }
                 output::note(&format!("following node {}; press Ctrl-C to stop", source.node()));
             }
+
             self.on_batch(batch)?;
         }
         Ok(())
@@ -215,6 +222,7 @@ impl Consumer<'_> {
             }
             self.unknown = unknown.topics;
         }
+
         let items = self.wanted(&batch.items);
         let is_delivered = match &self.args.exec {
             Some(command) => self.execute(command, items)?,
@@ -223,6 +231,7 @@ impl Consumer<'_> {
         if !is_delivered || items.len() < batch.items.len() {
             return Ok(());
         }
+
         self.cursor.get_or_insert_default().extend(batch.skipped);
         // Traffic on other topics must not cost a sync per message.
         if !batch.items.is_empty() || self.file.as_ref().is_some_and(CursorFile::is_due) {
@@ -237,6 +246,7 @@ impl Consumer<'_> {
         if !self.args.connectivity || !is_new || self.is_done() {
             return Ok(());
         }
+
         if let Some(command) = &self.args.exec {
             let event = if state == Connectivity::CaughtUp { "caught_up" } else { "cut_off" };
             let has_succeeded =
@@ -245,6 +255,7 @@ impl Consumer<'_> {
                 return Ok(());
             }
         }
+
         let mut line = Vec::new();
         self.lines.push_connectivity(&mut line, state);
         output::result_unless(&line, &|| self.stop.is_requested()).map(drop)
@@ -264,11 +275,13 @@ impl Consumer<'_> {
 
     /// Runs the handler for each item. Returns `false` if the command was stopped first.
     fn execute(&mut self, command: &str, items: &[Item]) -> Result<bool, Error> {
-        let (json, handler) = (self.global.json, self.handler(command));
+        let json = self.global.json;
+        let handler = self.handler(command);
         for item in items {
             if self.stop.is_requested() || !handler.run_until_success(&job::of(item), self.stop) {
                 return Ok(false);
             }
+
             let mut line = Vec::new();
             if json {
                 self.lines.push(&mut line, item);
@@ -285,7 +298,8 @@ impl Consumer<'_> {
     /// short line half written. Returns `false` if the command was stopped first.
     fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
-        let (mut text, mut first) = (Vec::with_capacity(2 * chunk_bytes), 0);
+        let mut text = Vec::with_capacity(2 * chunk_bytes);
+        let mut first = 0;
         for (at, item) in items.iter().enumerate() {
             let before = text.len();
             self.lines.push(&mut text, item);
@@ -297,6 +311,7 @@ impl Consumer<'_> {
                 first = at;
             }
         }
+
         Ok(!self.stop.is_requested() && self.write(&text, &items[first..])?)
     }
 

@@ -42,11 +42,13 @@ pub(crate) struct Args {
 
 /// Has a local node forget the member, and waits until a survey no longer lists it.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let (state, timeout) = (StateDir::from_env()?, args.survey.timeout);
+    let state = StateDir::from_env()?;
+    let timeout = args.survey.timeout;
     let record = state.load(&global.network)?;
     let cluster = Cluster::list(&record, timeout);
     let table = Table::of_any(&record, &cluster, "cannot forget a member")?;
     let node = resolve(&args.member, &record, &cluster, &table)?;
+
     let what = format!("cannot forget node {node}");
     if cluster
         .get(node)
@@ -54,8 +56,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     {
         return Err(still_alive(&what));
     }
+
     answered(&what, table.node, record.client(table.node)?.forget_member(node))?;
     state.forget_exited(&global.network, node)?;
+
     let deadline = clock::monotonic() + timeout;
     let _connections = KeptConnections::new();
     while Cluster::list(&record, timeout).get_remote(node).is_some() {
@@ -68,6 +72,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
         thread::park_timeout(POLL_INTERVAL);
     }
+
     let document = changed(global, node, Change::Forgotten { forgotten: true });
     output::answer(global, &document, &format!("node {node} is forgotten\n"))
 }
@@ -87,6 +92,7 @@ fn resolve(
             || Error::failed(format!("cannot forget node {node}"), "it is not a member", NEXT);
         return known.find(|(other, _)| *other == node).map(|_| node).ok_or_else(unknown);
     };
+
     let is_dead = |node| cluster.get(node).is_none_or(|member| member.peers.is_none());
     let named = known.filter(|(node, other)| *other == Some(name) && is_dead(*node));
     match Vec::from_iter(named.map(|(node, _)| node).collect::<BTreeSet<_>>())[..] {

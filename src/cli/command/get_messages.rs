@@ -122,12 +122,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
         ));
     }
+
     let path = args.output.as_deref();
     let path = path.map(|path| if payload_file::is_stdout(path) { Path::new("-") } else { path });
     output::alone_on_stdout(("the message", "--output", path), ("JSON", "--json", global.json))?;
+
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut messages = select(&record, node, args)?;
+
     if let Some(path) = path {
         write_payload(&record, (node, args.which), &messages, path)?;
     }
@@ -137,6 +140,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if !path.is_some_and(output::is_stdout) {
         show(global, args, &record, node, &messages)?;
     }
+
     // Mark messages as read only after they were written successfully.
     let unread =
         messages.iter().filter(|message| message.info.unread).map(|message| message.info.id);
@@ -170,15 +174,19 @@ fn show(
         }
         return output::json(&document);
     }
+
     if messages.is_empty() {
         output::note(&none(args.which, node));
     }
-    let (detail, zone) = (Detail::from_count(args.time), TimeZone::system());
+
+    let detail = Detail::from_count(args.time);
+    let zone = TimeZone::system();
     let style = output::style();
     let within = |width| -> String {
         let one = |message| text((message, is_remote(message)), paths, detail, &zone, style, width);
         messages.iter().map(one).collect()
     };
+
     let width = if args.all_paths { usize::MAX } else { columns::max_width() };
     let shown = within(width);
     output::result(&shown)?;
@@ -214,11 +222,13 @@ fn text(
     }
     parts.push(escape::text(&Payload::of_message(message).label()));
     let mut text = parts.join("  ") + "\n";
+
     for path in paths.select_from(&info.paths) {
         let hops = style.dim(&format!("({})", count(path.hops, "hop")));
         let room = width.saturating_sub(columns::display_width(&format!("      {hops}")));
         text.push_str(&format!("    {}  {hops}\n", path_text(path, style, room)));
     }
+
     let dropped = paths_dropped(info);
     if dropped > 0 {
         let words = format!("… paths that were not kept: {dropped} (--limit paths-max)");

@@ -43,19 +43,23 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
     let no_answer = |error| Error::no_answer(node, &error);
-    let (topic, is_prefix) = (args.topics.start(), args.topics.topic.is_none());
+    let topic = args.topics.start();
+    let is_prefix = args.topics.topic.is_none();
+
     let waited = Lacking::wait(args.timeout, || {
         let is_cut_off = client.connectivity()? == Some(Connectivity::CutOff);
         Ok(Lacking { is_cut_off, unknown: client.unknown_retained(topic, is_prefix)? })
     });
     // A timeout is reported after the values.
     let mut lacking = waited.map_err(no_answer)?;
+
     let values = client.retained(topic.map_or("", Topic::as_str));
     let mut values = values.map_err(no_answer)?.ok_or_else(|| {
         let what = format!("cannot list the retained values of node {node}");
         Error::failed(what, "its older release has none", "restart it with this release")
     })?;
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
+
     // A value may have arrived or become unknown during the listing.
     lacking
         .unknown
@@ -67,6 +71,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let unknown = &lacking.unknown.topics;
     values.retain(|value| !unknown.contains(&value.topic));
     let caught_up = lacking.check(node, args.timeout);
+
     if global.json {
         let unknown_topics = unknown.iter().map(Topic::to_string).collect();
         let retained_values = values.iter().map(item::value_json).collect();
@@ -81,6 +86,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     } else if unknown.is_empty() {
         output::note(&format!("node {node} has no retained value on {}", args.topics));
     }
+
     // The error names the first one.
     for topic in unknown.iter().skip(1) {
         output::warn(&format!(

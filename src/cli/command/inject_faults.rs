@@ -65,9 +65,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "give at least one of --loss, --delay, --jitter, --duplicate, --reorder and --corrupt",
         ));
     }
-    let (from, to) = (ranges(&args.from)?, ranges(&args.to)?);
+
+    let from = ranges(&args.from)?;
+    let to = ranges(&args.to)?;
     if matches!(*from, [(first, last)] if first == last && from == to) {
         output::warn("this fault has no effect: a node sends nothing to itself");
     }
+
     faults::add(global, Fault::Effect(FaultRule { from, to, effect }))
 }

@@ -62,6 +62,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
         listed => listed,
     };
+
     let mut view = cluster::view_json(&cluster);
     for member in view.members.iter_mut().filter(|member| member.local) {
         let label = record.particulars.labels.of(member.node.0);
@@ -69,6 +70,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
     let mut security = cluster.security(&record);
     view.members.iter_mut().for_each(|member| member.security = security.remove(&member.node));
+
     let table = match table {
         Err(error) if !args.tags.is_empty() => return Err(error),
         table => table.ok(),
@@ -81,11 +83,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let value = |key| member.tags.as_ref()?.get(key);
         args.tags.iter().all(|(key, wanted)| value(key) == Some(wanted))
     });
+
     let mut text = text(&view, output::style());
     if table_complete == Some(false) {
         text.push_str("the member table is incomplete, so tags may be missing\n");
     }
     output::answer(global, &api::MemberList { network: record.name, view, table_complete }, &text)?;
+
     require_complete(&cluster, "the member list is partial")?;
     if table_complete == Some(false) && !args.tags.is_empty() {
         let what = "further members may have these tags, because the member table is incomplete";
@@ -118,6 +122,7 @@ fn text(view: &api::ClusterView, style: Style) -> String {
         row.extend(has_tags.then(|| shown(tags.map(tags_text))));
         row
     };
+
     let mut headings = vec![
         ">node",
         "name",
@@ -130,6 +135,7 @@ fn text(view: &api::ClusterView, style: Style) -> String {
         "keys",
     ];
     headings.extend(has_tags.then_some("tags"));
+
     let alive = view.members.iter().filter(|member| member.state == MemberState::Alive).count();
     format!(
         "{}\n{}, {alive} alive; the list is {}\n{}",
@@ -152,6 +158,7 @@ fn security_notes(view: &api::ClusterView) -> String {
     let differ = |same: fn(&SecurityStatus, &SecurityStatus) -> bool| {
         all().zip(all().skip(1)).any(|((_, a), (_, b))| !same(a, b))
     };
+
     let mut notes = String::new();
     if differ(|a, b| a.fingerprints == b.fingerprints) {
         notes.push_str("the members have different keys\n");
@@ -159,6 +166,7 @@ fn security_notes(view: &api::ClusterView) -> String {
     if differ(|a, b| a.encryption == b.encryption) {
         notes.push_str("the members differ in encryption\n");
     }
+
     for (node, error) in all().filter_map(|(node, it)| Some((node, it.key_error.as_ref()?))) {
         notes.push_str(&format!("node {node} keeps its earlier keys: {}\n", escape::text(error)));
     }

@@ -21,6 +21,7 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
         output::warn(&Error::old_network(&old.record.name).on_one_line());
         networks.push((old.record.name.clone(), Ok(old.record)));
     }
+
     for network::Elsewhere { name, host, directory } in state.elsewhere() {
         output::note(&format!(
             "network {name} of host {host} was started in another boot or container and is \
@@ -28,11 +29,13 @@ pub(crate) fn run(global: &Global) -> Result<(), Error> {
             directory.display()
         ));
     }
+
     networks.sort_by(|(one, _), (other, _)| one.cmp(other));
     if networks.is_empty() && !global.json {
         output::note("you have no networks; `gossip start-network` starts one");
         return Ok(());
     }
+
     let listed = networks.into_iter().map(|(name, record)| listed(&name, record));
     let (rows, documents): (Vec<_>, Vec<_>) = listed.unzip();
     let text = table(["network", "topology", "nodes", "ports"], rows);

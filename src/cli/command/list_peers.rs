@@ -43,12 +43,15 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = args.node.load(global)?;
     let cluster = Cluster::query(&record, Query::Members, args.survey.timeout);
-    let (node, names) = (args.node.member(&record, &cluster)?, cluster.names());
+    let node = args.node.member(&record, &cluster)?;
+    let names = cluster.names();
     let peers = peers_of(&record, &cluster, node)?;
+
     if !global.json && peers.is_empty() {
         output::note(&format!("node {node} has no neighbours"));
         return Ok(());
     }
+
     if args.depth == 1 {
         let peer = |peer: &PeerInfo| {
             let number = output::style().node(peer.node);
@@ -61,6 +64,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let document = api::PeerList { node, depth: None, peers, unreached: None };
         return output::answer(global, &document, &text);
     }
+
     let mut search = Search::new(node);
     search.follow(&record, &cluster, peers, args.depth);
     search.show(global, args.depth, &names)

@@ -33,10 +33,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     notices::print(&batch.notices);
     versions::warn(&batch.runs);
     no_effect::warn_before(&batch.file.axes, &batch.file.cases, batch.file.seeds)?;
+
     let published = results::publish(global, &batch);
     if batch.missing() == 0 {
         return published;
     }
+
     let total = count(batch.file.run_count() as u64, "run");
     Err(Error::failed(
         format!("{} of {total} are missing", batch.missing()),

@@ -32,11 +32,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let key = Key(args::random_bytes()?);
     let json = ("JSON", "--json", global.json);
     output::alone_on_stdout(("the key", "FILE", Some(&args.file)), json)?;
+
     if output::is_stdout(&args.file) {
         output::result(&format!("{}\n", to_hex(&key)))?;
         // A rotation appends it to a key file.
         return sync(io::stdout()).map_err(|error| Error::output(&error));
     }
+
     write(&args.file, &key).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Error::failed(
             format!("cannot create key file {}", args.file.display()),
@@ -45,6 +47,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         ),
         _ => Error::file("write a key to", &args.file, &error),
     })?;
+
     let document = api::KeyMade { file: args.file.to_string_lossy().into() };
     output::answer(global, &document, &format!("{}\n", args.file.display()))
 }

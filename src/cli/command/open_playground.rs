@@ -67,7 +67,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if !args.delay.subsec_nanos().is_multiple_of(1_000_000) {
         return Err(refused("--delay must be a whole number of milliseconds".into()));
     }
-    let (seed, mut words) = (args::seed(args.seed)?, args.topology.clone());
+
+    let seed = args::seed(args.seed)?;
+    let mut words = args.topology.clone();
     let mut default = Run::default();
     if words.spec().words.is_empty() && args.num_nodes.is_none() {
         default = Run::introductory();
@@ -80,6 +82,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "the playground ignores the bandwidths of hosts; a saved experiment applies them",
         );
     }
+
     let spreading = args.spreading.given(topology.partners);
     let run = Run {
         topology: topology.watched.to_string(),
@@ -95,9 +98,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         actions: Vec::new(),
     };
     let mut playground = Playground::new(run).map_err(|error| refused(error.to_string()))?;
+
     let interrupt = interrupt::watch()?;
     let server = page_server::start(global, &args.page, "the playground")?;
     output::note("press Ctrl-C to stop");
+
     loop {
         select! {
             recv(interrupt.signals) -> _ => return Ok(()),

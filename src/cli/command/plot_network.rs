@@ -47,23 +47,29 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let path = args.file.clone().unwrap_or_else(|| default_file(&global.network, format));
     format.warn_if_misnamed(&path);
     format.check()?;
+
     let record = StateDir::from_env()?.load(&global.network)?;
     let file = PlotFile::open(&path, "the overlay")?;
     let cluster = Cluster::query(&record, Query::Members, args.survey.timeout);
-    let (scene, faults) = (plot::cluster_scene(&record, &cluster), trace::faults(&record));
+
+    let scene = plot::cluster_scene(&record, &cluster);
+    let faults = trace::faults(&record);
     let mut planned = plot::scene(&record).planned;
     let is_known = |node| record.find(node).is_ok() || cluster.get(node).is_some();
     planned.retain(|&(_, peer)| is_known(NodeId(peer)));
     let overlay = trace::overlay(&record, &cluster, &planned, &faults);
+
     let mut drawn = overlay.clone();
     if cluster.remote().next().is_some() {
         // The initial links of remote nodes are unknown, so no link is singled out as new.
         drawn.links.iter_mut().for_each(|link| link.planned |= link.used);
     }
+
     let remarks = record.faults.iter().map(|fault| format!("in force: {}", faults::one(fault)));
     let picture = picture::overlay(&record.name, &scene, &drawn, &faults, remarks.collect());
     file.write(&format.draw_annotated(&picture, &plot::annotations(&cluster))?)?;
     cluster_view::warn_if_partial(&cluster);
+
     if output::is_stdout(&path) {
         return Ok(());
     }
@@ -76,6 +82,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let advice = advice_on(&advice, &global.network);
         output::note(&format!("the picture went to {path}; to write it to stdout, use {advice}"));
     }
+
     let document = document(&record, &cluster, &overlay, &path, format);
     output::answer(global, &document, &text(&record, &drawn, &path))
 }

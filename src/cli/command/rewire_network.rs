@@ -33,6 +33,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let seed = args::seed(args.seed)?;
     let bounds = (args.min_peers, args.max_peers);
     let rewired = StateDir::from_env()?.rewire(&global.network, bounds, seed)?;
+
     let document = api::NetworkRewired {
         network: global.network.clone(),
         node_count: rewired.nodes,
@@ -40,9 +41,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         rewiring: rewired.rewiring,
         unreached: rewired.deaf.clone(),
     };
-    let (nodes, links) = (count(rewired.nodes, "node"), count(rewired.links, "link"));
+    let nodes = count(rewired.nodes, "node");
+    let links = count(rewired.links, "link");
     let how = rewiring_text(&rewired.rewiring);
     let text = format!("network {} rewired: {nodes}, {links}, {how}\n", global.network);
+
     output::answer(global, &document, &text)?;
     Error::unless_all_acknowledged(&rewired.deaf)
 }

@@ -88,26 +88,31 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     for label in labels {
         strategy_options::as_run(label);
     }
+
     let shard = args.shard.map_or_else(Shard::from_env, Ok)?;
     let runs = file.plan_shard(shard)?;
     no_effect::warn_before(&file.axes, &file.cases, file.seeds)?;
+
     let interrupt = interrupt::watch()?;
     let runner = Runner { observer: &interrupt, ports_origin: args.ports_origin };
     if args.check {
         return print_plan(global, &file, &runs, runner);
     }
+
     let name = args.file.file_stem().unwrap_or_default().to_string_lossy();
     let out = args.out.clone().unwrap_or_else(|| format!("{name}-results").into());
     let mut batch = Batch::open(file, &out)?;
     notices::print(&batch.notices);
     versions::warn(&batch.runs);
     batch.save()?;
+
     let executed = batch.execute(&runs, runner);
     // The completed runs are published before a failure or an interruption is reported.
     let published = match shard {
         Shard::ALL => results::publish(global, &batch),
         _ => publish_shard(global, &batch, shard),
     };
+
     executed?;
     if interrupt.seen() {
         return Err(Error::failed(
@@ -122,8 +127,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 /// Saves a shard's runs. The reports are left to `merge-results`.
 fn publish_shard(global: &Global, batch: &Batch, shard: Shard) -> Result<(), Error> {
     batch.save()?;
-    let (part, part_count, run_count) = (shard.index + 1, shard.count, batch.runs.len());
-    let (runs, out) = (count(run_count as u64, "run"), batch.folder.path().display());
+    let part = shard.index + 1;
+    let part_count = shard.count;
+    let run_count = batch.runs.len();
+    let runs = count(run_count as u64, "run");
+    let out = batch.folder.path().display();
     let text = format!("shard {part} of {part_count}: {runs} in {out}\n");
     output::answer(global, &api::Part { part, part_count, run_count }, &text)
 }

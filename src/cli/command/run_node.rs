@@ -188,17 +188,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let api = args.api.zip(args.api_token_file.as_deref());
     let api =
         api.map(|(addr, token_file)| http_api::Port::bind(addr, token_file, &keys)).transpose()?;
+
     let state = StateDir::from_env()?;
     // Another node on this host may have been given the same seed.
     let is_taken = |node| state.load(&global.network).is_ok_and(|it| it.find_up(node).is_ok());
     while args.node.is_none() && is_taken(node) {
         node = runtime::draw_number(args::seed(None)?);
     }
+
     // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
     let bound = builder.first_number(node).rng_seed(seed).bind();
     let mut runtime = bound.map_err(|cause| error::cannot_start(node, cause))?;
     let Origin { node, incarnation } = runtime.origin();
+
     let level = if output::is_quiet() { LogLevel::Error } else { LogLevel::Info };
     let log = Log::start(args.log_level.unwrap_or(level))
         .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
@@ -208,13 +211,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     let process =
         ProcessId::current().map_err(|error| Error::no_process_info(CANNOT_RUN, &error))?;
-    let (addr, peers) = (runtime.local_addr(), args.peers.iter().map(|peer| peer.node).collect());
+    let addr = runtime.local_addr();
+    let peers = args.peers.iter().map(|peer| peer.node).collect();
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
     // Registering passes this on to other commands.
     gossip_node::control::set_proven(addr.port());
     state.register_with_keys(&global.network, &keys, record)?;
     // The node has its own copy, which it zeroes when a key is removed.
     drop(keys);
+
     key_changes::record(state.clone(), global.network.clone(), runtime.key_changes())
         .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
     let mut registrar = None;
@@ -224,6 +229,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let numbers = runtime.redrawn_numbers();
         registrar = Some(record_numbers(state.clone(), global.network.clone(), process, numbers)?);
     }
+
     let done = live(&Global { json, ..global.clone() }, args, runtime, api, &log);
     let redrawn = registrar.and_then(|registrar| registrar.join().ok().flatten());
     let _ = state.unregister(&global.network, redrawn.unwrap_or(node));
@@ -238,16 +244,19 @@ fn live(
     api: Option<http_api::Port>,
     log: &Log,
 ) -> Result<(), Error> {
-    let (json, node) = (global.json, runtime.origin().node);
+    let json = global.json;
+    let node = runtime.origin().node;
     log.note(&format!(
         "node {node} listens on {}, with a receive buffer of {} KiB; press Ctrl-C to leave",
         runtime.local_addr(),
         runtime.receive_buffer_bytes() / 1024,
     ));
+
     interrupt::wait_for_children();
     let print =
         || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe_with_gaps());
     let printer = (args.events == OnOff::On).then(print).transpose()?;
+
     // The error of a `Handle` has no room for these peers.
     runtime.name_unserved_peers();
     let (explain, explained) = bounded(1);
@@ -257,8 +266,10 @@ fn live(
         let _ = explain.try_send(why);
         Err(error)
     })?;
+
     let _api = api.map(|port| port.serve(global, &handle)).transpose()?;
     let ended = handle.wait();
+
     // The node may have stopped without a signal.
     stopping::begin(EXIT_TIMEOUT);
     // The panic hook has already reported any panic.
@@ -298,6 +309,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
             "give each node a unique number",
         ));
     }
+
     let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
     let partners = args.changes.spreading.switches.partners(Kind::FromFile, nodes);
     if partners == PartnerChoice::Everybody {
@@ -316,14 +328,17 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         ));
     }
     strategy_options::warn(&settings.spreading);
+
     // Release 577b404 exits with 1 for the command lines that it accepts.
     let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
-    let (keys, security) = (read(&args.key_file)?, args.security.security());
+    let keys = read(&args.key_file)?;
+    let security = args.security.security();
     let stop_timeout = args
         .handover_timeout
         .unwrap_or(runtime::HANDOVER_TIMEOUT)
         .saturating_add(settings.timing.leave_timeout)
         .saturating_add(interrupt::STOP_TIMEOUT);
+
     let mut builder = Builder::new(keys.clone())
         .watch_key_file(&args.key_file)
         .encryption(security.encryption)
@@ -335,6 +350,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .options(args.changes.node_options(&args.options.0)?)
         .offload(args.offload == OnOff::On)
         .control_port();
+
     let name = args.name.clone().or_else(|| name(&network::host_name()).ok());
     builder = name.into_iter().fold(builder, Builder::name);
     builder =

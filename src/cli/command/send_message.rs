@@ -93,6 +93,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let (record, node, payload) = file::read(global, &args.node, path, &args.options)?;
         return send(global, &record, node, &payload, &args.options);
     }
+
     let text = text(args)?;
     let node = sender(global, &args.node, text)?;
     if text == "-" {
@@ -101,6 +102,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if text.is_empty() && !args.clear {
         return Err(Error::refused(node, &Refused::Empty));
     }
+
     let record = StateDir::from_env()?.load(&global.network)?;
     send(global, &record, node, text.as_bytes(), &args.options)
 }
@@ -125,7 +127,8 @@ fn send(
 ) -> Result<(), Error> {
     const WHAT: &str = "the message";
     let mut client = options.connect(record, node)?;
-    let (mut note, began) = (WaitNote::default(), clock::monotonic());
+    let mut note = WaitNote::default();
+    let began = clock::monotonic();
     let sent = client
         .send(payload, options.relays, &mut || note.keep_waiting(record, node, options, began));
     let id = match sent {
@@ -141,6 +144,7 @@ fn send(
         }
         Err(_) => Err(Limit::of(&mut client, node)?.refusal(WHAT, payload.len() as u64)),
     }?;
+
     let warning = options.warn_if_unordered(&mut client);
     let mut confirmation = None;
     if options.replicas.is_some() {
@@ -148,6 +152,7 @@ fn send(
         let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
         confirmation = wait.confirm(&mut client, &[id], began);
     }
+
     let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
     let document = api::MessageSent { id: id.to_string(), replicas, warning };
     let printed = output::answer(global, &document, &format!("{id}\n"));

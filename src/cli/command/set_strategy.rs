@@ -34,6 +34,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "nothing was changed; stop the network, then start it with this program",
         ));
     }
+
     let unreached = state.set_strategy(&global.network, args.strategy)?;
     let document = api::StrategySet {
         network: global.network.clone(),

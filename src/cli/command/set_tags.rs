@@ -45,8 +45,9 @@ fn key(text: &str) -> Result<String, &'static str> {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let mut client = StateDir::from_env()?.load(&global.network)?.client(node)?;
-    let (set, what) =
-        (args.tags.iter().cloned().collect(), format!("cannot set the tags of node {node}"));
+
+    let set = args.tags.iter().cloned().collect();
+    let what = format!("cannot set the tags of node {node}");
     let answer = if args.persist {
         let answer = client.persist_tags(&set, &args.remove);
         Ok(Some(persisted(&what, answer.map_err(|error| Error::no_answer(node, &error))?)?))
@@ -54,6 +55,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         client.update_tags(&set, &args.remove)
     };
     let tags = answered(&what, node, answer)?;
+
     let text = match tags_text(&tags) {
         text if text.is_empty() => format!("node {node} has no tags\n"),
         text => format!("node {node} has the tags {text}\n"),

@@ -26,7 +26,8 @@ pub(crate) struct Args {
 
 /// Sets a node's input value for aggregation.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let (node, value) = (args.node.local(global)?, args.value);
+    let node = args.node.local(global)?;
+    let value = args.value;
     let record = StateDir::from_env()?.load(&global.network)?;
     node_value::set(&record, node, value)?;
     let document = changed(global, node, Change::Valued { value });

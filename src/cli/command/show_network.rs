@@ -46,6 +46,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = state.load(&global.network)?;
     let cluster = Cluster::query(&record, Query::Status, args.survey.timeout);
     let mut shown = Shown::new(&record, cluster, query::all(&record, query::status));
+
     match record.kind.map(|_| state.node_options(&record)).transpose() {
         Ok(options) => shown.launch_options = options,
         Err(error) => output::warn(&Error::from(error).on_one_line()),
@@ -54,6 +55,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if global.json {
         shown.fetch_statistics(args.survey.timeout);
     }
+
     let style = output::style();
     let table = if args.links { shown.links_table(style) } else { shown.nodes_table(style) };
     output::answer(global, &shown.json(), &(shown.facts(&TimeZone::system()) + &table))
@@ -164,6 +166,7 @@ impl<'a> Shown<'a> {
             remote => format!("; {remote} on other hosts"),
         };
         let gaps = cluster::gaps_text(&self.cluster).map(|gaps| format!("partial   {gaps}\n"));
+
         format!(
             "network   {}\ntopology  {}{seed}\nstarted   {started}\nnodes     {}{remote}\n{}{}{}\n",
             record.name,
@@ -180,6 +183,7 @@ impl<'a> Shown<'a> {
     fn options_text(&self) -> String {
         let text = |options| node_options::text(options).join(", ");
         let common = self.launch_options.as_ref().map(text).unwrap_or_default();
+
         let mut groups: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
         for (node, options) in &self.options {
             groups.entry(text(options)).or_default().push(*node);
@@ -190,6 +194,7 @@ impl<'a> Shown<'a> {
         for node in self.responsive().map(|local| local.node).filter(is_silent) {
             groups.entry("not reported".into()).or_default().push(node);
         }
+
         let exceptions = groups.iter().map(|(text, nodes)| {
             format!("{}: {}", nodes_text(nodes), if text.is_empty() { "defaults" } else { text })
         });
@@ -217,6 +222,7 @@ impl<'a> Shown<'a> {
                 if has_names { self.name_text(node.node) } else { String::new() },
             ]
         };
+
         let name = if has_names { "name" } else { "" };
         table([">node", "state", "linked to", name], self.nodes.iter().map(row).collect())
     }
@@ -227,9 +233,11 @@ impl<'a> Shown<'a> {
         let name = if has_names { "name" } else { "" };
         let headings =
             [">node", "address", ">pid", "state", ">peers", ">messages", ">unread", name];
+
         let shown = |value: Option<u64>| value.map_or("-".into(), |value| value.to_string());
         let row = |node: &Observed<Status>| {
-            let (status, local) = (node.answer.as_ref(), self.local(node.node));
+            let status = node.answer.as_ref();
+            let local = self.local(node.node);
             let addr = self.cluster.get(node.node).and_then(|member| member.addr);
             [
                 style.node(node.node),
@@ -242,6 +250,7 @@ impl<'a> Shown<'a> {
                 self.name_text(node.node),
             ]
         };
+
         let mut rows: Vec<[String; 8]> = self.nodes.iter().map(row).collect();
         let counted: [fn(&Status) -> u64; 3] = [links, |it| it.messages, |it| it.unread];
         let [peers, messages, unread] = counted.map(|of| self.sum(of).to_string());
@@ -267,6 +276,7 @@ impl<'a> Shown<'a> {
         let responding = nodes.iter().filter(|node| node.answer.is_some());
         let reported: Option<Vec<_>> = responding.map(|it| self.statistics.get(&it.node)).collect();
         let remote = cluster.remote().map(|member| self.remote_json(member));
+
         api::NetworkShown {
             network: record.name.clone(),
             topology: kind_json(record),
@@ -292,7 +302,8 @@ impl<'a> Shown<'a> {
     }
 
     fn local_json(&self, node: &Observed<Status>) -> Option<api::NodeShown> {
-        let (local, status) = (self.local(node.node)?, node.answer.as_ref());
+        let local = self.local(node.node)?;
+        let status = node.answer.as_ref();
         Some(api::NodeShown {
             node: node.node,
             name: self.name(node.node).map(Into::into),

@@ -158,15 +158,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     check_files(args, global.json)?;
     let seed = args::seed(args.seed)?;
     check_seeds(seed, args.seeds)?;
+
     if let Some(path) = &args.replay {
         return run_replay(global, args, path, seed);
     }
+
     let observer = &interrupt::watch()?;
     let case = set_up(observer, move || Case::new(Vec::new(), scenario, Backend::Simulator, seed))?;
     let cases = [case?];
     print_notes(&cases);
     check_picture(args, cases[0].topology.nodes())?;
     no_effect::warn_before(&[], &cases, args.seeds)?;
+
     match args.seeds {
         1 => run_once(global, args, &cases[0], seed, observer),
         runs => run_seeds(global, &cases, seed, runs, observer),
@@ -204,9 +207,11 @@ fn run_once(
     let setup = Setup::of(&[], std::slice::from_ref(case), 1)?;
     let Setup { topology, experiment, .. } = &setup;
     let csv = args.csv.as_deref().map(|path| PlotFile::open(path, "the CSV")).transpose()?;
+
     let workload = case.workload(experiment);
     let (figures, mut running) = {
-        let (topology, workload) = (Arc::clone(&case.topology), workload.clone());
+        let topology = Arc::clone(&case.topology);
+        let workload = workload.clone();
         let experiment = experiment.clone();
         set_up(observer, move || {
             let measure = || Figures::of(&topology.graph);
@@ -217,6 +222,7 @@ fn run_once(
             })
         })?
     };
+
     let mut capture = args.capture.as_deref().map(CaptureFile::create).transpose()?;
     let mut progress = observer.on_start(Backend::Simulator);
     if capture.is_some() {
@@ -229,6 +235,7 @@ fn run_once(
     })?;
     drop(progress);
     no_effect::warn_after_run(case, &outcome)?;
+
     let by_node = || node_results::of(case, &workload, &running);
     if args.pictures.are_wanted() {
         let traces = trace::traces(running.simulation(), experiment.spreading, &outcome);
@@ -241,11 +248,13 @@ fn run_once(
     if let Some(file) = csv {
         file.write_parts(deliveries_csv(by_node(), &outcome.messages))?;
     }
+
     let node_results = (global.json && nodes::are_listed(&outcome))
         .then(|| by_node().map(|node| nodes::json(&node)).collect());
     let sent = outcome::Sent::of(&running);
     // The process exits soon, which is faster than freeing each node.
     std::mem::forget(running);
+
     let mut files = [&args.capture, &args.csv].into_iter().flatten();
     if !args.pictures.to_stdout() && !files.any(|path| output::is_stdout(path)) {
         let document = Simulation {
@@ -258,6 +267,7 @@ fn run_once(
         let text = outcome::text(&setup, &outcome, &sent);
         output::answer(global, &document, &graph::below_headline(&text, &figures))?;
     }
+
     if outcome.ending == Ending::Interrupted {
         let elapsed = time::span(outcome.elapsed);
         return Err(interrupted(&format!("after {elapsed} of simulated time")));

@@ -117,19 +117,24 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
         return open_network::serve(global, &args.page_options(), &interrupt);
     }
+
     if node_options::lacks_table(&args.options.0, !args.join.is_empty()) {
         return Err(Error::min_members_without_table());
     }
+
     let (topology, plot_path) = wanted(&global.network, args);
-    let (kind, nodes) = (topology.kind("start")?, args.num_nodes.unwrap_or(NODES_DEFAULT));
+    let kind = topology.kind("start")?;
+    let nodes = args.num_nodes.unwrap_or(NODES_DEFAULT);
     let switches = &args.changes.spreading.switches;
     check_full(kind, nodes, switches.partners(kind, nodes))?;
+
     let plot_path = plot_path.as_deref();
     let drawing = ("the topology", "the file of --plot", plot_path);
     output::alone_on_stdout(drawing, ("JSON", "--json", global.json))?;
     // In the foreground, stdout carries the event stream.
     output::alone_on_stdout(drawing, ("the events", "--foreground", args.foreground))?;
     output::alone_on_stdout(drawing, ("the page's address", "--open", args.open))?;
+
     let seed = args::seed(args.seed)?;
     let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
     if args.open {
@@ -139,9 +144,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     strategy_options::warn(&settings.spreading);
     let cluster = cluster(args, &settings.spreading)?;
     let join = cluster.as_ref().map(|(join, _)| join);
+
     let figures = Figures::of(&chosen.graph);
     let picture = chosen.picture(&global.network);
     let plot = plot_path.map(|path| open_plot(path, &picture)).transpose()?;
+
     let mut spec = StartSpec {
         name: global.network.clone(),
         kind: chosen.kind,
@@ -152,6 +159,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         program: launched::this_program()?,
         settings: network::Settings { metrics: args.metrics, ..settings },
     };
+
     let interrupt = interrupt::watch_with_timeout(STOP_TIMEOUT)?;
     let record = started(&mut spec, cluster.as_ref(), args, &interrupt)?;
     if let Some((plot, picture)) = plot {
@@ -162,6 +170,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             _ => {}
         }
     }
+
     let print_result = if plot_path.is_some_and(output::is_stdout) {
         output::note(started_text(&record, join, &figures, None).trim_end());
         Ok(())
@@ -173,6 +182,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if !args.foreground {
         return print_result;
     }
+
     let watch = || {
         interrupt::wait_for_children();
         let ready = |_| "Ctrl-C stops the network".to_owned();
@@ -182,6 +192,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         true => open_network::serve(global, &args.page_options(), &interrupt),
         false => watch(),
     });
+
     // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)
@@ -228,6 +239,7 @@ fn cluster(args: &Args, spreading: &Spreading) -> Result<Option<(Join, Key)>, Er
             "add --partners neighbours",
         ));
     }
+
     Ok(Some((Join::draw(args.join.clone())?, *key_file::read(path)?.first())))
 }
 
@@ -257,6 +269,7 @@ fn started(
         // The options are stored as JSON.
         key_file: key_file.filter(|path| path.is_file() && path.to_str().is_some()),
     };
+
     let mut taken = None;
     loop {
         let mut progress = Progress::of_nodes("starting");
@@ -270,8 +283,8 @@ fn started(
             }
             started => {
                 if let (Ok(record), Some(error)) = (&started, taken) {
-                    let (why, ports) =
-                        (Error::from(error).on_one_line(), network_text::ports_text(record));
+                    let why = Error::from(error).on_one_line();
+                    let ports = network_text::ports_text(record);
                     output::note(&format!("{why}; the network has ports {ports} instead"));
                 }
                 return Ok(started?);
@@ -325,6 +338,7 @@ fn started_text(
         record.seed,
         graph::line(figures),
     );
+
     if let (Some(join), Some((first, last))) = (join, numbers(record)) {
         let names =
             escape::lines(&format!("{} to {}", join.name(first), join.name(last))).to_string();

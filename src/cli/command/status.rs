@@ -43,11 +43,14 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
             current.chain(old.map(|name| (name.clone(), Err(Error::old_network(&name))))).collect()
         }
     };
+
     if networks.is_empty() && !global.json {
         output::note("you have no networks; `gossip start-network` starts one");
         return Ok(());
     }
-    let (mut texts, mut documents) = (Vec::new(), Vec::new());
+
+    let mut texts = Vec::new();
+    let mut documents = Vec::new();
     for (name, record) in networks {
         let (text, document) = match record {
             Ok(record) => one(&record, options),
@@ -63,6 +66,7 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
         texts.push(text);
         documents.push(document);
     }
+
     output::answer(global, &api::Overview { networks: documents }, &texts.join("\n"))
 }
 
@@ -80,13 +84,15 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
     let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &cluster.names());
+
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
-    let (states, components) =
-        (overlay.nodes.iter().map(|(_, state)| *state), overlay.components());
+    let states = overlay.nodes.iter().map(|(_, state)| *state);
+    let components = overlay.components();
     let pieces =
         if components > 1 { format!(", in {components} components") } else { String::new() };
     // The first line already shows if no node responds.
     let last = trace::last(record, options.timeout).ok().flatten();
+
     let text = format!(
         "{}  {}, {}, ports {}\n{}{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
@@ -101,6 +107,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
     );
+
     let document = api::Health::Running {
         network: record.name.clone(),
         node_count: overlay.nodes.len(),

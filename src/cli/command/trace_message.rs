@@ -84,18 +84,21 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let gathered = trace::select(&record, &args.ids, args.survey.timeout)?;
     let traces: Vec<Trace> = gathered.iter().map(labelled).collect();
+
     // Each message has its own survey. If any is partial, the view is reported as partial.
     let partial = gathered.iter().find(|one| !one.cluster.is_complete());
     let cluster = &partial.unwrap_or(&gathered[0]).cluster;
     let mut annotations = plot::annotations(cluster);
     annotations.remarks.extend(clock_remarks(&gathered));
     args.pictures.write(&plot::cluster_scene(&record, cluster), &annotations, &traces)?;
+
     if global.json {
         let mut document = render::document(&record.name, &traces, &trace::faults(&record));
         document.cluster = cluster::json(cluster);
         for (traced, one) in document.traces.iter_mut().zip(&gathered) {
             let text = Payload::of_trace(one).json();
-            (traced.trace.text, traced.text_exact) = (text.text, text.text_exact);
+            traced.trace.text = text.text;
+            traced.text_exact = text.text_exact;
             traced.payload_bytes = one.payload_bytes;
             traced.clocks = cluster::clocks_json(one.clocks);
         }
@@ -103,6 +106,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     } else if !args.pictures.to_stdout() {
         output::result(&output::wrapped(&text(args, &record, &gathered)))?;
     }
+
     let Some(expected) = args.expect_coverage else {
         if global.json || args.pictures.to_stdout() {
             cluster_view::warn_if_partial(cluster);
@@ -135,11 +139,13 @@ fn text(args: &Args, record: &Record, gathered: &[Gathered]) -> String {
             labels: record.particulars.labels.clone(),
             names: cluster.names(),
         };
+
         let remarks =
             cluster::clocks_text(*clocks).into_iter().chain(cluster::partial_text(cluster));
         let remarks: String = remarks.map(|remark| remark + "\n").collect();
         let gap = if remarks.is_empty() { "" } else { "\n" };
         render::text(&[labelled(one)], &view) + gap + &remarks
     };
+
     gathered.iter().map(one).collect::<Vec<_>>().join("\n")
 }

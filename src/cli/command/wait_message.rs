@@ -49,12 +49,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         id = Selector::Id(gathered.trace.id);
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;
+
     let coverage = counted_coverage(&gathered);
     let Gathered { trace, cluster, .. } = gathered;
     // The check has passed, so the only members that did not answer are dead.
     if let Some(dead) = cluster::members_text(cluster.unanswered()) {
         output::warn(&format!("dead, so counted as not reached: {dead}"));
     }
+
     let document = api::MessageAwaited {
         network: global.network.clone(),
         reach: api::Reach::of(trace.id, coverage),

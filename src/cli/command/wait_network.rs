@@ -48,6 +48,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let cluster = Cluster::query(&record, Query::Status, survey_timeout);
         let nodes = cluster.merge(query::all(&record, query::status), |it| it.status().cloned());
         let up = nodes.iter().filter(|node| node.answer.is_some()).count();
+
         if let Some(wanted) = args.nodes.filter(|wanted| up < *wanted) {
             return Err(too_few(&record, &cluster, (up, nodes.len()), wanted));
         }
@@ -58,6 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         }
         Ok((up, cluster))
     })?;
+
     cluster_view::warn_if_partial(&cluster);
     let text = format!(
         "network {}: {} up{}\n",
@@ -97,6 +99,7 @@ fn check_quiet(
     if busy.is_empty() && is_same {
         return Ok(());
     }
+
     let why = match busy.as_slice() {
         [] => "new messages are still arriving".into(),
         busy => format!("messages are in flight to or from {}", nodes_text(busy)),

@@ -57,8 +57,12 @@ impl Convergence {
         end: bool,
     ) -> Self {
         let mut answers = nodes.poll(id, end);
-        let (mut all, mut own, mut reports) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut silent, mut left_out) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut own = Vec::new();
+        let mut reports = Vec::new();
+        let mut silent = Vec::new();
+        let mut left_out = Vec::new();
+
         for (at, (node, value)) in nodes.values().iter().enumerate() {
             let mass = task.aggregate.mass(*value, at == 0);
             all.push(mass);
@@ -72,9 +76,12 @@ impl Convergence {
             }
             own.push(mass);
         }
-        let (whole, held) = (sum(own.iter()), sum(reports.iter().map(|one| &one.holds)));
+
+        let whole = sum(own.iter());
+        let held = sum(reports.iter().map(|one| &one.holds));
         let setup = nodes.setup();
         let exact = setup.is_complete.then(|| aggregate(task.aggregate, &all).0);
+
         // Estimates converge to the aggregate of the participants. If that is unknown, any node's
         // final estimate is the reference.
         let (limit, within) = aggregate(task.aggregate, &own);
@@ -85,6 +92,7 @@ impl Convergence {
             Estimates::of(&held.collect::<Vec<Held>>(), right)
         };
         let begun = reports.iter().map(|one| one.held.len()).min().unwrap_or(0);
+
         Self {
             task,
             setup,
@@ -208,13 +216,16 @@ impl Convergence {
                 format!("{nodes} do not agree"),
             ),
         };
-        let (rounds, length) = (count(self.rounds_taken() as u64, "round"), exact(task.round()));
+
+        let rounds = count(self.rounds_taken() as u64, "round");
+        let length = exact(task.round());
         let mut text = format!(
             "{headline}\n{}\n{agreement} after {rounds} of {length} ({}){}\n",
             self.setup.text,
             word(&task.mixing),
             self.exact.map_or(String::new(), |exact| format!("; exact is {}", digits(exact, 6))),
         );
+
         if !silent.is_empty() && self.knows_missing() {
             let of = |missing, whole| format!("{} of {}", digits(missing, 3), digits(whole, 6));
             text.push_str(&format!(
@@ -227,6 +238,7 @@ impl Convergence {
         if !left_out.is_empty() {
             text.push_str(&format!("never reached {}\n", named(left_out)));
         }
+
         text + "\n" + &self.rounds_text()
     }
 
@@ -236,7 +248,8 @@ impl Convergence {
         let step = last.div_ceil(LINES_MAX).max(1);
         let row = |(round, estimates): (usize, &Estimates)| {
             let share = |share: Option<f64>| share.map_or(String::new(), |share| digits(share, 3));
-            let (lowest, highest) = (shown(estimates.lowest), shown(estimates.highest));
+            let lowest = shown(estimates.lowest);
+            let highest = shown(estimates.highest);
             [
                 round.to_string(),
                 lowest,
@@ -245,6 +258,7 @@ impl Convergence {
                 share(self.law(round)),
             ]
         };
+
         let rounds = self.rounds.iter().enumerate().take(last + 1);
         let rows = rounds.filter(|(round, _)| round % step == 0 || *round == last).map(row);
         let variance = self.variance(0).map_or("", |_| ">variance");
@@ -290,6 +304,7 @@ impl Convergence {
         if was_interrupted {
             return Err(interrupted(&format!("after {rounds}")));
         }
+
         let partial = self.partial_answer().map(|it| digits(it, DIGITS));
         let check_faults = "`gossip list-faults` shows whether a fault cuts them off";
         let (why, next) = if !self.left_out.is_empty() {
@@ -302,6 +317,7 @@ impl Convergence {
                 "raise --rounds; better connected networks need fewer",
             )
         };
+
         let what = partial.map_or("the nodes do not agree".into(), |partial| {
             format!("only {} agree on {partial}", self.with_estimate())
         });

@@ -22,14 +22,18 @@ pub(super) fn run(
     interrupt: &Interrupt,
 ) -> Result<Convergence, Error> {
     let id = nodes.start(task)?;
+
     // One extra round, because nodes do not start at the same instant.
-    let (mut bar, total) = (Progress::of_work("computing"), task.round() * (task.rounds + 1));
-    let (mut elapsed, mut next_poll) = (Duration::ZERO, Duration::ZERO);
+    let mut bar = Progress::of_work("computing");
+    let total = task.round() * (task.rounds + 1);
+    let mut elapsed = Duration::ZERO;
+    let mut next_poll = Duration::ZERO;
     while elapsed < total && !interrupt.seen() {
         let step = (task.round() * ROUNDS_PER_POLL).min(total - elapsed);
         nodes.advance(step)?;
         elapsed += step;
         bar.show(elapsed.as_millis() as u64, total.as_millis() as u64);
+
         if elapsed >= next_poll {
             let state = Convergence::poll(task, nodes, id, false);
             if state.is_empty() && !interrupt.seen() {
@@ -46,6 +50,7 @@ pub(super) fn run(
             next_poll = elapsed * 5 / 4;
         }
     }
+
     let mut left = task.answered_within() + GRACE_PERIOD;
     loop {
         let state = Convergence::poll(task, nodes, id, true);

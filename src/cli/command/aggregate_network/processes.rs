@@ -39,6 +39,7 @@ impl<'a> Processes<'a> {
                 node_value::set(&record, node, value)?;
             }
         }
+
         let answers = query::all(&record, query::status);
         let values =
             answers.into_iter().filter_map(|node| Some((node.record.node, node.answer?.value)));
@@ -46,6 +47,7 @@ impl<'a> Processes<'a> {
         if values.is_empty() {
             return Err(QueryError::no_response(&record).into());
         }
+
         Ok(Self { record, values, interrupt, _connections: KeptConnections::new() })
     }
 }

@@ -59,11 +59,13 @@ impl Simulated {
     ) -> Result<Self, Error> {
         let SimulationOptions { topology, num_nodes, seed, faults } = options;
         let seed = args::seed(*seed)?;
-        let (seeds, spreading) = (Seeds::drawn_from(seed), Switches::default());
+        let seeds = Seeds::drawn_from(seed);
+        let spreading = Switches::default();
         let nodes = (*num_nodes, NODES_DEFAULT);
         let chosen = topology.chosen("simulate", nodes, &spreading, seeds.graph)?;
         let Schedule { latency, effect, incidents } =
             faults.timeline.schedule(Some(chosen.nodes()))?;
+
         let is_uniform = chosen.partners == PartnerChoice::Everybody || chosen.kind == Kind::Full;
         let faults = if effect == Effect::default() {
             String::new()
@@ -81,6 +83,7 @@ impl Simulated {
             is_uniform: is_uniform && faults.is_empty() && incidents.is_empty(),
             is_complete: true,
         };
+
         let experiment = Experiment {
             seeds,
             messages: 0,
@@ -92,6 +95,7 @@ impl Simulated {
             ..Experiment::default()
         };
         let mut simulation = experiment.begin(&chosen.graph).into_simulation();
+
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seeds.origins);
         let mut values = Vec::new();
         for node in (1..=simulation.nodes()).map(NodeId) {
@@ -100,6 +104,7 @@ impl Simulated {
             simulation.ask(node.0, |node, _| node.set_value(value));
             values.push((node, value));
         }
+
         Ok(Self { seed, simulation, values, setup })
     }
 }

@@ -24,15 +24,18 @@ pub(super) fn from_command(
             format!("try the command in a shell, with GOSSIP_NODE={node}"),
         )
     };
+
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env("GOSSIP_NODE", node.to_string());
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
     let mut shell = shell.spawn().map_err(|error| failed(format!("cannot run sh: {error}")))?;
+
     let printed = read_output(shell.stdout.take().expect("stdout is piped"), interrupt);
     if interrupt.seen() || printed.len() > PRINTED_BYTES_MAX {
         let _ = shell.kill();
     }
     let status = shell.wait().map_err(|error| failed(error.to_string()))?;
+
     if interrupt.seen() {
         return Err(interrupted("before it started"));
     }
@@ -42,6 +45,7 @@ pub(super) fn from_command(
     if !status.success() {
         return Err(failed(format!("`{command}` failed ({status})")));
     }
+
     let text = String::from_utf8_lossy(&printed);
     node_value::parse(&text)
         .map_err(|why| failed(format!("`{command}` printed {:?}: {why}", text.trim())))

@@ -42,10 +42,13 @@ impl CursorFile {
         let resolved = fs::canonicalize(path).or_else(|_| path::absolute(path));
         let resolved = resolved.map_err(|error| Error::file("find", path, &error))?;
         let lock = lock(path, &beside(&resolved, ".lock"))?;
+
         // Another follower may have written it until now.
         let (saved, since) = read(path, topics)?.unzip();
         let since = since.flatten().filter(|since| boot_id().is_some_and(|id| id == since.boot_id));
-        let (topics, checked_at) = (topics.clone(), clock::monotonic());
+
+        let topics = topics.clone();
+        let checked_at = clock::monotonic();
         Ok((
             Self {
                 path: resolved,
@@ -91,6 +94,7 @@ impl CursorFile {
         if self.saved.as_ref() == Some(cursor) {
             return Ok(());
         }
+
         let text = cursor_format::encode(&self.topics, cursor, self.since.as_ref());
         if text.len() > BYTES_MAX {
             return Err(Error::failed(
@@ -99,6 +103,7 @@ impl CursorFile {
                 "remove it, and start again with --from now",
             ));
         }
+
         // Output that goes to a file must reach the disk first. A pipe or terminal has no sync.
         let is_loss = |error: &Errno| ![Errno::INVAL, Errno::NOTSUP, Errno::BADF].contains(error);
         let sync = || rustix::io::retry_on_intr(&sync_output).err().filter(is_loss);
@@ -110,6 +115,7 @@ impl CursorFile {
                 "check that disk and run the command again; the cursor has not advanced",
             ));
         }
+
         replace(&self.path, &text).map_err(|error| Error::file("write", &self.path, &error))?;
         self.saved = Some(cursor.clone());
         Ok(())
@@ -121,6 +127,7 @@ fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>,
         Error::usage(format!("cannot use {} as a cursor", path.display()), why, next)
     };
     let another = "give --cursor a file that does not exist yet";
+
     match fs::metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(None),
         Err(error) => return Err(Error::file("read", path, &error)),
@@ -129,10 +136,12 @@ fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>,
         }
         Ok(_) => {}
     }
+
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
         .map_err(|error| Error::file("read", path, &error))?;
+
     let (saved_topics, cursor, since) = cursor_format::decode(&bytes).map_err(|error| {
         let next = match error {
             FormatError::Newer(_) => "use the release that wrote it, or a later one",
@@ -142,6 +151,7 @@ fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>,
         };
         refusal(error.to_string(), next)
     })?;
+
     if saved_topics != *topics {
         // It has skipped messages of other topics, which would be lost without a gap.
         let why = format!("it follows {saved_topics}, not {topics}");
@@ -171,6 +181,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let new = beside(path, ".gossip-new");
     // A crash may have left it. Creating it anew also never follows a symbolic link.
     let _ = fs::remove_file(&new);
+
     let old = fs::metadata(path).ok();
     let mode = if old.is_some() { 0o600 } else { 0o666 };
     let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
@@ -180,6 +191,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
             .or_else(|_| fchown(&file, None, Some(old.gid())));
         let _ = file.set_permissions(old.permissions());
     }
+
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
     written.and_then(|()| fs::rename(&new, path)).inspect_err(|_| drop(fs::remove_file(&new)))?;
     File::open(path.parent().unwrap_or(path))?.sync_all()

@@ -53,6 +53,7 @@ impl<'a> Source<'a> {
         if std::mem::take(&mut self.is_lost) {
             self.reconnect(stop, &start())?;
         }
+
         while !stop.is_requested() && !self.is_lost {
             match stop.receive(&self.batches, RECONNECT_MAX) {
                 Some(Ok(batch)) => return Ok(Some(batch)),
@@ -102,7 +103,8 @@ fn subscribe(
 ) -> Result<Option<Follower>, Error> {
     let client = record.client(node)?;
     let mut options = FollowOptions::default();
-    (options.since, options.reports_connectivity) = (since, args.connectivity);
+    options.since = since;
+    options.reports_connectivity = args.connectivity;
     options.reports_unknown = *start == StartAt::Retained;
     options.is_prefix = args.topics.topic_prefix.is_some();
     client
@@ -121,6 +123,7 @@ fn read_ahead(node: NodeId, follower: Option<Follower>) -> Result<Batches, Error
             next,
         ));
     };
+
     let (sender, batches) = bounded(0);
     let read = move || {
         loop {
@@ -131,6 +134,7 @@ fn read_ahead(node: NodeId, follower: Option<Follower>) -> Result<Batches, Error
             }
         }
     };
+
     let thread = thread::Builder::new().name("follow".into()).spawn(read);
     thread.map(|_| batches).map_err(|error| Error::no_thread(&what, &error))
 }

@@ -16,6 +16,7 @@ pub(super) fn write(path: &Path, payload: &[u8]) -> Result<(), Error> {
         check_terminal(&io::stdout(), payload)?;
         return output::bytes(payload);
     }
+
     let failed = |error| Error::file("write the message to", path, &error);
     // Opening an existing file also checks that it may be overwritten.
     let mut existing = match File::options().append(true).open(path) {
@@ -24,11 +25,13 @@ pub(super) fn write(path: &Path, payload: &[u8]) -> Result<(), Error> {
         }
         opened => opened.map_err(failed)?,
     };
+
     let metadata = existing.metadata().map_err(failed)?;
     if metadata.is_file() && !names_descriptor(path) {
         let target = fs::canonicalize(path).map_err(failed)?;
         return replace(&target, payload, Some(metadata.permissions())).map_err(failed);
     }
+
     check_terminal(&existing, payload)?;
     existing.write_all(payload).map_err(failed)
 }

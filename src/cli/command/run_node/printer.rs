@@ -35,6 +35,7 @@ pub(super) fn print(
             }
             lost.into_iter().chain(event).chain(gap).map(|line| form.text(line)).collect::<String>()
         };
+
         while let Ok(first) = events.wait_with_gap(Duration::MAX) {
             // Batch pending events: one system call per event would be too slow.
             let mut text = lines(first);
@@ -46,6 +47,7 @@ pub(super) fn print(
             out.write(&text);
         }
     };
+
     let thread = thread::Builder::new().name("print".into()).spawn(write);
     thread.map_err(|error| Error::no_thread(CANNOT_RUN, &error))
 }

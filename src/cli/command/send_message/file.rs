@@ -30,6 +30,7 @@ pub(super) fn read(
         };
         Error::usage(format!("cannot read {name}"), reason(&error), next)
     };
+
     let stdin = || io::stdin().as_fd().try_clone_to_owned().map(File::from);
     let mut file = if is_stdin { stdin() } else { File::open(path) }.map_err(unreadable)?;
     let known_bytes = remaining_bytes(&mut file).map_err(unreadable)?;
@@ -38,6 +39,7 @@ pub(super) fn read(
     let record = StateDir::from_env()?.load(&global.network)?;
     // Each step connects anew, because the input may take longer than a connection may be idle.
     let connect = || options.connect(&record, node);
+
     let limit = Limit::of(&mut connect()?, node)?;
     let bytes_max = limit.bytes_max() as u64;
     // This lets the node count the refusal. The error is the same if it fails.
@@ -46,6 +48,7 @@ pub(super) fn read(
         report(known_bytes);
         return Err(limit.refusal(&name, known_bytes));
     }
+
     if file.is_terminal() {
         output::note("reading the message from the terminal; end it with Ctrl-D");
     }
@@ -59,6 +62,7 @@ pub(super) fn read(
         let why = format!("{name} is empty");
         return Err(Error::usage("cannot send an empty message", why, "send at least one byte"));
     }
+
     Ok((record, node, payload))
 }
 

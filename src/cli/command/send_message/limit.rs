@@ -45,7 +45,8 @@ impl Limit {
     }
 
     fn error(&self, what: &str, why: String, needed: u64) -> Error {
-        let (what, most) = (format!("node {} did not accept {what}", self.node), self.bytes_max());
+        let what = format!("node {} did not accept {what}", self.node);
+        let most = self.bytes_max();
         if self.is_old {
             return Error::failed(
                 what,
@@ -53,6 +54,7 @@ impl Limit {
                 "restart the nodes with this release, or send it as shorter texts (`base64`, `split`)",
             );
         }
+
         if needed > MESSAGE_BYTES_MAX as u64 || needed <= most as u64 {
             let next = format!(
                 "split it into messages of up to {most} bytes; `--limit text-bytes-max` allows \
@@ -60,6 +62,7 @@ impl Limit {
             );
             return Error::failed(what, why, next);
         }
+
         let mut raised = self.limits.clone();
         raised.text_bytes_max = raised.text_bytes_max.max(needed as usize);
         let mut options = Vec::new();
@@ -69,6 +72,7 @@ impl Limit {
         if (raised.message_bytes_max() as u64) < needed {
             options.push(format!("--limit retained-bytes-max={}", needed * RETAINED_PER_BYTE));
         }
+
         let options = options.join(" ");
         Error::failed(what, why, format!("split it, or start all nodes with `{options}`"))
     }

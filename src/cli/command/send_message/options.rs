@@ -32,8 +32,8 @@ pub(super) struct Options {
 impl Options {
     pub(super) fn check(&self) -> Result<(), Error> {
         if self.retain && self.topic.as_ref().is_none_or(Topic::is_empty) {
-            let (what, why) =
-                ("cannot retain a message without a topic", "the topic names the value");
+            let what = "cannot retain a message without a topic";
+            let why = "the topic names the value";
             return Err(Error::usage(what, why, "add one, such as --topic config/colour"));
         }
         Ok(())
@@ -49,6 +49,7 @@ impl Options {
     pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<Client, Error> {
         let mut client = record.client(node)?;
         let topic = self.topic.clone().unwrap_or_default();
+
         let used = [("--topic", !topic.is_empty()), ("--replicas", self.replicas.is_some())];
         let mut used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();
         if client.supports_any_payload() {
@@ -61,6 +62,7 @@ impl Options {
         if self.retain && !retain().map_err(|error| Error::no_answer(node, &error))? {
             used.push("--retain");
         }
+
         if !used.is_empty() {
             return Err(Error::failed(
                 format!("cannot send from node {node} with {}", used.join(" and ")),
@@ -68,6 +70,7 @@ impl Options {
                 "restart the node with this release, or send from another node",
             ));
         }
+
         client.set_topic(topic);
         Ok(client)
     }

@@ -54,11 +54,13 @@ impl Wait<'_> {
         let mut deadline =
             self.options.timeout.map_or(clock::monotonic() + TIMEOUT, |it| began + it);
         let mut surveyor = (ids.len() > 1).then(|| self.surveyor(client, wanted)).flatten();
+
         let mut fewest = u64::MAX;
         for chunk in ids.chunks(PIPELINE_IDS) {
             // Asking starts the receipts. A failure shows again below.
             let mut start = |id: &MessageId| client.replicas(*id, wanted, Duration::ZERO).map(drop);
             let _ = chunk[1..].iter().try_for_each(&mut start);
+
             for &id in chunk {
                 let is_in_time = clock::monotonic() < deadline && !self.interrupt.seen();
                 let surveyor = surveyor.as_mut().filter(|_| is_in_time);
@@ -69,11 +71,13 @@ impl Wait<'_> {
                     let result = Err(error.with_message_ids(ids));
                     return Some(Confirmation { replicas, result });
                 }
+
                 fewest = fewest.min(replicas);
                 // How many lines share a request must not decide whether they time out.
                 deadline = clock::monotonic() + self.options.timeout.unwrap_or(TIMEOUT);
             }
         }
+
         Some(Confirmation { replicas: fewest, result: Ok(()) })
     }
 

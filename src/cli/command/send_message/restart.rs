@@ -32,11 +32,13 @@ impl Restart<'_> {
     /// Returns `None` after a signal. `before` is the network's last record.
     pub(super) fn wait(&self, before: &Record, node: NodeId) -> Result<Option<Found>, Error> {
         let timeout = self.options.timeout.unwrap_or(TIMEOUT);
-        let (deadline, mut delay) = (clock::monotonic() + timeout, RECONNECT_MIN);
+        let deadline = clock::monotonic() + timeout;
+        let mut delay = RECONNECT_MIN;
         let failed = |why: String, how: &str| {
             let next = format!("{how}, and resend from line {}", self.next_line);
             Err(Error::failed(format!("lost node {node}"), why, next))
         };
+
         while self.interrupt.signals.recv_timeout(delay).is_err() && !self.interrupt.seen() {
             match follow::find_again(self.global, self.choice) {
                 Ok(None) if before.kind.is_some() => {
@@ -49,6 +51,7 @@ impl Restart<'_> {
                 }
                 _ => {}
             }
+
             if deadline <= clock::monotonic() {
                 let how = match before.kind {
                     Some(_) => format!("run `gossip start-node {node}`"),

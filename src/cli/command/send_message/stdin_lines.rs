@@ -83,6 +83,7 @@ pub(super) fn run(
     let interrupt = interrupt::watch()?;
     // A short line is read to its end in any case, so that the error can give its length.
     let batches = read_stdin(limit.bytes_max().max(EXCERPT_BYTES_MAX))?;
+
     let mut sending = Sending {
         global,
         choice,
@@ -124,6 +125,7 @@ pub(super) fn run(
     let rate = count as f64 / seconds.max(1e-6);
     let messages = render::count(count, "message");
     output::note(&format!("{messages} accepted in {}: {rate:.0} per second", time::span(took)));
+
     if result.as_ref().is_err_and(Error::is_stdout_closed) {
         output::note("stdout was closed, so the rest of stdin was not sent");
     } else if global.json {
@@ -139,6 +141,7 @@ pub(super) fn run(
             unknown_lines: unknown_lines.clone(),
         })?;
     }
+
     if unknown_lines.is_empty() {
         return result;
     }
@@ -192,8 +195,10 @@ impl Sending<'_> {
         Batch { lines, mut bad }: Batch,
         batches: &Receiver<Batch>,
     ) -> Result<(), Error> {
-        let (mut backlog, mut began) = (Backlog::default(), clock::monotonic());
+        let mut backlog = Backlog::default();
+        let mut began = clock::monotonic();
         backlog.extend(lines);
+
         while !self.interrupt.seen() {
             while bad.is_none()
                 && !backlog.is_full()
@@ -202,6 +207,7 @@ impl Sending<'_> {
                 backlog.extend(batch.lines);
                 bad = batch.bad;
             }
+
             if backlog.first().is_some() && client.is_closed() {
                 self.confirm_all(client)?;
                 self.reconnect(client)?;
@@ -223,6 +229,7 @@ impl Sending<'_> {
             if !ids.is_empty() {
                 began = clock::monotonic();
             }
+
             let number = backlog.first().map_or(0, |(number, _)| *number);
             match refused {
                 None => {}
@@ -248,6 +255,7 @@ impl Sending<'_> {
                 Some(refused) => return Err(refused_line(self.node, number, &refused)),
             }
         }
+
         match bad.filter(|_| backlog.first().is_none()) {
             Some((number, LineError::TooLong)) => {
                 // This lets the node count the refusal. The error is the same if it fails.
@@ -270,6 +278,7 @@ impl Sending<'_> {
         let mut texts = backlog.offer();
         texts.truncate(self.room(backlog, texts.len()));
         let offered = texts.len().max(1);
+
         let sent = if texts.is_empty() {
             let sent = client.send(first.as_bytes(), self.options.relays, &mut || {
                 self.wait_note.keep_waiting(&self.record, self.node, self.options, began)
@@ -279,6 +288,7 @@ impl Sending<'_> {
         } else {
             client.send_borrowed_texts(&texts, self.options.relays)
         };
+
         let (ids, refused) = match sent {
             Ok(accepted) => accepted,
             Err(SendError::Refused(refused)) => (Vec::new(), Some(refused)),

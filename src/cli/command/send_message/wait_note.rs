@@ -41,6 +41,7 @@ impl WaitNote {
         let lacks_stamp = options.retain && client.holds_retained().unwrap_or(false);
         self.is_catching_up = lacks_stamp
             && (options.replicas.is_some() || matches!(client.was_unordered(), Ok(None)));
+
         let Ok(Some(status)) = client.transport_status() else { return };
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
         let text = if lacks_stamp {
@@ -52,6 +53,7 @@ impl WaitNote {
         } else {
             format!("waiting until node {node} has accepted other messages")
         };
+
         if text != self.last {
             output::note(&text);
             self.last = text;

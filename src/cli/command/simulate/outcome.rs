@@ -105,6 +105,7 @@ impl Sent {
         ];
         let warm_up = (self.warm_up.datagrams > 0).then(|| ("warm-up".to_owned(), self.warm_up));
         let volumes = parts.into_iter().chain(warm_up).chain([("total".to_owned(), self.total())]);
+
         let row =
             |(name, it): (String, Volume)| [name, it.datagrams.to_string(), it.bytes.to_string()];
         let [datagrams, bytes] =
@@ -116,12 +117,14 @@ impl Sent {
 
 /// The run as text.
 pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
-    let (spread, cost) = (&outcome.spread, Cost::of(&outcome.counters));
+    let spread = &outcome.spread;
+    let cost = Cost::of(&outcome.counters);
     let latency = PERCENTILES.map(|(name, fraction)| {
         format!("{name} {}", spread.latency(fraction).map_or("-".into(), time::span))
     });
     let redundancy = spread.relative_message_redundancy(cost.payloads);
     let repaired = sent.accounting.repaired_share.map(|it| metric_format::value(Unit::Share, it));
+
     let rows = [
         ("latency", latency.join(", ")),
         ("last delivery hop", spread.last_delivery_hop().to_string()),
@@ -134,6 +137,7 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
     let rows = sent.coverage_rows(outcome).into_iter().chain(rows.map(|it| (it.0.into(), it.1)));
     let rows =
         rows.map(|(name, value)| format!("{name:<27}  {value}\n")).collect::<Vec<_>>().concat();
+
     let unsent = match outcome.unsent {
         0 => String::new(),
         _ => format!(
@@ -141,21 +145,25 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
             count(outcome.unsent, "message")
         ),
     };
-    let (curves, ending) = (curves(outcome), ending(outcome, sent));
+    let curves = curves(outcome);
+    let ending = ending(outcome, sent);
     let traffic = sent.text(outcome);
     let remark: String =
         description::remarks(&sent.accounting).into_iter().map(|line| line + "\n").collect();
+
     format!("{}\n\n{curves}{unsent}\n{rows}\n{traffic}\n{remark}{ending}\n", setup.text())
 }
 
 /// The run as JSON: the totals, and the coverage curve of each message.
 pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> api::Simulated {
     let Outcome { spread, counters, .. } = outcome;
-    let (cost, traffic) = (Cost::of(counters), sent.accounting.traffic);
+    let cost = Cost::of(counters);
+    let traffic = sent.accounting.traffic;
     let [datagrams_per_message, bytes_per_message] = sent.per_message(outcome);
     let latency =
         PERCENTILES.map(|(name, fraction)| (name.to_owned(), spread.latency(fraction).map(micros)));
     let detection = sent.accounting.detection.unwrap_or_default();
+
     api::Simulated {
         seed,
         graph_seed: setup.experiment.seeds.graph,
@@ -238,6 +246,7 @@ fn curves(outcome: &Outcome) -> String {
         let points = outcome.spread.coverage_over_time(LINES_MAX);
         return table([">after", ">coverage", ""], points.into_iter().map(point).collect());
     }
+
     let row = |message: &Course| {
         let [half, most, nearly, all] =
             message.time_to.map(|time| time.map_or("-".into(), time::span));
@@ -253,6 +262,7 @@ fn curves(outcome: &Outcome) -> String {
             message.last_delivery_hop.to_string(),
         ]
     };
+
     let headings = [
         ">message",
         ">sent after",
@@ -282,14 +292,17 @@ fn ending(outcome: &Outcome, sent: &Sent) -> String {
         Ending::TimeLimit => format!("reached the time limit after {elapsed}"),
         Ending::Interrupted => format!("interrupted after {elapsed}"),
     };
+
     if sent.accounting.is_extinct {
         return format!("{end}: all nodes went down before they had every message");
     }
+
     // A node may have crashed before it got a message.
     let who = if outcome.incidents.is_empty() { "every node" } else { "every live node" };
     let Some(after) = outcome.everywhere_after else {
         return format!("{end}: not {who} has every message");
     };
+
     let rest = if outcome.is_quiet { "" } else { ", with copies still in flight" };
     // The time counts from the start of the run. It is a latency only if a message took that long.
     let when = match outcome.spread.latency(1.0).unwrap_or_default() == after {

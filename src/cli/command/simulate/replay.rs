@@ -44,6 +44,7 @@ pub(super) fn text(replay: &Replay, seed: u64) -> String {
             metric_format::interval(&simulated),
         ])
     };
+
     let rows = COMPARED.iter().filter_map(row).collect();
     format!(
         "{}\n\n{}",
@@ -73,6 +74,7 @@ pub(super) fn page(replay: &Replay, seed: u64) -> Page {
     let groups =
         groups.map(|(name, colour, runs)| Group { name: name.into(), colour, runs, theory: None });
     let plot = coverage_plot::plot(groups.into(), &[]);
+
     let spreading = strategy_options::text(&replay.spreading);
     let conditions = format!("strategy {spreading}; links, delays and loss from the trace");
     Page {

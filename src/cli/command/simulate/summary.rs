@@ -51,6 +51,7 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
             summary.estimate.runs.to_string(),
         ])
     };
+
     let occurs = |name: &&str| summary(runs, name).is_some_and(|it| it.estimate.mean > 0.0);
     let misses = MISSES.columns.iter().map(|column| column.metric).filter(occurs);
     let [coverage, rest @ ..] = SHOWN;
@@ -58,12 +59,14 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     let detection = DETECTION.columns.iter().map(|column| (column.metric, false));
     let has_detection = detection.clone().any(|(name, _)| occurs(&name));
     let shown = shown.chain(detection.filter(|_| has_detection));
+
     let mean = |metric| summary(runs, metric).map(|it| it.estimate.mean);
     let remarks = [
         description::off_topology(mean("off_topology_share")),
         description::announced(mean("copies_announced")),
     ];
     let remark: String = remarks.into_iter().flatten().map(|line| line + "\n").collect();
+
     let everywhere = runs.iter().filter(|run| run.shortfall.is_none()).count();
     format!(
         "{}\n\n{}\n{remark}every node had every message in {everywhere} of {}\n",

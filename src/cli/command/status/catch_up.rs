@@ -27,6 +27,7 @@ pub(super) fn survey(
             _ => None,
         },
     };
+
     let names = cluster.names();
     let describe = |&Observed { node, ref answer, .. }: &Observed<Statistics>| {
         let is_behind = answer.as_ref()?.get("is_caught_up")? == 0;

@@ -52,6 +52,7 @@ pub(super) fn read_stdin(line_bytes_max: usize) -> Result<Receiver<Batch>, Error
             }
         }
     };
+
     let thread = thread::Builder::new().name("stdin".into()).spawn(read);
     thread.map_err(|error| Error::no_thread("cannot read stdin", &error))?;
     Ok(batches)
@@ -78,6 +79,7 @@ fn next_batch(
                 return Some(batch);
             }
         }
+
         // Empty lines do not count: `next_line` would skip them, and block.
         let buffered = input.buffer();
         let text_start = buffered.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
@@ -104,11 +106,13 @@ fn next_line(
         if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
             return Ok(None);
         }
+
         // Some editors begin a file with a byte order mark, which is not part of the text.
         let mark = if *number == 1 { "\u{feff}" } else { "" };
         let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
         let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
         let bytes = text.strip_suffix(b"\r").unwrap_or(text).len();
+
         if bytes > bytes_max {
             return Err(LineError::TooLong);
         }
