@@ -71,6 +71,7 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
                 && strategy.calls_at_rest() == pulls
         })
     };
+
     let study = Study {
         has_head_start: has_aligned(true) && has_aligned(false),
         mixes_partners: has_default(PartnerChoice::Neighbours)
@@ -80,6 +81,7 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
         floods: strategies().any(|it| it == StrategyChoice::default()),
         rounds: rounds.filter(|_| strategies().any(|it| it != cases[0].scenario.strategy)),
     };
+
     let of_case = |case: &Case| -> Result<_, Error> {
         let experiment = case.experiment(case.first_seed)?;
         let mut writer =
@@ -132,7 +134,8 @@ impl Writer<'_> {
     }
 
     fn scenario(&mut self) -> Result<(), Error> {
-        let (case, study) = (self.case, self.study);
+        let case = self.case;
+        let study = self.study;
         let Scenario {
             strategy,
             topology,
@@ -152,6 +155,7 @@ impl Writer<'_> {
             workload,
         } = &case.scenario;
         self.topology(topology);
+
         self.add(Place::Count, "messages", count(*messages, "message"));
         let size = workload.size.map(|bytes| format!("of {}", workload::size(bytes)));
         self.add(Place::Messages, "size", size);
@@ -162,13 +166,16 @@ impl Writer<'_> {
         self.warm_up(*warm_up);
         let nodes = count(case.topology.nodes(), "node");
         self.add(Place::Messages, "num-nodes", format!("on {nodes}"));
+
         self.links();
         self.workload(workload);
+
         self.add(Place::Strategy, "strategy", format!("by {strategy}"));
         self.switches(spreading);
         self.partners_by_default()?;
         self.add(Place::Settings, "", study.rounds.as_ref().map(|it| format!("rounds of {it}")));
         self.add(Place::Line, "", study.has_head_start.then(|| HEAD_START.into()));
+
         let relays = (study.floods || *relays > 1).then(|| format!("relays limit {relays}"));
         self.add(Place::Settings, "relays", relays);
         let until = (*until == Until::Covered).then(|| "until covered".into());
@@ -179,6 +186,7 @@ impl Writer<'_> {
             "time-limit",
             limit.map(|it| format!("time limit {}", exact(it))),
         );
+
         let seeds = match (case.first_seed, u64::from(study.runs) - 1) {
             (first, 0) => format!("seed {first}"),
             (first, more) => format!("seeds {first} to {}", first + more),
@@ -193,6 +201,7 @@ impl Writer<'_> {
             let text = fixed.map(|seed| format!("{name} seed {seed}"));
             self.add(Place::Settings, &format!("{name}-seed"), text);
         }
+
         self.events()
     }
 
@@ -233,11 +242,14 @@ impl Writer<'_> {
     fn switches(&mut self, spec: &SpreadingSpec) {
         // The topology has resolved the partners.
         let SpreadingSpec { repair, healing, partners: _, round_phase: rounds } = *spec;
-        let (partners, default) = (self.case.topology.partners, Spreading::default());
+        let partners = self.case.topology.partners;
+        let default = Spreading::default();
+
         let has_handshakes = self.case.backend == Backend::Processes
             && partners == PartnerChoice::Everybody
             && !self.case.has_other_versions;
         self.add(Place::Line, "", has_handshakes.then(|| HANDSHAKES.into()));
+
         // The reader of a table of means may not expect repair.
         let is_stated = repair && !self.study.is_single;
         self.add(Place::Settings, "repair", is_stated.then(|| "repair on".into()));
@@ -260,6 +272,7 @@ impl Writer<'_> {
                 format!("the default of `--partners` changes {scope}; set it to compare sizes");
             self.add(Place::Line, "", text);
         }
+
         if default_partners(self.case) != Some(PartnerChoice::Everybody) {
             return Ok(());
         }
@@ -275,6 +288,7 @@ impl Writer<'_> {
         };
         let mut effects: BTreeSet<_> = self.case.incidents()?.iter().filter_map(effect).collect();
         effects.extend(self.case.scenario.workload.churn().map(|_| CRASHED));
+
         for effect in effects {
             let text = format!(
                 "{effect}: {scope}, partners default to all initial nodes; `--partners neighbours` \
@@ -287,10 +301,12 @@ impl Writer<'_> {
 
     /// The latency and the faults of links at the start.
     fn links(&mut self) {
-        let (case, experiment) = (self.case, self.experiment);
+        let case = self.case;
+        let experiment = self.experiment;
         let Scenario { timeline, workload, .. } = &case.scenario;
         let latency = |link: &LinkTraits| link.latency;
         let in_file = self.file_property(latency, unrounded, "per hop");
+
         // Links that nodes make later have no latency in the file.
         let has_other_links = !case.topology.has_all_latencies()
             || timeline.has_delay()
@@ -299,6 +315,7 @@ impl Writer<'_> {
             || !workload.script.is_empty()
             || !experiment.incidents.is_empty()
             || case.topology.partners == PartnerChoice::Everybody;
+
         let (option, hop) =
             match workload::regions(workload, with_added(experiment, case.topology.nodes())) {
                 Some(regions) => ("", Some(format!("{regions} per hop"))),
@@ -314,6 +331,7 @@ impl Writer<'_> {
             true => "plus the real hop time of processes",
             false => "processes",
         };
+
         self.add(Place::Network, "", in_file);
         self.add(Place::Network, option, hop);
         self.add(
@@ -353,7 +371,8 @@ impl Writer<'_> {
     ) -> Option<String> {
         let values = || self.experiment.links.iter().filter_map(|(_, link)| property(link));
         let range = range(values(), write)?;
-        let (having, links) = (values().count(), self.case.topology.graph.edge_count());
+        let having = values().count();
+        let links = self.case.topology.graph.edge_count();
         let part =
             if having < links { format!(" on {having} of {links} links") } else { "".into() };
         Some(format!("{range} {meaning}{part} from the file"))
@@ -380,9 +399,11 @@ impl Writer<'_> {
             // Stated with the events.
             script: _,
         } = spec;
+
         let idle = (!settle.is_zero())
             .then(|| format!("the network first runs idle for {}", exact(*settle)));
         self.add(Place::Line, "settle", idle);
+
         let hosts = || self.case.topology.hosts.iter().map(|(_, host)| host);
         let up = workload::bandwidths("uplink", uplink, hosts().map(|host| host.up));
         let down = workload::bandwidths("downlink", downlink, hosts().map(|host| host.down));
@@ -392,18 +413,22 @@ impl Writer<'_> {
             let each = several.map(|it| workload::classes(option, it, |it| workload::rate(*it)));
             self.add(Place::Line, option, each);
         }
+
         let reading = spec.matrix().map(|matrix| format!("latency table: {}", matrix.reading));
         self.add(Place::Line, "", reading);
         let placement = placement.as_ref().filter(|_| spec.regions.is_some());
         let placement = placement.map(|it| workload::classes("placement", it, String::clone));
         self.add(Place::Line, "placement", placement);
+
         let churn = spec.churn().map(|Churn { rate_per_second, downtime, .. }| {
-            let (rate, period) = (percent(rate_per_second), Churn::period(self.experiment));
+            let rate = percent(rate_per_second);
+            let period = Churn::period(self.experiment);
             format!("churn {rate}/s for {} with {} downtime", exact(period), exact(downtime))
         });
         self.add(Place::Network, "", churn);
         let idle = non_relaying.as_ref().map(|it| format!("{} non-relaying", workload::nodes(it)));
         self.add(Place::Network, "non-relaying", idle);
+
         for text in node_options::text(node_options) {
             self.add(Place::Network, text.split(' ').next().unwrap_or_default(), text.clone());
         }
@@ -416,6 +441,7 @@ impl Writer<'_> {
                 );
             }
         }
+
         self.transfer(size.unwrap_or(TEXT_BYTES), limits.short_text_bytes_max);
     }
 
@@ -431,6 +457,7 @@ impl Writer<'_> {
             }
             _ => return,
         };
+
         let how = match bytes <= PUSHED_BYTES_MAX {
             true if strategy.pushes_payloads() => "are pushed whole, except by repair",
             true if strategy.name() == "flood" => {
@@ -445,6 +472,7 @@ impl Writer<'_> {
             true if !strategy.is_built_in() => "travel in chunks",
             _ => "are announced, and each node fetches them once",
         };
+
         let mut events = self.experiment.incidents.iter();
         let changes = events.any(|(_, event)| matches!(event, Incident::SetStrategy(_)))
             || workload
@@ -457,15 +485,18 @@ impl Writer<'_> {
 
     /// The events: as they happened in a single run, and otherwise as scheduled.
     fn events(&mut self) -> Result<(), Error> {
-        let (case, experiment) = (self.case, self.experiment);
+        let case = self.case;
+        let experiment = self.experiment;
         let faults = self.study.is_single.then(|| case.faults(case.first_seed)).transpose()?;
         let events = faults.as_ref().map_or(&experiment.incidents, |faults| &faults.events);
+
         let has_own_latencies = experiment.links.iter().any(|(_, link)| link.latency.is_some());
         let mut latency = experiment.latency;
         for event in events {
             let text = incidents::text(event, &mut latency, has_own_latencies);
             self.add(Place::Line, incidents::option(&event.1).unwrap_or_default(), text);
         }
+
         let script = &case.scenario.workload.script;
         let nodes: Vec<u32> =
             (1..=case.topology.nodes()).take_while(|_| !script.is_empty()).collect();
@@ -473,6 +504,7 @@ impl Writer<'_> {
             let text = format!("at {} ms: {}", step.at_ms, step.operation.command(&nodes));
             self.add(Place::Line, "", text.replace(['\n', '\r'], " "));
         }
+
         let crashes = faults.filter(|_| case.scenario.workload.churn().is_some());
         self.add(
             Place::Line,

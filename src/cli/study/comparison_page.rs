@@ -24,6 +24,7 @@ impl Comparison<'_> {
         let curves = (self.cases.len() <= CURVES_MAX).then(|| self.curves(&colours));
         let plots = curves.into_iter().chain(cost_plot::plots(self, &colours));
         let mut blocks: Vec<Block> = plots.map(Block::Plot).collect();
+
         for section in self.sections() {
             let meanings = section.columns.iter().map(|it| (it.heading, it.meaning));
             let meanings =
@@ -33,6 +34,7 @@ impl Comparison<'_> {
             blocks.push(Block::Definitions(meanings.collect()));
         }
         blocks.extend(self.notes().into_iter().map(Block::Text));
+
         if !self.predictions.is_empty() {
             blocks.push(Block::Heading("Comparison with theory".into()));
             blocks.push(Block::Table(self.theory_table()));

@@ -29,9 +29,11 @@ pub(crate) struct BackendPair {
 impl BackendPair {
     /// The relative difference of processes to the simulator, and whether it is significant.
     pub(crate) fn difference(&self) -> String {
-        let (simulated, processes) = (self.simulated.estimate.mean, self.processes.estimate.mean);
+        let simulated = self.simulated.estimate.mean;
+        let processes = self.processes.estimate.mean;
         let by = processes - simulated;
         let share = if simulated == 0.0 { by } else { by / simulated };
+
         // How far an interval extends towards the other mean, which also suits Wilson intervals.
         let reach = |summary: &Summary, is_lower: bool| {
             let interval = summary.interval?;
@@ -43,6 +45,7 @@ impl BackendPair {
             (Some(a), Some(b)) if by.abs() <= a.hypot(b).max(1e-9) => ", not significant",
             _ => ", significant",
         };
+
         match by {
             0.0 => "none".into(),
             _ => format!("{:+.1} %{verdict}", share * 100.0),
@@ -56,6 +59,7 @@ impl Comparison<'_> {
         let Some(axis) = self.axes.iter().position(|axis| axis == "world") else {
             return Vec::new();
         };
+
         let mut pairs = Vec::new();
         // Each simulated case is followed by its twin on processes.
         for (pair, cases) in self.cases.chunks(2).enumerate() {
@@ -196,6 +200,7 @@ impl Comparison<'_> {
                 let summary = self.summary(index, figure.name);
                 (figure.name, summary.map(|summary| Mean { theory, ..Mean::of(summary) }))
             };
+
             let Case { scenario, topology, .. } = case;
             let spreading = scenario.spreading.resolve(scenario.strategy, topology.partners);
             Ok(api::Case {
@@ -212,6 +217,7 @@ impl Comparison<'_> {
                 description: description::lines(&[], std::slice::from_ref(case), runs)?,
             })
         };
+
         self.cases.iter().enumerate().map(case).collect()
     }
 }

@@ -29,8 +29,11 @@ pub(super) fn plots(comparison: &Comparison, colours: &[usize]) -> Vec<Plot> {
 }
 
 fn plot(comparison: &Comparison, colours: &[usize], cost: &str, latency: &str) -> Option<Plot> {
-    let (cost, latency) = (metric(cost)?, metric(latency)?);
-    let (mut series, mut omitted) = (Vec::new(), Vec::new());
+    let cost = metric(cost)?;
+    let latency = metric(latency)?;
+
+    let mut series = Vec::new();
+    let mut omitted = Vec::new();
     for (index, case) in comparison.cases.iter().enumerate() {
         let name = case.values.join(", ");
         match [latency, cost].map(|figure| comparison.summary_of_all(index, figure.name)) {
@@ -46,15 +49,19 @@ fn plot(comparison: &Comparison, colours: &[usize], cost: &str, latency: &str) -
             _ => omitted.push(format!("'{name}'")),
         }
     }
+
     let times = || series.iter().map(|it| it.points[0].x.mean);
-    let (fastest, slowest) = (times().reduce(f64::min)?, times().reduce(f64::max)?);
+    let fastest = times().reduce(f64::min)?;
+    let slowest = times().reduce(f64::max)?;
     let is_log = fastest > 0.0 && slowest > fastest * LINEAR_RATIO_MAX;
+
     let mut note = "Lower left is cheaper and faster. Bars are 95 % confidence intervals. Idle \
                     traffic is not included."
         .to_owned();
     if !omitted.is_empty() {
         note += &format!(" Not shown, because some runs lack a value: {}.", listing(&omitted));
     }
+
     let x_name = format!("{}{}", latency.title, if is_log { " (logarithmic)" } else { "" });
     (series.len() > 1).then(|| Plot {
         title: format!("Cost against latency: {}", cost.title),

@@ -35,10 +35,12 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
     let micros = |time: Duration| time.as_nanos() as f64 / 1e3;
     let first = scale.moments.first().copied().unwrap_or_default();
     let last = scale.moments.last().copied().unwrap_or_default();
-    let (mut series, mut notes) = (Vec::new(), vec![NOTE]);
+    let mut series = Vec::new();
+    let mut notes = vec![NOTE];
     for Group { name, colour, runs, .. } in &groups {
         let points = curve(runs, &scale.moments).into_iter().map(|(time, estimate)| {
-            let (mean, interval) = (estimate.mean, estimate.interval(0.0..=1.0));
+            let mean = estimate.mean;
+            let interval = estimate.interval(0.0..=1.0);
             let value =
                 interval.map_or(mean.into(), |it| Value { mean, low: it.low, high: it.high });
             Point::new(micros(time), value)
@@ -68,7 +70,8 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
         series.push(Series { name: "upper bound".into(), style: Style::Bound, colour: 0, points });
         notes.push(BOUND_NOTE);
     }
-    let (time, fraction) = (metric_format::axis(Unit::Time), metric_format::axis(Unit::Share));
+    let time = metric_format::axis(Unit::Time);
+    let fraction = metric_format::axis(Unit::Share);
     let name = if scale.is_log { "time (logarithmic)" } else { "time" };
     Plot {
         title: "Coverage over time since sending".into(),

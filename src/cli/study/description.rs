@@ -45,20 +45,24 @@ pub(crate) fn lines(axes: &[String], cases: &[Case], runs: u32) -> Result<Vec<St
     let is_axis = |clause: &Clause| {
         axes.iter().any(|axis| axis.split([' ', '.']).next() == Some(clause.option.as_str()))
     };
+
     let sets: Vec<BTreeSet<&Clause>> = all.iter().map(|own| own.iter().collect()).collect();
     let is_shared = |clause: &Clause| sets.iter().all(|own| own.contains(clause));
     let shared: Vec<&Clause> = all[0].iter().filter(|it| is_shared(it)).collect();
     let at = |place| -> Vec<&str> {
         shared.iter().filter(|it| it.place == place).map(|it| it.text.as_str()).collect()
     };
+
     let mut lines = vec![headline(at)];
     lines.extend(at(Place::Line).into_iter().map(String::from));
+
     let common: BTreeSet<&Clause> = shared.iter().copied().collect();
     let rest = |own: &Vec<Clause>| {
         let rest = own.iter().filter(|it| !common.contains(it) && !is_axis(it));
         rest.map(|clause| clause.text.clone()).collect()
     };
     lines.extend(attributed(axes, cases, &all.iter().map(rest).collect::<Vec<_>>()));
+
     Ok(lines.iter().map(|line| escape::lines(line)).collect())
 }
 
@@ -93,6 +97,7 @@ pub(super) fn attributed(axes: &[String], cases: &[Case], texts: &[Vec<String>])
             false => format!("{}: {text}", selection(axes, cases, &owners)),
         }
     };
+
     let mut lines: Vec<String> = groups.iter().take(PARTIAL_LINES_MAX).map(line).collect();
     if groups.len() > lines.len() {
         lines.push(format!("… {} more for other cases", groups.len() - lines.len()));
@@ -112,12 +117,14 @@ fn selection(axes: &[String], cases: &[Case], chosen: &[usize]) -> String {
         (own.len() < values(axis, &mut (0..cases.len())).len()).then_some((axis, own))
     });
     let narrowed: Vec<(usize, Vec<&String>)> = narrowed.collect();
+
     let matches =
         |case: &&Case| narrowed.iter().all(|(axis, own)| own.contains(&&case.values[*axis]));
     let is_short = narrowed.iter().all(|(_, own)| own.len() <= NAMED_MAX);
     if !is_short || cases.iter().filter(matches).count() != chosen.len() {
         return format!("in {} of {} cases", chosen.len(), cases.len());
     }
+
     let name = |(axis, own): &(usize, Vec<&String>)| format!("{} {}", axes[*axis], listing(own));
     format!("with {}", narrowed.iter().map(name).collect::<Vec<_>>().join("; "))
 }

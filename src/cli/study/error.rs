@@ -257,7 +257,8 @@ fn expectation_error(metric: &str, error: ExpectationError) -> String {
              a duration such as 30ms"
         ),
         E::ValueCount { values, cases } => {
-            let (values, cases) = (count(values as u64, "value"), count(cases as u64, "case"));
+            let values = count(values as u64, "value");
+            let cases = count(cases as u64, "case");
             format!("the expectation for {metric} lists {values} for {cases}")
         }
         E::OutOfRange => {

@@ -15,9 +15,10 @@ pub(crate) fn resume_command(folder: &Path) -> String {
 
 pub(super) fn folder_error(folder: &Path, error: &FolderError) -> Error {
     let path = folder.display();
-    let (write, read) =
-        (format!("cannot write results to {path}"), format!("cannot read results from {path}"));
+    let write = format!("cannot write results to {path}");
+    let read = format!("cannot read results from {path}");
     let combine = format!("cannot use the results in {path}");
+
     match error {
         FolderError::OtherExperiment => Error::failed(
             write,

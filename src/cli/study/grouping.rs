@@ -7,7 +7,8 @@ pub(super) fn grouped<T, K: Ord + Clone>(
     items: impl Iterator<Item = T>,
     key: impl Fn(&T) -> K,
 ) -> Vec<(K, Vec<T>)> {
-    let (mut groups, mut indices) = (Vec::<(K, Vec<T>)>::new(), BTreeMap::new());
+    let mut groups = Vec::<(K, Vec<T>)>::new();
+    let mut indices = BTreeMap::new();
     for item in items {
         let index = *indices.entry(key(&item)).or_insert_with_key(|key| {
             groups.push((key.clone(), Vec::new()));

@@ -62,7 +62,8 @@ pub(crate) fn mean(summary: &Summary) -> String {
 /// A confidence interval: `± 0.6`, or its ends for a fraction and if it was cut at zero. Empty for
 /// a single run, and if all runs have the same value, which gives no estimate of the variance.
 pub(crate) fn interval(summary: &Summary) -> String {
-    let (unit, mean) = (summary.figure.unit, summary.estimate.mean);
+    let unit = summary.figure.unit;
+    let mean = summary.estimate.mean;
     // Summing equal values leaves rounding errors.
     let has_width = |interval: &Interval| interval.high - interval.low > mean * 1e-9;
     match summary.interval.filter(has_width) {

@@ -40,6 +40,7 @@ pub(crate) fn warn_after(axes: &[String], cases: &[Case], runs: &[Run]) -> Resul
     if cases.iter().any(Case::lacks_input) {
         return Ok(());
     }
+
     let mut deliveries = vec![Vec::new(); cases.len()];
     for Run { planned, metrics, .. } in runs {
         let micros = metrics.value("last_delivery_us");
@@ -50,6 +51,7 @@ pub(crate) fn warn_after(axes: &[String], cases: &[Case], runs: &[Run]) -> Resul
             slowest: micros.map(|it| Duration::from_micros(it.ceil() as u64)),
         });
     }
+
     let late = cases.iter().zip(&deliveries).map(|(case, runs)| late_events(case, runs));
     warn(axes, cases, &late.collect::<Result<Vec<_>, _>>()?);
     Ok(())
@@ -84,6 +86,7 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
                 warnings.push(format!("{option} has no effect: {why}"));
             }
         };
+
     check(
         "relays",
         &|it| it.relays > 1,
@@ -117,6 +120,7 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
         |case| case.scenario.workload.churn().is_some(),
         "there is no churn",
     );
+
     let mut options: Vec<&str> =
         cases.iter().flat_map(|it| it.scenario.topology.file_options()).map(|it| it.0).collect();
     options.sort_unstable();
@@ -125,8 +129,9 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
         let is_set = |it: &Scenario| it.topology.file_options().iter().any(|it| it.0 == option);
         check(option, &is_set, |case| case.scenario.topology.is_file(), "it applies to files only");
     }
-    let (lacks_latency, why) =
-        (|case: &Case| !case.topology.has_all_latencies(), "it gives each link a latency");
+
+    let lacks_latency = |case: &Case| !case.topology.has_all_latencies();
+    let why = "it gives each link a latency";
     check("on the links of the file, delay", &|it| it.timeline.has_delay(), lacks_latency, why);
     check(
         "on the links of the file, regions",
@@ -151,11 +156,14 @@ fn empty_classes(case: &Case, experiment: &Experiment) -> Vec<String> {
         let empty = all.filter(|(class, size)| *size == 0 && class.nodes != Chosen::Share(0.0));
         empty.map(|(class, _)| (&class.value, &class.nodes))
     }
-    let (spec, nodes) = (&case.scenario.workload, with_added(experiment, case.topology.nodes()));
+
+    let spec = &case.scenario.workload;
+    let nodes = with_added(experiment, case.topology.nodes());
     let among = count(nodes, "node");
     let warning = |what: String, share: &Chosen| {
         format!("{what} has no effect: {} rounds to 0 of {among}", workload::nodes(share))
     };
+
     let mut warnings = Vec::new();
     for (option, classes) in [("uplink", &spec.uplink), ("downlink", &spec.downlink)] {
         for (rate, share) in classes.iter().flat_map(|classes| empty(classes, nodes)) {
@@ -165,11 +173,13 @@ fn empty_classes(case: &Case, experiment: &Experiment) -> Vec<String> {
     if let Some(class) = spec.non_relaying_class() {
         warnings.extend(empty(&class, nodes).map(|(_, it)| warning("non-relaying".into(), it)));
     }
+
     if let Some(regions) = spec.region_classes() {
         let names: Vec<&String> = empty(&regions, nodes).map(|(name, _)| name).collect();
         let named =
             if names.len() > NAMED_MAX { "".into() } else { format!(" ({})", listing(&names)) };
-        let (number, all) = (names.len(), regions.iter().len());
+        let number = names.len();
+        let all = regions.iter().len();
         let text =
             format!("no node is in {number} of {all} regions{named}: there are only {among}");
         warnings.extend((number > 0).then_some(text));
@@ -184,6 +194,7 @@ fn idle_faults(case: &Case, experiment: &Experiment, runs: u32) -> Result<Vec<St
     let mut idle: Vec<usize> =
         (0..scheduled.len()).filter(|it| selects(&scheduled[*it].1)).collect();
     let mut idle_churn = case.scenario.workload.churn().is_some();
+
     let planned = runs.min(PLANNED_RUNS_MAX);
     for run in 0..u64::from(planned) {
         if idle.is_empty() && !idle_churn {
@@ -193,6 +204,7 @@ fn idle_faults(case: &Case, experiment: &Experiment, runs: u32) -> Result<Vec<St
         idle.retain(|it| faults.events[*it].1.chosen() == Some(&Chosen::Nodes(Vec::new())));
         idle_churn &= faults.crashes == 0;
     }
+
     let scope = if planned < runs { format!(" in the first {planned} runs") } else { "".into() };
     let warning = |index: usize| {
         format!("{} has no effect{scope}: it applies to no node", name(&scheduled[index]))
@@ -205,6 +217,7 @@ fn idle_faults(case: &Case, experiment: &Experiment, runs: u32) -> Result<Vec<St
             exact(Churn::period(experiment))
         ));
     }
+
     let mut is_faulty = experiment.effect != Effect::default();
     for event in scheduled {
         match event.1 {
@@ -223,12 +236,14 @@ fn idle_faults(case: &Case, experiment: &Experiment, runs: u32) -> Result<Vec<St
 fn late_events(case: &Case, runs: &[Deliveries]) -> Result<Vec<String>, Error> {
     let experiment = case.experiment(case.first_seed)?;
     let Experiment { incidents, interval, messages, .. } = &experiment;
+
     // Otherwise an event may be the very reason why deliveries stopped.
     let all = u64::from(with_added(&experiment, case.topology.nodes())) * u64::from(*messages);
     let slowest = runs.iter().map(|run| run.slowest.filter(|_| run.count >= all));
     let slowest = slowest.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max());
     let Some(slowest) = slowest else { return Ok(Vec::new()) };
     let end = *interval * (messages - 1) + slowest;
+
     // Nodes that start or are added fetch the messages, under the conditions of that time.
     let is_late = |(at, event): &&(Duration, Incident)| {
         *at > end && !matches!(event, Incident::Start(_) | Incident::Add(_))

@@ -44,6 +44,7 @@ pub(crate) fn text(
     } else {
         text.extend(comparison.remarks().into_iter().map(|note| note + "\n"));
     }
+
     if !verdicts.is_empty() {
         let row = |verdict: &Verdict| {
             let [case, figure, measured, interval, wanted, .., result] = verdict_row(file, verdict);
@@ -53,6 +54,7 @@ pub(crate) fn text(
         text +=
             &format!("\n{}", table(["", "", ">measured", ">95 % interval", "expected", ""], rows));
     }
+
     // File names and titles are the user's text.
     escape::lines(&format!(
         "{text}\nsee {} for the charts, and runs.csv next to it for every run\n",
@@ -71,6 +73,7 @@ pub(crate) fn page(
     blocks.extend(introduction.iter().cloned().map(Block::Text));
     blocks.extend(sweep_plots::blocks(comparison));
     blocks.extend(comparison.page());
+
     let pairs = comparison.backend_pairs();
     if !pairs.is_empty() {
         blocks.push(Block::Heading("Simulator and processes".into()));
@@ -81,6 +84,7 @@ pub(crate) fn page(
         blocks.push(Block::Table(verdict_table(file, verdicts)));
         blocks.extend(sources(file).into_iter().map(|it| Block::Text(it.into())));
     }
+
     Page { title: file.title.clone(), blocks }
 }
 
@@ -93,6 +97,7 @@ pub(crate) fn markdown(
 ) -> String {
     let mut blocks = vec![markdown::heading(2, &file.title), markdown::paragraphs(&file.about)];
     blocks.push(markdown::paragraphs(&format!("{}.", introduction.join(";\n"))));
+
     if verdicts.is_empty() {
         for section in comparison.sections() {
             blocks.push(markdown::heading(3, section.title));
@@ -108,6 +113,7 @@ pub(crate) fn markdown(
         blocks.push(markdown::table(&verdict_table(file, verdicts)));
         blocks.extend(comparison.remarks().iter().map(|note| markdown::paragraphs(note)));
     }
+
     blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n")
@@ -134,11 +140,13 @@ fn verdict_table(file: &ExperimentFile, verdicts: &[Verdict]) -> Table {
         "Runs",
         "",
     ];
+
     // Beside a published value, `holds` would read as agreement with it.
     let shows_check = |verdict: &Verdict| verdict.printed.is_none() || !verdict.holds;
     let is_check = |column: usize| [EXPECTED, ""].contains(&headings[column]);
     let has_checks = verdicts.iter().any(shows_check);
     let columns = || (0..headings.len()).filter(|column| has_checks || !is_check(*column));
+
     let row = |verdict: &Verdict| {
         let cells = verdict_row(file, verdict);
         let cell = |column: usize| match is_check(column) && !shows_check(verdict) {
@@ -147,6 +155,7 @@ fn verdict_table(file: &ExperimentFile, verdicts: &[Verdict]) -> Table {
         };
         columns().map(cell).map(Cell::from).collect()
     };
+
     Table {
         headings: columns().map(|column| headings[column].into()).collect(),
         rows: verdicts.iter().map(row).collect(),
@@ -160,6 +169,7 @@ fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 9] {
     let of = if verdict.of == "mean" { String::new() } else { format!(", {}", verdict.of) };
     let mean = verdict.margin.filter(|_| verdict.measured.is_some());
     let (mean, interval) = mean.map(|mean| metric_format::cell(&mean).into()).unzip();
+
     [
         file.cases[verdict.case].values.join(", "),
         format!("{}{of}", verdict.figure.title.trim()),

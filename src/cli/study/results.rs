@@ -14,12 +14,14 @@ use crate::experiment::{Comparison, ExperimentFile, Run};
 pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     let Batch { file, folder, runs, .. } = batch;
     batch.save()?;
+
     let comparison = Comparison::new(&file.axes, &file.cases, runs)?;
     let expectations = file.expectations.iter().filter(|_| batch.missing() == 0);
     let verdicts: Vec<Verdict> = expectations.flat_map(|it| it.check(&comparison)).collect();
     let document = document(file, runs, &comparison, &verdicts)?;
     let introduction = &report::introduction(&comparison, runs, &document.description);
     no_effect::warn_after(&file.axes, &file.cases, runs)?;
+
     folder.write("results.json", format!("{:#}\n", document.written()).as_bytes())?;
     // The page escapes markup, but not invisible characters such as direction overrides.
     let page = escape::lines(&report::page(file, &comparison, &verdicts, introduction).html());
@@ -28,11 +30,13 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
         "report.md",
         report::markdown(file, &comparison, &verdicts, introduction).as_bytes(),
     )?;
+
     output::answer(
         global,
         &document,
         &report::text(file, &comparison, &verdicts, introduction, folder.path()),
     )?;
+
     match verdicts.iter().filter(|verdict| !verdict.holds).count() {
         0 => Ok(()),
         failed => Err(Error::failed(

@@ -44,7 +44,10 @@ pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
         grouped(names, |name| *name).into_iter().filter_map(|(name, _)| metric(name)).collect();
     let layouts: Vec<Layout> =
         (0..comparison.axes.len()).filter_map(|axis| Layout::of(comparison, axis)).collect();
-    let (theory, figures, colours) = (&theory, &figures, &colours(comparison));
+
+    let theory = &theory;
+    let figures = &figures;
+    let colours = &colours(comparison);
     let mut plots = layouts.iter().flat_map(|layout| {
         figures.iter().flat_map(move |figure| {
             layout
@@ -53,6 +56,7 @@ pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
                 .filter_map(move |panel| layout.plot(panel, *figure, theory, colours))
         })
     });
+
     let mut blocks: Vec<Block> = plots.by_ref().take(PLOTS_MAX).map(Block::Plot).collect();
     if plots.next().is_some() {
         blocks.push(Block::Text(format!("Only the first {PLOTS_MAX} charts are shown.")));
@@ -103,7 +107,9 @@ impl<'a> Layout<'a> {
     ) -> Option<Plot> {
         let Comparison { axes, cases, .. } = self.comparison;
         let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].values[at]);
-        let (mut measured, mut predicted) = (Vec::new(), Vec::new());
+
+        let mut measured = Vec::new();
+        let mut predicted = Vec::new();
         for (name, mut line) in grouped(members.iter().copied(), name) {
             let colour = colours[line[0]];
             let is_mixed = line.iter().any(|case| colours[*case] != colour);
@@ -111,6 +117,7 @@ impl<'a> Layout<'a> {
                 colour: is_mixed.then_some(colours[case]),
                 ..Point::new(self.numbers[case], y)
             };
+
             line.sort_by(|a, b| self.numbers[*a].total_cmp(&self.numbers[*b]));
             let points = line.iter().filter_map(|case| {
                 let summary = self.comparison.summary_of_all(*case, figure.name)?;
@@ -122,6 +129,7 @@ impl<'a> Layout<'a> {
                 colour,
                 points: points.collect(),
             });
+
             let prediction =
                 |case: &usize| Some(point(*case, (*theory.get(&(*case, figure.name))?).into()));
             let points: Vec<Point> = line.iter().filter_map(prediction).collect();
@@ -134,6 +142,7 @@ impl<'a> Layout<'a> {
                 });
             }
         }
+
         if !PLOTTED.contains(&figure.name) && predicted.iter().all(|it| it.points.len() < 2) {
             return None;
         }
@@ -141,6 +150,7 @@ impl<'a> Layout<'a> {
         let first = points().next()?;
         points().find(|point| point.x.mean != first.x.mean)?;
         points().find(|point| point.y.mean != first.y.mean)?;
+
         let by = self.line_axis.map_or(String::new(), |at| format!(", one line per {}", axes[at]));
         let x_name = match self.pattern.trim_start_matches('…') {
             "" => axes[self.axis].clone(),

@@ -46,11 +46,13 @@ impl Comparison<'_> {
     /// If the theory for coverage lies outside the measured interval, names a cause of that size.
     fn explain_gap(&self, prediction: &Prediction) -> Option<String> {
         let Prediction { case, summary, law } = prediction;
-        let (interval, shape) = (summary.interval?, self.shapes[*case]?);
+        let interval = summary.interval?;
+        let shape = self.shapes[*case]?;
         let gap_to = |value: f64| (interval.low - value).max(value - interval.high);
         let die_out = theory::die_out(&self.cases[*case].experiment(0).ok()?, &shape);
         let without_die_outs = die_out.map_or(law.value, |it| it.coverage.max(law.value));
         let gap = gap_to(summary.estimate.mean.clamp(law.value, without_die_outs));
+
         let cause = if gap_to(law.value) < PROBABILITY_MIN {
             return None;
         } else if gap <= 0.0 {
@@ -62,6 +64,7 @@ impl Comparison<'_> {
         } else {
             "die-outs and size do not explain that, so try more seeds"
         };
+
         Some(format!(
             "{}: the theory lies outside the interval; {cause}.",
             self.subject(prediction)
@@ -72,26 +75,30 @@ impl Comparison<'_> {
     pub(crate) fn theory_notes(&self) -> Vec<String> {
         let percent = |fraction| metric_format::value(Unit::Share, fraction);
         let note = |prediction: &Prediction| {
-            let (case, shape) = (&self.cases[prediction.case], self.shapes[prediction.case]?);
+            let case = &self.cases[prediction.case];
+            let shape = self.shapes[prediction.case]?;
             let die_out = theory::die_out(&case.experiment(0).ok()?, &shape)?;
+
             // Below the epidemic threshold, dying out is the rule.
             let is_notable =
                 die_out.probability >= PROBABILITY_MIN && die_out.coverage > PROBABILITY_MIN;
             let name = self.subject(prediction);
             is_notable.then(|| {
-                let (probability, coverage) =
-                    (percent(die_out.probability), percent(die_out.coverage));
+                let probability = percent(die_out.probability);
+                let coverage = percent(die_out.coverage);
                 format!(
                     "{name}: {probability} of messages die out, and the others reach {coverage}."
                 )
             })
         };
+
         let of_coverage = self.predictions.iter().filter(|it| it.law.figure == "coverage");
         let mut notes: Vec<String> = of_coverage.clone().filter_map(note).collect();
         if !notes.is_empty() {
             notes.insert(0, DIE_OUTS.into());
         }
         notes.extend(of_coverage.filter_map(|it| self.explain_gap(it)));
+
         let symbols = symbols(self.predictions.iter().map(|it| it.law.source));
         symbols.into_iter().chain(notes).collect()
     }

@@ -28,6 +28,7 @@ pub(super) fn warning(runs: &[Run]) -> Option<String> {
     if runs.iter().all(|run| run.version == Run::THIS_VERSION) {
         return None;
     }
+
     let part = |it: &api::RunVersion| {
         let version = it.version.as_deref().unwrap_or("an unknown version");
         format!("{} from {version}", count(it.run_count as u64, "run"))
@@ -35,6 +36,7 @@ pub(super) fn warning(runs: &[Run]) -> Option<String> {
     let counts = counts(runs);
     let mut parts: Vec<String> = counts.iter().take(NAMED_MAX).map(part).collect();
     parts.extend((counts.len() > NAMED_MAX).then(|| "others".into()));
+
     Some(format!(
         "this is gossip {}, but the results have {}; versions may read inputs and measure \
          differently, so repeat the experiment in a new folder for comparable figures",

@@ -30,7 +30,8 @@ pub(super) fn size(bytes: usize) -> String {
 /// `5 regions, 40.0 ms to 130.0 ms`: the regions that have some of `nodes` nodes, and the latencies
 /// between them.
 pub(super) fn regions(workload: &WorkloadSpec, nodes: u32) -> Option<String> {
-    let (matrix, classes) = (workload.matrix()?, workload.region_classes()?);
+    let matrix = workload.matrix()?;
+    let classes = workload.region_classes()?;
     let placed = classes.iter().zip(classes.sizes(nodes)).filter(|(_, size)| *size > 0);
     let placed: BTreeSet<&String> = placed.map(|(class, _)| &class.value).collect();
     let used: Vec<usize> =
@@ -72,7 +73,8 @@ pub(super) fn bandwidths(
         None => (in_file.flatten().map(Some).collect(), " from the file".into()),
     };
     let order = |bits: &&Option<NonZeroU64>| bits.map_or(u64::MAX, NonZeroU64::get);
-    let (low, high) = (*rates.iter().min_by_key(order)?, *rates.iter().max_by_key(order)?);
+    let low = *rates.iter().min_by_key(order)?;
+    let high = *rates.iter().max_by_key(order)?;
     let range = if low == high { rate(low) } else { format!("{} to {}", rate(low), rate(high)) };
     Some(format!("{direction} {range}{source}"))
 }
@@ -111,6 +113,7 @@ pub(super) fn json(
         };
         classes.iter().flat_map(Bandwidths::iter).map(class).collect()
     };
+
     let regions = workload.matrix().zip(workload.region_classes()).map(|(matrix, classes)| {
         let row = |row: &Vec<Duration>| row.iter().copied().map(micros).collect();
         let class = |class: &Class<String>| api::RegionClass {
@@ -123,6 +126,7 @@ pub(super) fn json(
             placement: classes.iter().map(class).collect(),
         }
     });
+
     api::Workload {
         payload_bytes: workload.size,
         uplink: bandwidths(&workload.uplink),

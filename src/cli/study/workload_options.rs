@@ -66,6 +66,7 @@ impl clap::Args for WorkloadOptions {
                 move |text: &str| WorkloadSpec::default().set(key, text).map(|()| text.to_owned());
             let action =
                 if OVERRIDE_KEYS.contains(&key) { ArgAction::Append } else { ArgAction::Set };
+
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
             let arg = match key {
                 "placement" | "latency-column" => arg.requires("regions"),
@@ -83,6 +84,7 @@ impl clap::Args for WorkloadOptions {
             };
             arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)
         };
+
         NodeOptionFlags::<false>::augment_args(command.args(OWN_KEYS.map(arg)))
     }
 
