@@ -92,6 +92,7 @@ impl Port {
                 "the HTTP API has no TLS, so the network can read its token and messages"
             );
         }
+
         // A node that has stopped already refuses every send.
         let limits = node.status().map(|status| status.limits).unwrap_or_default();
         let pool_bytes = limits.retained_bytes_max.saturating_add(POOL_MARGIN_BYTES);
@@ -105,6 +106,7 @@ impl Port {
             payloads: Arc::new(PayloadPool::new(pool_bytes)),
             boot_id: boot_id(),
         };
+
         let requests = Arc::new(());
         let counter = Arc::downgrade(&requests);
         let handle = move |request| {
@@ -115,6 +117,7 @@ impl Port {
             let next = "send valid HTTP/1.1 within the limits, and reuse or close connections";
             reply::json(&Error::failed("cannot take the request", why, next).document())
         };
+
         let server = Server::spawn_persistent("api", listener, LIMITS, refusal, handle);
         Ok(Serving { _server: server.map_err(|it| Error::no_thread(CANNOT_SERVE, &it))?, requests })
     }

@@ -53,8 +53,10 @@ pub(super) fn get(api: &Api, query: &Query, request: &mut Request) -> Result<Rep
 /// Fills the document of `list-members` from the table, without asking the members.
 fn list(api: &Api) -> Result<Reply, Refusal> {
     let is_caught_up = api.node.wait_caught_up(Duration::ZERO).is_ok();
-    let (mut table, me) = (api.node.member_table()?, api.node.info()?.node);
+    let mut table = api.node.member_table()?;
+    let me = api.node.info()?.node;
     table.members.retain(|it| it.state != State::Left);
+
     let failed = table.members.iter().filter(|it| it.state == State::Failed);
     let unanswered = Vec::from_iter(failed.map(|it| it.node));
     let view = api::ClusterView {
@@ -64,7 +66,9 @@ fn list(api: &Api) -> Result<Reply, Refusal> {
         cut_off: Vec::from_iter((!is_caught_up).then_some(me)),
         truncated: is_caught_up && !table.is_complete,
     };
-    let (network, table_complete) = (api.network.clone(), Some(table.is_complete));
+
+    let network = api.network.clone();
+    let table_complete = Some(table.is_complete);
     Ok(Reply::of(&api::MemberList { network, view, table_complete }))
 }
 
@@ -94,7 +98,8 @@ pub(super) fn set_tags(api: &Api, _: &Query, request: &mut Request) -> Result<Re
     let changes: TagChanges = serde_json::from_slice(body.as_ref()).map_err(|why| {
         Status::BAD_REQUEST.refuse("expected a JSON object of strings and nulls", why)
     })?;
-    let (node, remove) = (api.node.info()?.node, changes.keys().cloned().collect());
+    let node = api.node.info()?.node;
+    let remove = changes.keys().cloned().collect();
     let set = changes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     let change = api::Change::Tagged { tags: api.node.update_tags(set, remove)? };
     Ok(Reply::of(&api::NodeChanged { network: api.network.clone(), node, change }))

@@ -19,9 +19,11 @@ pub(super) fn document(routes: &[Route]) -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|it| it.definitions_path = "/components/schemas".into());
     // A cursor is both, and is described as an input, which may leave out what is null.
-    let (mut inputs, mut outputs) =
-        (settings.clone().into_generator(), settings.for_serialize().into_generator());
-    let (mut paths, failure) = (json!({}), content(&[route::json::<api::Failure>()], &mut outputs));
+    let mut inputs = settings.clone().into_generator();
+    let mut outputs = settings.for_serialize().into_generator();
+
+    let mut paths = json!({});
+    let failure = content(&[route::json::<api::Failure>()], &mut outputs);
     for route in routes {
         let parameters = Value::from_iter(route.parameters.iter().map(|(it, text)| {
             json!({ "name": it.name, "in": "query", "description": text, "schema": (it.schema)() })
@@ -33,6 +35,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
             "parameters": parameters,
             "responses": { "200": { "description": "Success.", "content": success } },
         });
+
         for (status, text) in FAILURES {
             operation["responses"][status] = json!({ "description": text, "content": failure });
         }
@@ -42,6 +45,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         }
         paths[route.path][route.method.to_lowercase()] = operation;
     }
+
     let mut schemas = outputs.take_definitions(true);
     schemas.extend(inputs.take_definitions(true));
     json!({

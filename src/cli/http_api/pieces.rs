@@ -64,6 +64,7 @@ fn write_with<P: AsRef<[u8]>>(
     let bytes = payload()?.as_ref().len();
     let is_text = str::from_utf8(payload()?.as_ref()).is_ok();
     let text_end = if is_text { bytes } else { bytes.min(EXCERPT_BYTES_MAX) };
+
     write!(to, r#"{before}"text":""#)?;
     let mut start = 0;
     while start < text_end {
@@ -72,6 +73,7 @@ fn write_with<P: AsRef<[u8]>>(
         to.write_all(&quoted[1..quoted.len() - 1])?;
     }
     write!(to, r#"","text_exact":{is_text},"payload_bytes":{bytes}"#)?;
+
     if !is_text {
         to.write_all(br#","payload_base64":""#)?;
         for start in (0..bytes).step_by(PIECE_BYTES) {
@@ -81,6 +83,7 @@ fn write_with<P: AsRef<[u8]>>(
         }
         to.write_all(b"\"")?;
     }
+
     to.write_all(after.as_bytes())
 }
 

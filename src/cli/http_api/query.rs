@@ -124,7 +124,8 @@ fn flag_schema() -> Value {
 impl Query {
     /// Parses a query in which each of `known` may occur once.
     pub(super) fn parse(text: &str, known: &[(Parameter, &str)]) -> Result<Self, Refusal> {
-        let (mut query, mut seen) = (Self::default(), Vec::new());
+        let mut query = Self::default();
+        let mut seen = Vec::new();
         let names = || known.iter().map(|(parameter, _)| parameter.name);
         for pair in text.replace('+', " ").split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -133,6 +134,7 @@ impl Query {
                 let why = format!("this route takes [{}]", Vec::from_iter(names()).join(", "));
                 return Err(Status::BAD_REQUEST.refuse(format!("unknown parameter '{name}'"), why));
             };
+
             let set = match percent_decode_str(value).decode_utf8() {
                 _ if seen.contains(&index) => Err("it is given twice".into()),
                 Ok(value) => (known[index].0.set)(&mut query, &value),
@@ -143,6 +145,7 @@ impl Query {
             })?;
             seen.push(index);
         }
+
         if query.topics.topic.is_some() && query.topics.topic_prefix.is_some() {
             return Err(Status::UNPROCESSABLE
                 .refuse("conflicting parameters", "give either topic or topic-prefix"));

@@ -92,6 +92,7 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     let mut cursor =
         if let StartAt::Cursor(saved) = &start { saved.clone() } else { Cursor::default() };
     let mut reader = reader(api, query, &topics, start, since.as_ref())?;
+
     let began = clock::monotonic();
     let deadline = began + timeout.max(READ_TIME_MIN);
     let left = || deadline.since(clock::monotonic());
@@ -100,6 +101,7 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
             reader.read_shared(left().min(HANG_UP_INTERVAL)).ok_or(Error::Stopped)?;
         batch.items.iter().for_each(|item| cursor.advance(item));
         cursor.extend(batch.skipped);
+
         let state = batch.connectivity.map(|state| state == Connectivity::CaughtUp);
         let change = state.filter(|_| state != caught_up);
         let has_news = !batch.items.is_empty() || change.is_some();
@@ -111,6 +113,7 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
         }
     };
     drop(reader);
+
     let cursor = cursor_format::encode_with(&topics, &cursor, since.as_ref(), change.or(caught_up));
     Reply::in_pieces(request, |to| {
         write!(to, r#"{{"format":{},"items":["#, api::FORMAT)?;
@@ -137,12 +140,14 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
             "only GET /v1/messages takes from=retained",
         ));
     }
+
     if matches!(body.trim_ascii(), b"" | b"null") {
         let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
         let boot_id = api.boot_id.clone().filter(|_| from == StartAt::Now);
         let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
         return Ok(Beginning { topics: query.topics.clone(), start: from, since, caught_up: None });
     }
+
     let why = match cursor_format::decode_with(body) {
         Ok(((topics, ..), _)) if query.topics.start().is_some() && topics != query.topics => {
             format!("it follows {topics}, and has skipped all others")
@@ -163,6 +168,7 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
     let check = |lacking: Lacking| {
         lacking.check(node, timeout).map_err(|error| Refusal(Status::UNAVAILABLE, Box::new(error)))
     };
+
     let mut has_waited = false;
     check(Lacking::wait(timeout, || {
         if std::mem::replace(&mut has_waited, true) && request.client().has_left() {
@@ -177,6 +183,7 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
         }
         Ok(Lacking { is_cut_off, unknown })
     })?)?;
+
     let empty = api::RetainedList {
         node,
         caught_up: true,
@@ -187,6 +194,7 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
         // The values are the document's last field.
         const END: &str = "]}\n";
         to.write_all(reply::json(&empty).trim_end_matches(END).as_bytes())?;
+
         let mut last = None;
         loop {
             let (values, shared) =
@@ -204,6 +212,7 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
                 last = Some(value.topic);
             }
         }
+
         // A value may have become unknown during the listing.
         check(Lacking { is_cut_off: false, unknown: unknown()? })?;
         Ok(to.write_all(END.as_bytes())?)

@@ -57,6 +57,7 @@ impl Reply {
         request.close_after_response();
         let mut response = request.response(OK, STREAM_HEADERS);
         response.flush()?;
+
         let mut written_at = clock::monotonic();
         let end = written_at + timeout.unwrap_or(Duration::MAX);
         while has_body && clock::monotonic() < end {
@@ -70,6 +71,7 @@ impl Reply {
             }
             response.flush()?;
         }
+
         response.finish()?;
         Ok(Self::Written)
     }
@@ -140,6 +142,7 @@ impl From<gossip_node::Error> for Refusal {
             let Self(status, error) = Status::UNCERTAIN.refuse(what, &error);
             Self(status, Box::new(error.with_message_ids(ids)))
         };
+
         let status = match &error {
             E::Unconfirmed { id, .. } => return uncertain("the message is unconfirmed", &[*id]),
             E::Storage(it) if it.was_relayed => {

@@ -39,6 +39,7 @@ fn submit(
         read_payload(request)?;
         return Err(Error::from(RetainError::NoTopic).into());
     }
+
     let client = request.client();
     let timeout = query.timeout.unwrap_or(if retains { CATCH_UP_TIMEOUT } else { DEFAULT_TIMEOUT });
     let deadline = clock::monotonic() + timeout;
@@ -46,10 +47,12 @@ fn submit(
     let is_ordered =
         if retains { api.node.wait_for_stamp(&client, must_win, timeout) } else { Ok(true) };
     let left = deadline.since(clock::monotonic());
+
     // The body has its own timeout. It is read even for a refusal, which keeps the connection open.
     let payload = Arc::new(read_payload(request)?);
     let warning = (!is_ordered?).then_some(UNORDERED_WRITE);
     let deadline = clock::monotonic() + left;
+
     let was_running = !api.node.is_stopped();
     let id =
         api.node.send_for(&client, topic, payload, retains, left).map_err(|error| match error {
@@ -61,6 +64,7 @@ fn submit(
     if let Some(warning) = warning {
         tracing::warn!(%id, "{warning}");
     }
+
     let confirm =
         |wanted| api.node.confirm_for(&client, id, wanted, deadline.since(clock::monotonic()));
     let replicas = query.replicas.map(confirm).transpose()?.map(|count| count as u64);

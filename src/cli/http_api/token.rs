@@ -23,11 +23,13 @@ impl Token {
             let what = format!("cannot use the API token in {}", path.display());
             Error::usage(what, why, "create a file of its own with `gossip new-key FILE`")
         };
+
         let mut bytes = Vec::new();
         let read = File::open(path).and_then(|it| it.take(16 << 10).read_to_end(&mut bytes));
         read.map_err(|error| unusable(&reason(&error)))?;
         let text = String::from_utf8_lossy(&bytes);
         let token = text.trim_start_matches('\u{feff}').trim();
+
         if keys.iter().any(|key| token.to_lowercase().contains(&key_file::to_hex(key))) {
             return Err(unusable("it is the cluster key, which would make every client a member"));
         }
@@ -35,6 +37,7 @@ impl Token {
             let (min, max) = CHARS.into_inner();
             return Err(unusable(&format!("expected one line of {min} to {max} ASCII characters")));
         }
+
         Ok(Self(blake3::hash(token.as_bytes())))
     }
 
