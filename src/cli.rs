@@ -274,6 +274,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
     let mut words =
         arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     words.find(|word| *word == "send-message")?;
+
     let mut all = Cli::command();
     all.build();
     let options: Vec<_> = all.find_subcommand("send-message")?.get_arguments().collect();
@@ -288,6 +289,7 @@ fn dashed_text(arguments: &[OsString]) -> Option<Error> {
             value.is_some_and(|value| value.chars().all(|c| c.is_ascii_digit()))
         }),
     };
+
     let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
     let text = words.find(is_text)?;
     Some(Error::usage(
@@ -335,6 +337,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     output::configure(output::Options { quiet: *quiet, verbose: *verbose, colour: *color });
     crate::network::query::set_logger(verbose::log_query);
     let began = clock::monotonic();
+
     let is_named = network.is_some() || network_choice::is_in_environment();
     let choose =
         if cli.command.needs_a_network() { network_choice::running } else { network_choice::named };
@@ -345,6 +348,7 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
             format!("network {} has its state in {}", global.network, directory.display())
         });
     }
+
     if cli.command.uses_nodes(&global) && OldNetwork::named(&global.network).is_some() {
         return Err(Error::old_network(&global.network));
     }
@@ -354,11 +358,13 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     if let Some(remark) = cli.command.local_only_remark() {
         cluster_view::note_local_only(&global.network, remark);
     }
+
     let done = dispatch(&cli.command, &global);
     output::detail(|| {
         format!("the command took {}", render::time::span(clock::monotonic().since(began)))
     });
     done.map_err(|error| error.with_network_in_advice(&global.network))?;
+
     if let Some(next) = hints::after(&cli.command).filter(|_| !global.json) {
         output::hint(&error::advice_on(next, &global.network));
     }

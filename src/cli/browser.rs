@@ -30,7 +30,10 @@ fn words(entry: &Path, url: &str) -> Vec<OsString> {
         return vec![entry.into(), url.into()];
     };
     let line = if line.contains("%s") { line.replace("%s", url) } else { format!("{line} {url}") };
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut quote = None;
     for character in line.chars() {
         match (quote, character) {
             (None, '\'' | '"') => quote = Some(character),
@@ -39,6 +42,7 @@ fn words(entry: &Path, url: &str) -> Vec<OsString> {
             _ => word.push(character),
         }
     }
+
     words.into_iter().chain([word]).filter(|it| !it.is_empty()).map(OsString::from).collect()
 }
 

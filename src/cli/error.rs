@@ -52,7 +52,9 @@ impl Error {
         why: impl Into<String>,
         next: impl Into<String>,
     ) -> Self {
-        let (what, why, next) = (what.into(), why.into(), next.into());
+        let what = what.into();
+        let why = why.into();
+        let next = next.into();
         Self { kind: Kind::Failed, what, why, is_obvious: false, next, message_ids: Vec::new() }
     }
 
@@ -217,6 +219,7 @@ impl Error {
             E::Io(addr, error) => format!("the connection to {addr} failed: {}", reason(error)),
             error => error.to_string(),
         };
+
         let others = "`gossip show-network` shows which nodes are up";
         let again = format!("try again; {others}");
         let (what, next) = match error {
@@ -249,6 +252,7 @@ impl Error {
                 (format!("the request to node {node} is too large"), "send less data at a time")
             }
         };
+
         Self::failed(what, why, next)
     }
 

@@ -76,6 +76,7 @@ impl Filter {
             ranges.iter().any(|(first, last)| (*first..=*last).contains(&node.0))
         });
         let is_kind = self.kind.is_empty() || self.kind.contains(&line.kind());
+
         let id = match &line.what {
             Happened::Gap { gap } => {
                 return matches_node && is_kind && self.message.is_none_or(|id| covers(gap, id));
@@ -86,6 +87,7 @@ impl Filter {
             | Happened::MessageStuck { id, .. } => id,
             _ => "",
         };
+
         // `8.1` stands for `8.1@2`, too, because the incarnation of a manually started node is
         // unknown.
         let matches_id = |wanted: String| id == wanted || id.starts_with(&(wanted + "@"));
@@ -117,10 +119,12 @@ pub(crate) fn watch(
     let record = state.load(&global.network)?;
     allow_connections(&record)?;
     let reader_left = output::reader_left();
+
     let expected = record.nodes.iter().filter(|node| record.is_running(node)).count();
     if expected == 0 {
         return Err(query::QueryError::no_response(&record).into());
     }
+
     let (sender, updates) = bounded(WAITING_MAX);
     let mut watch = Watch {
         global,
@@ -142,6 +146,7 @@ pub(crate) fn watch(
         joined: 0,
         stranger: false,
     };
+
     watch.follow(record)?;
     watch.run_until_done(&state, &updates, [&changes, &reader_left], interrupt)
 }
@@ -179,7 +184,9 @@ impl Watch<'_> {
         interrupt: &Interrupt,
     ) -> Result<(), Error> {
         // Events accumulate during a pause, so that writes are few and large.
-        let (mut pause, no_pause, nothing) = (None, never(), never());
+        let mut pause = None;
+        let no_pause = never();
+        let nothing = never();
         loop {
             select! {
                 recv(interrupt.signals) -> _ => {}
@@ -192,6 +199,7 @@ impl Watch<'_> {
                     self.show(clock::now().wall, interrupt)?;
                 }
             }
+
             if self.stranger {
                 self.look_for_nodes(state)?;
             }
@@ -202,12 +210,14 @@ impl Watch<'_> {
                 pause = Some(after(PAUSE));
             }
         }
+
         // Drain the events that are already queued.
         let mut rest = updates.try_iter().take(updates.len()).peekable();
         while rest.peek().is_some() {
             self.take(&mut rest);
         }
         self.show(Wall(u64::MAX), interrupt)?;
+
         if self.followed.is_empty() {
             output::note("no node is left");
         }
@@ -230,7 +240,8 @@ impl Watch<'_> {
 
     /// Queues lines for updates, up to about one batch.
     fn take(&mut self, updates: impl IntoIterator<Item = (NodeId, Update)>) {
-        let (begins, mut bytes) = (self.expected > 0, 0);
+        let begins = self.expected > 0;
+        let mut bytes = 0;
         for (node, update) in updates {
             bytes += LINE_BYTES;
             if let Update::Event { event, .. } = &update {
@@ -242,6 +253,7 @@ impl Watch<'_> {
                 break;
             }
         }
+
         if begins && self.expected == 0 && self.joined > 0 {
             output::note(&(self.ready)(self.joined));
         }

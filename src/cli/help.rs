@@ -126,6 +126,7 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
         let is_rare = is_rare || option.is_hide_short_help_set();
         option.hide_short_help(is_rare).hide_possible_values(name_lists_values)
     };
+
     // `-h` shows only the first examples; the man page shows the full text.
     let explained = |command: Command| {
         let command = command.mut_args(option);
@@ -134,6 +135,7 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
         let examples = examples.take(EXAMPLE_LINES).collect::<Vec<_>>().join("\n");
         command.after_long_help(wrapped(&text, width)).after_help(examples)
     };
+
     let all = Cli::command().mut_args(option);
     let globals: Vec<Arg> = all.get_arguments().cloned().collect();
     let all = all.mut_subcommands(|command| {
@@ -143,7 +145,9 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
             command
         }
     });
-    let (short, long) = (short(width), long(&all, width));
+
+    let short = short(width);
+    let long = long(&all, width);
     all.term_width(width)
         .override_usage("gossip COMMAND [OPTIONS]")
         .help_template(TEMPLATE)
@@ -199,11 +203,13 @@ fn long(all: &Command, width: usize) -> String {
         }
         wrap(&format!("  {name:<NAME_COLUMNS$}{about}"), width, 2 + NAME_COLUMNS) + "\n"
     };
+
     let command = |name: &&str| row(name, all.find_subcommand(name).and_then(Command::get_about));
     let group = |(name, commands): &(&str, &[&str])| {
         format!("{name}:\n{}\n", commands.iter().map(command).collect::<String>())
     };
     let groups: String = GROUPS.iter().map(group).collect();
+
     let option = |option: &Arg| {
         let names = option.get_value_names().filter(|_| option.get_action().takes_values());
         let value = names.map(|names| format!(" <{}>", names[0])).unwrap_or_default();
@@ -214,6 +220,7 @@ fn long(all: &Command, width: usize) -> String {
         row(&format!("{name}{value}"), option.get_help())
     };
     let options: String = all.get_arguments().map(option).collect();
+
     let pages: String = TOPICS
         .iter()
         .map(|page| row(&format!("help {}", page.name), Some(&page.about.into())))
@@ -259,6 +266,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         let text = wrapped(&(page.text)(), output::width().min(WIDTH_MAX));
         return output::result(&(output::wrapped(text.trim_end()) + "\n"));
     }
+
     let words = ["gossip"].into_iter().chain(topic).chain(["--help"]);
     match parse(words) {
         Err(help) if !help.use_stderr() => help.print().map_err(|error| Error::output(&error)),

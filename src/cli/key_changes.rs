@@ -30,5 +30,6 @@ pub(crate) fn record(state: StateDir, network: String, keys: Receiver<Key>) -> i
             });
         }
     };
+
     thread::Builder::new().name("record-key".into()).spawn(run).map(drop)
 }

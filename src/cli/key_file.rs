@@ -81,6 +81,7 @@ fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Res
             "check the path and its permissions, or use another one",
         ),
     })?;
+
     if is_open {
         let advice = format!("`chmod 600 {}`", shell::path(path));
         output::warn(&format!("others can read the key in {}; {advice}", path.display()));

@@ -56,6 +56,7 @@ pub fn run() -> ExitCode {
         // The launcher is gone.
         return ExitCode::FAILURE;
     }
+
     match live(node, runtime) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -82,11 +83,14 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     read.map_err(|error| {
         Started::Failed(format!("cannot read the node's configuration: {error}"))
     })?;
+
     let undecodable =
         |error| Started::Failed(format!("cannot decode the node's configuration: {error}"));
     let ((mut options, metrics), used): ((Options, Option<SocketAddr>), _) =
         codec::decode_prefix(&bytes).map_err(undecodable)?;
-    let (node, key) = (options.config.node, options.config.key);
+    let node = options.config.node;
+    let key = options.config.key;
+
     // A node that joins a cluster gets a further value, and must be reachable from other hosts.
     let bound = if used < bytes.len() {
         let cluster: ClusterConfig = codec::decode(&bytes[used..]).map_err(undecodable)?;
@@ -95,6 +99,7 @@ fn prepare() -> Result<(NodeId, Runtime), Started> {
     } else {
         Runtime::bind(options)
     };
+
     match bound {
         Ok(mut runtime) => {
             apply_options(&mut runtime, node, key).map_err(Started::Failed)?;
@@ -120,10 +125,12 @@ fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result
     let Some(json) = last.strip_prefix(OPTIONS_FLAG) else { return Ok(()) };
     let mut options: LaunchOptions =
         serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
+
     options.node.relaying &= !options.non_relaying.contains(&node.0);
     runtime.set_options(options.node);
     runtime.name_unserved_peers();
     runtime.secure(options.security).map_err(|error| error.to_string())?;
+
     let Some(path) = options.key_file else { return Ok(()) };
     runtime.set_keys(configured.into());
     let changes = runtime.key_changes();
@@ -135,6 +142,7 @@ fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result
     {
         runtime.set_keys(keys);
     }
+
     runtime.watch_key_file(&path).map_err(|error| error.to_string())?;
     let state = StateDir::from_env().map_err(|error| error.to_string())?;
     key_changes::record(state, network.clone(), changes).map_err(|error| error.to_string())

@@ -82,7 +82,8 @@ const TIMING: [&str; 21] = [
 impl Changes {
     /// Returns the defaults with the overrides applied, validated for a network of `nodes` nodes.
     pub(crate) fn settings(&self, nodes: u32, partners: PartnerChoice) -> Result<Settings, Error> {
-        let (limits, timing) = (self.limits(nodes)?, self.timing()?);
+        let limits = self.limits(nodes)?;
+        let timing = self.timing()?;
         Ok(Settings { limits, timing, spreading: self.spreading.given(partners), metrics: None })
     }
 
@@ -131,8 +132,10 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
     let mut why = kebab_case(&error.to_string());
     let next = match *error {
         ConfigError::Order { least, low, most, high } => {
-            let (least, most) = (kebab_case(least), kebab_case(most));
-            let (low, high) = (exact(low), exact(high));
+            let least = kebab_case(least);
+            let most = kebab_case(most);
+            let low = exact(low);
+            let high = exact(high);
             let why = format!(
                 "{least} is {low} and {most} is {high}: the minimum must not exceed the maximum"
             );
@@ -162,11 +165,13 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
 
 /// The text of `gossip help limits`: each name with its default and description.
 pub(crate) fn listing() -> String {
-    let (limits, timing) = (fields(&Limits::default()), fields(&Timings::default()));
+    let limits = fields(&Limits::default());
+    let timing = fields(&Timings::default());
     let row = |name: &str, value: &Value, counter: &str, words: &str| {
         let line = format!("  {:<26}  {:<10}  {counter}", kebab_case(name), shown(value));
         format!("{}\n      {words}\n", line.trim_end())
     };
+
     let limit = |line: &&str| {
         let mut parts = line.splitn(3, ' ');
         let [name, counter, words] = std::array::from_fn(|_| parts.next().unwrap_or_default());
@@ -176,6 +181,7 @@ pub(crate) fn listing() -> String {
         let (name, words) = line.split_once(' ').unwrap_or_default();
         row(name, &timing[name], "", words)
     };
+
     format!(
         "Limits (--limit NAME=VALUE), with their defaults and the counter in `show-network --json`\n\
          that shows how often a node hit each one. Limits without a counter lose nothing: the\n\

@@ -46,7 +46,8 @@ impl Table {
     /// Waits until the table's node has caught up or fails to answer, for at most `timeout`.
     pub(crate) fn await_catch_up(&self, record: &Record, timeout: Duration) {
         let Ok(mut client) = record.client(self.node) else { return };
-        let (deadline, mut cursor) = (clock::monotonic() + timeout, Cursor::default());
+        let deadline = clock::monotonic() + timeout;
+        let mut cursor = Cursor::default();
         while !cursor.is_complete && !has_caught_up(&mut client) && clock::monotonic() < deadline {
             let Ok(Some(Ok(page))) = client.member_changes(cursor) else { return };
             cursor = page.cursor;
@@ -54,7 +55,8 @@ impl Table {
     }
 
     fn read(record: &Record, node: NodeId, what: &str) -> Result<Self, Error> {
-        let (mut client, mut cursor) = (record.client(node)?, Cursor::default());
+        let mut client = record.client(node)?;
+        let mut cursor = Cursor::default();
         let mut members = BTreeMap::new();
         loop {
             let page = answered(what, node, client.member_changes(cursor))?;

@@ -20,7 +20,8 @@ pub(crate) fn selector(text: &str) -> Result<Selector, String> {
 /// the cluster may have nodes that this view does not list.
 pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), Error> {
     let Gathered { trace, cluster, .. } = gathered;
-    let (id, coverage) = (trace.id, trace.figures.coverage);
+    let id = trace.id;
+    let coverage = trace.figures.coverage;
     let what = format!("the coverage of message {id} is unknown ({})", covered(coverage));
     if !cluster.lists_all_members() {
         cluster_view::require_complete(cluster, &what)?;
@@ -29,11 +30,14 @@ pub(crate) fn check_coverage(gathered: &Gathered, expected: f64) -> Result<(), E
         let why = "some nodes have neighbours that are not recorded on this host";
         return Err(Error::failed(what, why, "`gossip list-members` lists them"));
     }
+
     // Nodes in an unknown state count as lacking the message.
-    let (counted, nodes) = (counted_coverage(gathered), coverage.nodes + coverage.unknown);
+    let counted = counted_coverage(gathered);
+    let nodes = coverage.nodes + coverage.unknown;
     if counted.have as f64 / nodes as f64 >= expected {
         return Ok(());
     }
+
     let lacking = (coverage.have < nodes).then(|| format!("; {}", lacking_line(trace)));
     let dead = members_text(dead_holders(gathered));
     let dead = dead.map(|it| format!("; dead, so counted as not reached: {it}"));

@@ -44,7 +44,9 @@ pub(crate) fn each(
 ) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let nodes = args.selected(&state, global)?;
-    let (mut documents, mut failure) = (Vec::new(), None);
+
+    let mut documents = Vec::new();
+    let mut failure = None;
     for node in &nodes {
         match act(&state, *node) {
             Ok((change, _)) if global.json => documents.push(changed(global, *node, change)),
@@ -53,6 +55,7 @@ pub(crate) fn each(
             Err(error) => output::note(&error.on_one_line()),
         }
     }
+
     match documents.pop() {
         Some(only) if nodes.len() == 1 => output::json(&only)?,
         Some(last) => {

@@ -40,6 +40,7 @@ fn run(strategies: Vec<Factory>) -> ExitCode {
             &arguments,
         );
     }
+
     if launched::is_meant_by(&arguments) {
         return launched::run();
     }
@@ -48,6 +49,7 @@ fn run(strategies: Vec<Factory>) -> ExitCode {
         Ok(true) => return ExitCode::SUCCESS,
         Err(error) => return help_or_usage(&error),
     }
+
     let done = match cli::parse(&arguments) {
         Ok(cli) => cli::run(&cli),
         Err(answer) => match cli::misuse(&answer, &arguments) {

@@ -10,7 +10,8 @@ pub(super) fn notes(workload: &WorkloadSpec) -> Vec<String> {
     let Some(RegionSource::Matrix { name, matrix, .. }) = &workload.regions else {
         return Vec::new();
     };
-    let (regions, reading) = (count(matrix.names.len() as u64, "region"), &matrix.reading);
+    let regions = count(matrix.names.len() as u64, "region");
+    let reading = &matrix.reading;
     let mut notes = vec![format!("{name}: {regions}, {reading}")];
     if let Some(column) = &reading.column {
         let source = format!("{name}: latencies from column {}", column.label);

@@ -78,6 +78,7 @@ impl NodeChoice {
             Self::Local => return only_local(&self.load(global)?),
             Self::Name(_) => self.load(global)?,
         };
+
         let cluster = Cluster::local(&record, CONTROL_TIMEOUT);
         if let Self::Name(name) = self {
             let state = StateDir::from_env()?;
@@ -88,12 +89,14 @@ impl NodeChoice {
                 let cached = state.cached_names(&record).into_iter();
                 nodes.extend(cached.filter(|(_, other)| other == name).map(|(node, _)| node));
             }
+
             match nodes.as_slice() {
                 [] => {}
                 [only] => return Ok(*only),
                 several => return Err(ambiguous(name, several, "have this name")),
             }
         }
+
         let cluster = cluster.with_remote(&record, Query::Members, SURVEY_TIMEOUT);
         let node = self.member(&record, &cluster)?;
         let Some(remote) = cluster.get_remote(node) else { return Ok(node) };

@@ -19,8 +19,8 @@ pub(crate) struct SecurityChoice {
 impl SecurityChoice {
     pub(crate) fn security(&self) -> Security {
         let mut security = Security::default();
-        (security.encryption, security.label) =
-            (self.encrypt.unwrap_or_default(), self.cluster.clone());
+        security.encryption = self.encrypt.unwrap_or_default();
+        security.label = self.cluster.clone();
         security
     }
 }

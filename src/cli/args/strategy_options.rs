@@ -98,7 +98,9 @@ pub(crate) fn check_available(network: &str) -> Result<(), Error> {
 /// The page `gossip help strategies`.
 pub(crate) fn listing() -> String {
     let one = |choice: StrategyChoice| {
-        let (name, about, lines) = (choice.name(), choice.summary(), choice.parameters());
+        let name = choice.name();
+        let about = choice.summary();
+        let lines = choice.parameters();
         let line = |(values, meaning): (&String, &str)| match meaning {
             "" => format!("      {values}\n"),
             _ => format!("      {values}: {meaning}\n"),
@@ -106,6 +108,7 @@ pub(crate) fn listing() -> String {
         let lines: String = lines.iter().zip(choice.meanings()).map(line).collect();
         format!("  {name}\n      {about}\n{lines}")
     };
+
     format!(
         "Strategies. Parameters follow the name, as in push:fanout=4 or \
          mongering:mode=pull,round=50ms:\n{}\n\

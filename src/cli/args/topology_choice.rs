@@ -109,6 +109,7 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
         }
         _ => None,
     });
+
     let notes = topology.notes.iter().map(|note| match note {
         Note::Adapted(adapted) => adapted.to_string(),
         Note::Sparse { degree } => format!(
@@ -139,6 +140,7 @@ fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
             format!("warning: {file}: {warning}{advice}")
         }
     });
+
     notes.chain(doubts)
 }
 
@@ -197,7 +199,8 @@ fn is_topology(word: &str) -> bool {
 /// The page `gossip help topologies`.
 pub(crate) fn listing() -> String {
     let parameter = |parameter: &Parameter| {
-        let (name, range) = (parameter.name, parameter.range_text());
+        let name = parameter.name;
+        let range = parameter.range_text();
         format!("      {name}: {range}; default {}\n", parameter.default_text())
     };
     let entry = |entry: &Entry| {

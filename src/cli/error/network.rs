@@ -114,7 +114,8 @@ fn why(error: &E) -> String {
             format!("it has format version {version}, which another release of gossip wrote")
         }
         E::StateStays { ended, path, source, .. } => {
-            let (ended, path) = (count(*ended, "node"), path.display());
+            let ended = count(*ended, "node");
+            let path = path.display();
             format!("{ended} stopped; {path} cannot be removed: {}", reason(source))
         }
         E::Locked(_, holder) => format!("another command holds its lock{}", after(": ", holder)),

@@ -38,6 +38,7 @@ impl Error {
                 )
             }
         };
+
         let next = match strategy_advice(words.split(' ')) {
             Some(advice) => format!("{advice}; for a topology, {next}"),
             None => next,
@@ -200,6 +201,7 @@ impl From<E> for Error {
             format!("cannot build the topology {kind} with {}", count(nodes, "node"))
         };
         let raise_degree = || format!("use a degree of 2 or more; {DEGREE_DEFAULT} is the default");
+
         let (what, next) = match error {
             E::NoNodes => ("cannot start a network of 0 nodes".into(), "raise --num-nodes".into()),
             E::NoLinks => ("cannot build a random topology of degree 0".into(), raise_degree()),
@@ -233,6 +235,7 @@ impl From<E> for Error {
                 "lower --num-nodes or the degree".into(),
             ),
         };
+
         Self::usage(what, error.to_string(), next)
     }
 }

@@ -27,6 +27,7 @@ impl Error {
         {
             return None;
         }
+
         let mut root = help::command();
         root.build();
         let words: Vec<String> =
@@ -34,6 +35,7 @@ impl Error {
         let at = words.iter().position(|word| root.find_subcommand(word).is_some());
         let command = at.and_then(|at| root.find_subcommand(&words[at]));
         let words = at.map_or(&[][..], |at| &words[at + 1..]);
+
         let rejected = Rejected { error, command, words };
         Some(match error.kind() {
             K::InvalidSubcommand => rejected.unknown_command(&root),
@@ -114,13 +116,15 @@ impl Rejected<'_> {
     }
 
     fn unexpected_argument(&self, root: &Command) -> Error {
-        let (typed, name) = (self.context(ContextKind::InvalidArg), self.name());
+        let typed = self.context(ContextKind::InvalidArg);
+        let name = self.name();
         let what = format!("unexpected argument '{typed}'");
         if let Some(rest) = typed.strip_prefix('-') {
             if rest.starts_with(|c: char| c.is_ascii_digit()) {
                 let why = "negative numbers are not allowed here; a leading dash starts an option";
                 return Error::usage(what, why, format!("remove the dash: {rest}"));
             }
+
             // Clap also suggests hidden options and aliases.
             let similar = self.context(ContextKind::SuggestedArg);
             let options = self.command.unwrap_or(root).get_arguments();
@@ -137,6 +141,7 @@ impl Rejected<'_> {
                 }
                 _ => self.help(),
             };
+
             return Error::usage(
                 format!("unknown or ambiguous option '{typed}'"),
                 format!("it does not match exactly one option of {name}"),
@@ -144,6 +149,7 @@ impl Rejected<'_> {
             )
             .obvious();
         }
+
         let next = match (name, self.words) {
             ("send-message", [node, text @ ..]) => {
                 let command = command_line(&[name.into(), node.clone(), text.join(" ")]);
@@ -185,7 +191,8 @@ impl Rejected<'_> {
     }
 
     fn invalid_value(&self) -> Error {
-        let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
+        let argument = self.argument();
+        let value = self.context(ContextKind::InvalidValue);
         let why = match (self.error.source(), self.error.get(ContextKind::ValidValue)) {
             (Some(source), _) => explain(source),
             (None, _) if value.is_empty() => {
@@ -195,6 +202,7 @@ impl Rejected<'_> {
             (None, Some(values)) => format!("expected one of {values}"),
             (None, None) => "it is not one of the possible values".into(),
         };
+
         let next = match (self.name(), self.words) {
             ("send-message", [text, node]) if *text == value && node.parse::<u32>().is_ok() => {
                 format!("the node comes first: `gossip send-message {node} {}`", shell::word(text))
@@ -205,7 +213,8 @@ impl Rejected<'_> {
     }
 
     fn unexpected_value(&self) -> Error {
-        let (argument, value) = (self.argument(), self.context(ContextKind::InvalidValue));
+        let argument = self.argument();
+        let value = self.context(ContextKind::InvalidValue);
         let what = format!("unexpected value '{value}' for '{argument}'");
         Error::usage(what, "it was given more values than it takes", self.surplus_advice())
     }
@@ -286,10 +295,12 @@ fn likely(typed: &str, all: &Command, similar: &[String]) -> Option<String> {
             of_both(&|word, part| word == part),
         )
     };
+
     let alike =
         |name: &str| similar.iter().position(|other| other == name).filter(|_| words.len() > 1);
     let names = all.get_subcommands().map(Command::get_name).enumerate();
     let (_, best) = names.max_by_key(|(at, name)| (common(name), alike(name), Reverse(*at)))?;
+
     match common(best) {
         (0, _) => Some(
             all.find_subcommand(similar.iter().rfind(|name| resembles(typed, name))?)?

@@ -43,8 +43,11 @@ pub(crate) fn start(
     node: &NodeRecord,
     sender: &Sender<(NodeId, Update)>,
 ) -> Result<(), Error> {
-    let (record, sender) = (Arc::clone(record), sender.clone());
-    let (number, process) = (node.node, node.process);
+    let record = Arc::clone(record);
+    let sender = sender.clone();
+    let number = node.node;
+    let process = node.process;
+
     let named = thread::Builder::new().name(format!("node-{number}")).stack_size(STACK_BYTES);
     let followed = named.spawn(move || {
         follow(&record, number, &sender);
@@ -66,6 +69,7 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
     let mut events = subscribe()?;
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
+
     loop {
         let next = events.wait();
         if let Ok(Excerpt { gap: Some((at, gap)), .. }) = next {
@@ -89,6 +93,7 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
                 sender.send((node, Update::Lost(None))).ok()?;
             }
         }
+
         forwarder.send_lost();
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn between(before: &[Trouble], now: &[Trouble]) -> Vec<Line> {
 fn line(at: Wall, matter: &Matter, begins: bool) -> Line {
     let (node, what, words) = match (matter, begins) {
         (Matter::Fault(fault), _) => {
-            let (text, fault) = (faults::one(fault), faults::one_json(fault));
+            let text = faults::one(fault);
+            let fault = faults::one_json(fault);
             let (what, words) = match begins {
                 true => (Happened::FaultInjected { fault }, text),
                 false => (Happened::FaultHealed { fault }, format!("healed: {text}")),

@@ -126,6 +126,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
     if bytes.trim_ascii().is_empty() {
         return Err(FormatError::Empty);
     }
+
     let corrupt = |error: serde_json::Error| FormatError::Corrupt(error.to_string());
     let names_kind = || bytes.windows(KIND.len()).any(|window| window == KIND.as_bytes());
     if has_long_text(bytes) {
@@ -139,6 +140,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Err(error) if names_kind() => return Err(corrupt(error)),
         Err(_) => return Err(FormatError::Foreign),
     }
+
     let Contents { topic, is_prefix, positions, since, caught_up, .. } =
         serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
@@ -152,6 +154,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Ok(Position::new(id, entry.stamp_time.as_deref().map(time).transpose()?))
     };
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
+
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
     Ok(((Topics { topic, topic_prefix }, positions?.into(), since), caught_up))
 }

@@ -53,18 +53,21 @@ pub(crate) struct Handler<'a> {
 impl Handler<'_> {
     /// Returns `false` if the command was stopped before a run succeeded.
     pub(crate) fn run_until_success(&self, job: &Job<'_>, stop: &Stop) -> bool {
-        let (mut attempt, mut delay) = (1, RETRY_MIN);
+        let mut attempt = 1;
+        let mut delay = RETRY_MIN;
         while let Err(why) = self.run(job, attempt, stop) {
             let failure = format!("the handler of {} {why}", job.subject);
             if stop.is_requested() {
                 output::warn(&failure);
                 return false;
             }
+
             output::warn(&format!("{failure}; trying again in {}", time::span(delay)));
             if !stop.sleep(delay) {
                 return false;
             }
-            (attempt, delay) = (attempt + 1, (delay * 2).min(RETRY_MAX));
+            attempt += 1;
+            delay = (delay * 2).min(RETRY_MAX);
         }
         true
     }
@@ -74,6 +77,7 @@ impl Handler<'_> {
         let spawned = self.spawn(job, attempt);
         let mut child = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
         let pid = Pid::from_child(&child);
+
         let deadline = clock::monotonic() + self.timeout;
         let has_exited = exits(pid, deadline, &|| stop.is_requested())
             || exits(pid, deadline.min(clock::monotonic() + FINISH_TIMEOUT), &|| false);
@@ -85,6 +89,7 @@ impl Handler<'_> {
             // It may have left its group.
             let _ = child.kill();
         }
+
         match child.wait() {
             _ if !has_exited && stop.is_requested() => Err("was interrupted".into()),
             _ if !has_exited => Err(format!("timed out after {}", time::exact(self.timeout))),
@@ -105,6 +110,7 @@ impl Handler<'_> {
                 None => shell.env_remove(name),
             };
         }
+
         if self.spares_stdout {
             shell.stdout(io::stderr());
         }

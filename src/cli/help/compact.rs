@@ -33,6 +33,7 @@ fn options(command: &Command, width: usize) -> String {
     let is_global =
         |arg: &Arg| arg.is_global_set() || ["help", "version"].contains(&arg.get_id().as_str());
     all.sort_by_key(|arg| (!arg.is_positional(), is_global(arg), arg.is_hide_short_help_set()));
+
     let mut sections: Vec<(&str, String)> = Vec::new();
     for arg in all {
         let heading = match arg.get_help_heading() {
@@ -45,6 +46,7 @@ fn options(command: &Command, width: usize) -> String {
             None => sections.push((heading, row(arg, width))),
         }
     }
+
     let style = command.get_styles().get_header();
     sections.iter().map(|(heading, rows)| format!("{style}{heading}:{style:#}\n{rows}\n")).collect()
 }
@@ -54,6 +56,7 @@ fn row(arg: &Arg, width: usize) -> String {
         (Some(short), Some(_)) => format!("  -{short}, {arg}  "),
         _ => format!("  {arg}  "),
     };
+
     let mut about =
         arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
     if arg.get_action().takes_values() {
@@ -67,6 +70,7 @@ fn row(arg: &Arg, width: usize) -> String {
             about += &format!(" [possible values: {}]", names.join(", "));
         }
     }
+
     let indent = if width < TWO_COLUMN_WIDTH_MIN { NARROW_INDENT } else { INDENT };
     wrap(&format!("{name:<indent$}{about}"), width, indent) + "\n"
 }

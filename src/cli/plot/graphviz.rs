@@ -69,12 +69,16 @@ fn exchange(
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn()?;
+
     let stdin = child.stdin.take();
     let text = text.to_owned();
     // A write error is ignored: the exit status reports any failure.
     let write = move || stdin.map(|mut stdin| stdin.write_all(text.as_bytes()));
     thread::Builder::new().name("dot-in".into()).spawn(write)?;
-    let (pid, stdout, stderr) = (Pid::from_child(&child), child.stdout.take(), child.stderr.take());
+
+    let pid = Pid::from_child(&child);
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let errors = thread::Builder::new().name("dot-err".into()).spawn(move || read_all(stderr))?;
     let (sender, receiver) = bounded(1);
     // Pipe reads have no timeout, so wait on a separate thread.
@@ -86,6 +90,7 @@ fn exchange(
         let _ = sender.send(printed);
     };
     thread::Builder::new().name("dot-out".into()).spawn(read)?;
+
     let Ok((stdout, stderr)) = receiver.recv_timeout(timeout) else {
         let _ = child.kill();
         let _ = child.wait();

@@ -42,12 +42,14 @@ impl Pictures {
         let json = ("JSON", "--json", json);
         output::alone_on_stdout(("the drawing", "--dot", self.dot.as_deref()), json)?;
         output::alone_on_stdout(("the page", "--html", self.html.as_deref()), json)?;
+
         let is_page = |ending: &OsStr| ending == "html" || ending == "htm";
         if let Some(html) = &self.html
             && !html.extension().is_none_or(is_page)
         {
             warn_misnamed("html", html);
         }
+
         let Some(dot) = &self.dot else { return Ok(()) };
         if self.html.as_ref().is_some_and(|html| is_same(dot, html)) {
             return Err(Error::usage(
@@ -63,6 +65,7 @@ impl Pictures {
                 "draw them one at a time, or use --html, which supports several messages",
             ));
         }
+
         let format = Format::of(dot);
         format.warn_if_misnamed(dot);
         format.check()

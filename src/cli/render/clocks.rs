@@ -21,6 +21,7 @@ pub(crate) fn json(nodes: &[Observed<Statistics>], names: &Names) -> ClockReport
             report.unknown_at.extend(state.lives().then_some(node));
             continue;
         };
+
         if is_far(ahead) || is_far(behind) {
             let offset_us = 0i64.saturating_add_unsigned(ahead).saturating_sub_unsigned(behind);
             report.wrong.push(WrongClock {
@@ -44,6 +45,7 @@ pub(crate) fn text(report: &ClockReport) -> String {
         let by = span(offset_us.unsigned_abs());
         format!("  clock         node {node}{name} is {by} {side} its neighbours\n")
     };
+
     let mut text: String = report.wrong.iter().take(LISTED_MAX).map(line).collect();
     if let more @ 1.. = report.wrong.len().saturating_sub(LISTED_MAX) {
         text += &format!("  clock         and {more} more, which --json lists\n");

@@ -26,7 +26,8 @@ pub(crate) fn view_json(cluster: &Cluster) -> api::ClusterView {
 }
 
 fn member_json(member: &Member) -> api::Member {
-    let (info, remote) = (member.info.as_ref(), member.remote.as_ref());
+    let info = member.info.as_ref();
+    let remote = member.remote.as_ref();
     let in_use = |peer: &&PeerInfo| matches!(peer.state, PeerState::Alive | PeerState::Suspected);
     api::Member {
         node: member.node,
@@ -80,6 +81,7 @@ pub(crate) fn gaps_text(cluster: &Cluster) -> Option<String> {
     if cluster.is_complete() {
         return None;
     }
+
     let with = |wanted| members_text(cluster.unanswered().filter(|it| state(it) == wanted));
     let is_old = |member: &&Member| member.is_local && member.state == MemberState::Unsupported;
     let reasons = [
@@ -93,6 +95,7 @@ pub(crate) fn gaps_text(cluster: &Cluster) -> Option<String> {
             ", and cannot query other hosts",
         ),
     ];
+
     let reasons = reasons
         .into_iter()
         .filter_map(|(before, it, after)| Some(format!("{before} {}{after}", it?)));

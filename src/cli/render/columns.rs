@@ -37,6 +37,7 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
     rows.insert(0, headings.iter().map(name).collect());
     let width = |column: usize| rows.iter().map(|row| display_width(&row[column])).max();
     let widths: Vec<usize> = (0..headings.len()).filter_map(width).collect();
+
     let cell = |row: &[String], column: usize| {
         let gap = " ".repeat(widths[column] - display_width(&row[column]));
         if headings[column].starts_with('>') {
@@ -45,6 +46,7 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
             row[column].clone() + &gap
         }
     };
+
     let part = |(index, columns): (usize, &Vec<usize>)| {
         let has_more_cells = |row: &&Vec<String>| {
             index == 0 || columns[1..].iter().any(|column| !row[*column].is_empty())
@@ -57,13 +59,15 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
         // Omit a continuation that has only headings.
         (index == 0 || rows[1..].iter().any(|row| has_more_cells(&row))).then(|| lines.concat())
     };
+
     parts(&widths, room).iter().enumerate().filter_map(part).collect::<Vec<_>>().join("\n")
 }
 
 /// Splits the columns into parts: each has the first column and as many others as fit, at least
 /// one.
 fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
-    let (mut parts, mut part) = (Vec::new(), vec![0]);
+    let mut parts = Vec::new();
+    let mut part = vec![0];
     for (column, width) in widths.iter().enumerate().skip(1) {
         let used: usize = part.iter().map(|column| widths[*column] + 2).sum();
         if part.len() > 1 && *width > 0 && used + width > room {

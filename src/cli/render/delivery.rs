@@ -31,15 +31,18 @@ pub(crate) fn text(report: &DeliveryReport, nodes: &[Observed<DeliveryStatus>]) 
             0 => String::new(),
             late => format!(", of which {late} arrived later"),
         };
-        let (messages, gaps) = (count(status.gap_messages, "message"), count(status.gaps, "gap"));
+        let messages = count(status.gap_messages, "message");
+        let gaps = count(status.gaps, "gap");
         (status.gaps > 0).then(|| format!("missed {messages} in {gaps}{late}"))
     });
+
     // Other lines already name the nodes that are silent.
     let unknown = nodes.iter().filter(|it| it.state == NodeState::Up && it.answer.is_none());
     if let unknown @ 1.. = unknown.count() as u64 {
         let unknown = count(unknown, "node");
         text += &format!("  gaps, disks   unknown at {unknown} of or behind an older release\n");
     }
+
     let durable: Vec<NodeId> =
         report.nodes.iter().filter(|it| it.status.durable).map(|it| it.node).collect();
     text += &match durable.len() {
@@ -47,6 +50,7 @@ pub(crate) fn text(report: &DeliveryReport, nodes: &[Observed<DeliveryStatus>]) 
         1..=LISTED_MAX => format!("  durable       {}\n", nodes_text(&durable)),
         many => format!("  durable       {many} nodes\n"),
     };
+
     text + &lines(report, "disk failing", |status| {
         Some(format!("refuses new messages: {}", escape::text(status.storage_error.as_ref()?)))
     })

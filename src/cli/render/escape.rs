@@ -18,6 +18,7 @@ pub(crate) fn text(text: &str) -> String {
     if is_plain_ascii(text.as_bytes()) {
         return text.to_owned();
     }
+
     let mut escaped = String::with_capacity(text.len());
     let mut before = Before::Other;
     let mut characters = text.chars().peekable();
@@ -41,7 +42,8 @@ pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
     // a backslash. Only such a byte can carry into the next.
     // 0x0101…01: multiplying it by a byte repeats that byte eight times.
     const EVERY_BYTE: u64 = u64::MAX / 255;
-    let (mut rest, mut flags) = (bytes, 0);
+    let mut rest = bytes;
+    let mut flags = 0;
     // A pattern, because the release build does not inline slice methods in this crate.
     while let &[a, b, c, d, e, f, g, h, ref later @ ..] = rest {
         let word = u64::from_ne_bytes([a, b, c, d, e, f, g, h]);
@@ -52,6 +54,7 @@ pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
             | is_backslash;
         rest = later;
     }
+
     flags & (EVERY_BYTE * 0x80) == 0
         && rest.iter().all(|byte| matches!(byte, b' '..=b'[' | b']'..=b'~'))
 }
@@ -69,7 +72,8 @@ pub(crate) fn excerpt(whole: &str) -> String {
 /// Escapes text that quotes user input. Newlines and backslashes are kept.
 pub(crate) fn lines(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    let (mut before, mut characters) = (Before::Other, text.chars().peekable());
+    let mut before = Before::Other;
+    let mut characters = text.chars().peekable();
     while let Some(c) = characters.next() {
         if c != '\n' && acts(c) && !before.allows(c, characters.peek().copied()) {
             push_code(&mut escaped, c);

@@ -50,7 +50,8 @@ impl Line {
             }
             _ => None,
         };
-        let (what, words) = (events::happened(event, payload), events::words(event, payload));
+        let what = events::happened(event, payload);
+        let words = events::words(event, payload);
         Self { at, node: Some(node), what, words, cut }
     }
 
@@ -108,10 +109,12 @@ pub(crate) struct Form {
 impl Form {
     /// `14:03:22.041273  message  node  9  got 8.1 from 8, 1 hop, 412 µs: banana`
     pub(crate) fn text(&self, line: Line) -> String {
-        let (kind, Line { at, node, what, words, .. }) = (line.kind(), line);
+        let kind = line.kind();
+        let Line { at, node, what, words, .. } = line;
         if self.json {
             return escape::json(&api::Event { at: time::rfc3339(at), node, what }.written());
         }
+
         let Self { style, digits, .. } = *self;
         let colour = match kind {
             Kind::Message => "32",
@@ -127,6 +130,7 @@ impl Form {
             format!("node {:gap$}{}", "", style.node(node))
         });
         let head = format!("{}  {kind}  {node}", style.dim(&time::precise(at, &self.zone)));
+
         match columns::max_width() {
             room @ ..ONE_LINE_WIDTH_MIN => {
                 format!("{head}\n{}\n", columns::wrap(&format!("  {words}"), room, 2))

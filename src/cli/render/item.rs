@@ -56,6 +56,7 @@ impl Lines {
         to.extend_from_slice(b"  ");
         push_id(to, id);
         to.extend_from_slice(b"  ");
+
         // The word precedes the topic, so that no payload can look like it.
         if payload.is_empty() {
             let _ = writeln!(to, "cleared [{}]", escape::text(topic.as_str()));
@@ -64,6 +65,7 @@ impl Lines {
         if !topic.is_empty() {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
+
         // In pieces, so that a large binary payload is not scanned to its end.
         if payload.chunks(4_096).all(escape::is_plain_ascii) {
             to.extend_from_slice(payload);
@@ -85,7 +87,8 @@ impl Lines {
 /// Appends an id exactly as `Display` would, but much faster.
 pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
     // Three numbers of up to 20 digits with their separators, written from the end.
-    let (mut text, mut start) = ([0; 63], 63);
+    let mut text = [0; 63];
+    let mut start = 63;
     let mut prepend = |separator: u8, mut number: u64| {
         loop {
             start -= 1;
@@ -97,6 +100,7 @@ pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
             }
         }
     };
+
     if id.origin.incarnation != 1 {
         prepend(b'@', id.origin.incarnation);
     }
@@ -113,8 +117,12 @@ pub(crate) fn push_json(to: &mut Vec<u8>, item: &Item) {
         && !text.is_empty()
     {
         let Message { id, topic, stamp, replayed, sent_at, received_at, .. } = message;
-        let (format, bytes, origin) = (api::FORMAT, text.len(), id.origin.node);
-        let (sent_at, received_at) = (time::rfc3339(*sent_at), time::rfc3339(*received_at));
+        let format = api::FORMAT;
+        let bytes = text.len();
+        let origin = id.origin.node;
+        let sent_at = time::rfc3339(*sent_at);
+        let received_at = time::rfc3339(*received_at);
+
         let _ = write!(to, r#"{{"format":{format},"event":"delivered","id":"{id}","topic":"#);
         escape::push_json_string(to, topic.as_str());
         to.extend_from_slice(br#","text":"#);
@@ -174,7 +182,8 @@ fn payload_json(payload: &[u8]) -> (api::Text, Option<String>) {
 }
 
 pub(crate) fn gap_json(gap: &Gap) -> api::Gap {
-    let (first, last) = (gap.first.to_string(), gap.last.to_string());
+    let first = gap.first.to_string();
+    let last = gap.last.to_string();
     let unnamed = gap.is_unnamed().then_some(true);
     api::Gap { origin: gap.first.origin.node, first, last, count: gap.count(), unnamed }
 }

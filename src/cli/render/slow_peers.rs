@@ -10,7 +10,8 @@ use crate::api::{SlowPeer, SlowPeerReport};
 use crate::network::cluster::{Names, Observed};
 
 pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPeerReport {
-    let (mut report, mut slow) = (SlowPeerReport::default(), BTreeMap::new());
+    let mut report = SlowPeerReport::default();
+    let mut slow = BTreeMap::new();
     for Observed { node, state, answer } in nodes {
         let Some(status) = answer else {
             report.unknown_at.extend(state.lives().then_some(node));
@@ -35,7 +36,9 @@ pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPe
 pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>]) -> String {
     let line = |peer: &SlowPeer| {
         let name = peer.name.as_ref().map_or(String::new(), |name| escape::text(name) + ", ");
-        let (node, addr, ahead) = (peer.node, peer.addr, nodes_text(&peer.reported_by));
+        let node = peer.node;
+        let addr = peer.addr;
+        let ahead = nodes_text(&peer.reported_by);
         format!("  slow peer     senders wait for node {node} ({name}{addr}), far behind {ahead}\n")
     };
     let mut text: String = report.waiting_for.iter().map(line).collect();

@@ -65,6 +65,7 @@ fn headline(trace: &Trace, view: &View) -> String {
     if trace.repair == Some(false) {
         by.push_str(", repair off");
     }
+
     format!(
         "{}  {}\nsent by node {} at {sent_at}, {by}\n",
         view.style.bold(&trace.id.to_string()),
@@ -78,12 +79,14 @@ fn curve(trace: &Trace, view: &View) -> String {
     let points = &trace.figures.coverage_over_time;
     let columns = view.width.saturating_sub(10).clamp(10, CURVE_COLUMNS.max(view.width * 3 / 5));
     let levels: Vec<usize> = (0..columns).map(|at| level(points, at, columns)).collect();
+
     let coverage = trace.figures.coverage;
     // A percentage needs the state of every node; otherwise label the axis with counts.
     let [most, none] = match coverage.value {
         Some(_) => ["100 %".into(), "0 %".into()],
         None => [coverage.nodes.to_string(), "0".into()],
     };
+
     let mut text = String::new();
     for line in (0..CURVE_LINES).rev() {
         let label = match line {
@@ -96,8 +99,10 @@ fn curve(trace: &Trace, view: &View) -> String {
         text.push_str(format!("{label:>5} │{bars}").trim_end());
         text.push('\n');
     }
+
     let last = points.last().map_or(0.0, |point| point.after_us);
-    let (middle, end) = (span_of_us(last / 2.0), span_of_us(last));
+    let middle = span_of_us(last / 2.0);
+    let end = span_of_us(last);
     let half = columns / 2;
     let rest = columns.saturating_sub(half + display_width(&middle));
     text.push_str(&format!("       {:<half$}{middle}{end:>rest$}\n", "0"));
@@ -121,6 +126,7 @@ fn metrics(trace: &Trace) -> String {
         0.0 => format!("{value:.0}"),
         _ => hundredths(value),
     };
+
     let times = figures.time_to_us;
     let mut rows = Vec::new();
     for (name, figure) in [
@@ -132,6 +138,7 @@ fn metrics(trace: &Trace) -> String {
     ] {
         rows.push(figure.map_or_else(|| plain(name, "-"), |figure| row(name, figure, span_of_us)));
     }
+
     rows.push(row("last delivery hop", figures.last_delivery_hop, number));
     rows.push(row("deepest path kept", figures.deepest_path, number));
     rows.push(row("copies", figures.copies, number));
@@ -139,6 +146,7 @@ fn metrics(trace: &Trace) -> String {
         rows.push(plain("  sent by repair", &figures.repairs.to_string()));
     }
     rows.push(plain("  with payload", &figures.with_text.to_string()));
+
     for (name, what) in [
         ("announcements", What::Announcement),
         ("requests", What::Request),
@@ -151,10 +159,12 @@ fn metrics(trace: &Trace) -> String {
             rows.push(plain(name, &count.to_string()));
         }
     }
+
     if let Some(redundancy) = figures.relative_message_redundancy {
         rows.push(row("relative message redundancy", redundancy, hundredths));
     }
     rows.push(row("bytes in copies", figures.bytes, number));
+
     let headings = ["", ">measured", ">bound", ">ratio", ">theory", ">ratio", ">estimate"];
     let mut text =
         format!("{:<27}  {}\n{}", "coverage", covered(figures.coverage), table(headings, rows));
@@ -210,6 +220,7 @@ fn lacking(trace: &Trace) -> String {
         let own = lacking
             .iter()
             .filter(|((other, _), nodes)| *other == has && trace.is_out(nodes[0]) == is_out);
+
         let nodes: usize = own.clone().map(|(_, nodes)| nodes.len()).sum();
         if nodes > 0 {
             text.push_str(&format!("{words}: {}\n", count(nodes as u64, "node")));

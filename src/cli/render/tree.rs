@@ -38,6 +38,7 @@ pub(crate) fn text(trace: &Trace, view: &View) -> String {
     if view.full {
         return drawn.to_depth(usize::MAX, usize::MAX).0;
     }
+
     // Use the greatest depth that fits. If even the first level is too long, truncate it.
     let mut deepest = None;
     for depth in 1.. {
@@ -107,18 +108,21 @@ impl<'a> Drawn<'a> {
             branches[at].children.iter().copied().partition(is_leaf);
         let rest = heads.split_off(heads.len().min(lines_max));
         let mut is_whole = rest.is_empty();
+
         let mut lines = heads.len() + usize::from(!is_whole) + usize::from(!leaves.is_empty());
         let mut next_line = || {
             lines -= 1;
             if lines == 0 { ("└─ ", "   ") } else { ("├─ ", "│  ") }
         };
         let room = self.view.width.saturating_sub(display_width(before) + 3);
+
         for head in heads {
             let (fork, bar) = next_line();
             let run = self.run(head);
             let end = run[run.len() - 1];
             let more = &branches[end].children;
             let cut = depth <= 1 && !more.is_empty();
+
             let mut ending = String::new();
             if run.len() >= LONG_RUN {
                 ending = format!("  ({} hops)", branches[end].hops);
@@ -127,6 +131,7 @@ impl<'a> Drawn<'a> {
                 ending = format!("{ending}  {}", self.summary(more));
                 is_whole = false;
             }
+
             let run = self.listed(&run, " ➜ ", &ending, room);
             text.push_str(&format!("{before}{fork}{run}\n"));
             if !cut && !more.is_empty() {
@@ -134,6 +139,7 @@ impl<'a> Drawn<'a> {
                 is_whole &= self.write_below(end, depth - 1, lines_max, &before, text);
             }
         }
+
         if !rest.is_empty() {
             text.push_str(&format!("{before}{}{}\n", next_line().0, self.summary(&rest)));
         }
