@@ -43,6 +43,7 @@ impl Scale {
             times.collect::<BTreeSet<_>>().into_iter().collect()
         };
         let rises: Vec<Vec<Duration>> = groups.iter().map(sorted_rises).collect();
+
         let last_rises =
             || rises.iter().filter_map(|times| times.last()).map(Duration::as_secs_f64);
         let end = last_rises().fold(0.0, f64::max);
@@ -51,6 +52,7 @@ impl Scale {
         let first_rises = || rises.iter().filter_map(|times| times.first().copied());
         let start =
             if is_log { first_rises().min().unwrap_or_default() / 2 } else { Duration::ZERO };
+
         // The time at a fraction of the axis's length.
         let time_at = |fraction: f64| {
             // A logarithmic axis cannot start at zero.
@@ -61,6 +63,7 @@ impl Scale {
                 end * fraction
             })
         };
+
         let mut moments: BTreeSet<Duration> =
             first_rises().chain([start, time_at(1.0 + TAIL)]).collect();
         let mut all_rises: Vec<Duration> = rises.concat();
@@ -71,6 +74,7 @@ impl Scale {
             let until = time_at(f64::from(interval) / f64::from(INTERVALS));
             moments.extend(all_rises[..all_rises.partition_point(|time| *time <= until)].last());
         }
+
         Self { moments: moments.into_iter().collect(), is_log }
     }
 }

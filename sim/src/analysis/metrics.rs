@@ -75,7 +75,8 @@ impl Spread {
         let mut times: Vec<Duration> = std::iter::once(Duration::ZERO).chain(changes).collect();
         times.dedup();
         if times.len() > points_max as usize {
-            let (last, steps) = (times[times.len() - 1], points_max.saturating_sub(1).max(1));
+            let last = times[times.len() - 1];
+            let steps = points_max.saturating_sub(1).max(1);
             let latest = |by: Duration| times[times.partition_point(|time| *time <= by) - 1];
             times = (0..=steps).map(|step| latest(last * step / steps)).collect();
             times.dedup();

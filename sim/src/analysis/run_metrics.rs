@@ -237,17 +237,21 @@ impl Summary {
         let runs: Vec<&RunMetrics> = runs.into_iter().collect();
         let values: Vec<f64> = runs.iter().filter_map(|run| run.value(name)).collect();
         let estimate = Estimate::of(&values)?;
+
         let proportion = (name == "atomic_share").then(|| {
             let messages = runs.iter().flat_map(|run| &run.measured.messages);
             let messages = messages.filter(|message| message.has_counts());
             Proportion::of(messages.map(|message| message.reached == message.nodes))
         });
         let proportion = proportion.flatten();
+
         let max = if figure.unit == Unit::Share { 1.0 } else { f64::INFINITY };
         let interval = proportion.map(|it| it.interval()).or_else(|| estimate.interval(0.0..=max));
+
         // A proportion pools all messages, because runs may have sent different numbers of them.
         let mean = proportion.map_or(estimate.mean, |it| it.fraction());
-        let (estimate, missing) = (Estimate { mean, ..estimate }, runs.len() - values.len());
+        let estimate = Estimate { mean, ..estimate };
+        let missing = runs.len() - values.len();
         Some(Self { figure, estimate, interval, proportion, missing })
     }
 }

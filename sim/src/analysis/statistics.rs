@@ -26,7 +26,8 @@ pub fn quantile(values: &[f64], fraction: f64, method: Method) -> Option<f64> {
         Method::NearestRank => *nearest_rank(&sorted, fraction)?,
         Method::Linear => {
             let position = fraction.clamp(0.0, 1.0) * last as f64;
-            let (low, high) = (sorted[position.floor() as usize], sorted[position.ceil() as usize]);
+            let low = sorted[position.floor() as usize];
+            let high = sorted[position.ceil() as usize];
             low + (high - low) * position.fract()
         }
     })
@@ -118,7 +119,8 @@ impl Proportion {
     #[must_use]
     pub fn interval(&self) -> Interval {
         // A two-sided 95 % interval leaves 2.5 % in each tail.
-        let (z, trials) = (Normal::standard().inverse_cdf(0.975), self.trials as f64);
+        let z = Normal::standard().inverse_cdf(0.975);
+        let trials = self.trials as f64;
         let low = |successes: f64| {
             let spread = z * (successes * (trials - successes) / trials + z * z / 4.0).sqrt();
             // The clamp makes the bound exactly 0 if there are no successes, despite rounding.
@@ -151,12 +153,16 @@ fn critical_t(tail: f64, degrees_of_freedom: usize) -> f64 {
     if tail == 0.0 {
         return f64::INFINITY;
     }
+
     // Bisects, because `inverse_cdf` stops at an absolute tolerance that is too coarse for the far
     // tails, and experiment files may ask for any number of standard errors.
-    let (mut low, mut high) = (0.0, 1.0);
+    let mut low = 0.0;
+    let mut high = 1.0;
     while t.sf(high) > tail {
-        (low, high) = (high, high * 2.0);
+        low = high;
+        high *= 2.0;
     }
+
     for _ in 0..f64::MANTISSA_DIGITS {
         let middle = (low + high) / 2.0;
         (low, high) = if t.sf(middle) > tail { (middle, high) } else { (low, middle) };

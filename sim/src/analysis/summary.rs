@@ -128,6 +128,7 @@ impl Measured {
         let cost = Cost::of(&counters);
         let copies = cost.copies as f64;
         let control = counters.control_bytes_sent as f64;
+
         let value = |name: &str| match name {
             "coverage" => (!messages.is_empty()).then(|| spread.coverage()),
             "residue" => (!messages.is_empty()).then(|| 1.0 - spread.coverage()),
@@ -160,6 +161,7 @@ impl Measured {
             "load" => per_message(load as f64),
             _ => None,
         };
+
         let values = FIGURES.map(|figure| value(figure.name));
         Self { values, messages }
     }

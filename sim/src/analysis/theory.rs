@@ -61,6 +61,7 @@ pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     if !is_modelled {
         return Vec::new();
     }
+
     let strategy_text = experiment.spreading.strategy.to_string();
     match strategy_text.split(':').next() {
         Some("flood") => flood_predictions(experiment, shape),
@@ -89,7 +90,8 @@ pub struct DieOut {
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
     // The model applies only if there is a prediction for the coverage.
     laws(experiment, shape).into_iter().find(|prediction| prediction.figure == "coverage")?;
-    let (strategy_text, loss) = (experiment.spreading.strategy.to_string(), experiment.effect.loss);
+    let strategy_text = experiment.spreading.strategy.to_string();
+    let loss = experiment.effect.loss;
     match strategy_text.split(':').next()? {
         "flood" => Some(DieOut::of_flood(shape.degree_min as f64, loss)),
         "push" => Some(DieOut::of_push(parameter(&strategy_text, "fanout")?, loss)),
@@ -122,7 +124,8 @@ impl DieOut {
 /// which have the same delay, and no event changes them.
 #[must_use]
 pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Duration, f64)>> {
-    let (nodes, degree) = (u64::from(shape.nodes), shape.degree_min as u64);
+    let nodes = u64::from(shape.nodes);
+    let degree = shape.degree_min as u64;
     let is_regular = nodes * degree == 2 * shape.links as u64;
     // Heavy loss makes neighbours look dead, and healing then changes the links.
     let is_lossless = experiment.effect.loss + experiment.effect.corrupt == 0.0;
@@ -137,8 +140,10 @@ pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Dur
     if !applies {
         return None;
     }
+
+    let mut reached = 1;
     // `frontier` is the most nodes that the next hop can add.
-    let (mut reached, mut frontier) = (1, degree);
+    let mut frontier = degree;
     let mut bound = vec![(Duration::ZERO, 1.0 / nodes as f64)];
     while reached < nodes {
         reached = nodes.min(reached + frontier);
@@ -174,6 +179,7 @@ fn flood_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     if experiment.spreading.partners == PartnerChoice::Everybody {
         return predictions;
     }
+
     let loss = experiment.effect.loss;
     if loss == 0.0 && shape.degree_min >= 2 {
         let copies = 2.0 * shape.links as f64 * f64::from(experiment.relays);
@@ -184,6 +190,7 @@ fn flood_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
             "2·E·R copies over E links (exact)",
         ));
     }
+
     if shape.is_random_regular
         && shape.nodes >= ASYMPTOTIC_NODES_MIN
         && !experiment.spreading.repair
@@ -195,6 +202,7 @@ fn flood_predictions(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
             "z², h = (p+(1−p)h)^(d−1): Galton, Watson 1875",
         ));
     }
+
     predictions
 }
 

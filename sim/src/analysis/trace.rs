@@ -131,8 +131,10 @@ impl Trace {
     ) -> Option<Self> {
         replies.sort_by_key(|reply| reply.node);
         let message = replies.iter().find_map(held_message)?;
-        let (text, sent_at, relays) =
-            (message.text().into_owned(), message.sent_at, message.relays);
+        let text = message.text().into_owned();
+        let sent_at = message.sent_at;
+        let relays = message.relays;
+
         let overlay = Overlay::of(&replies, &[], faults);
         let origin = id.origin.node;
         let distances = overlay.distances(&[origin]);
@@ -141,8 +143,9 @@ impl Trace {
             .filter(|reply| held_message(reply).is_some())
             .map(|reply| reply.node)
             .collect();
-        let (holder_distances, reachable_without_cuts) =
-            (overlay.distances(&holders), overlay.reachable_without_cuts(&holders));
+        let holder_distances = overlay.distances(&holders);
+        let reachable_without_cuts = overlay.reachable_without_cuts(&holders);
+
         let node = |(index, reply): (usize, &Said)| {
             let receipt = held_message(reply).map(|info| Receipt::of(info, sent_at));
             let is_cut = |holder: &NodeId| faults.cut(reply.node.0, holder.0);
@@ -153,13 +156,18 @@ impl Trace {
                     reachable_without_cuts[index] || holders.iter().any(is_cut);
                 why_lacking(reply, is_reachable, is_reachable_without_faults)
             });
-            let (node, state, distance) = (reply.node, reply.state, distances[index]);
+
+            let node = reply.node;
+            let state = reply.state;
+            let distance = distances[index];
             let away = faults.past.away(node, state, sent_at);
             // `infer_delivery` fills these in below.
-            let (has, passed_on) = (Has::Unknown, None);
+            let has = Has::Unknown;
+            let passed_on = None;
             TraceNode { node, state, away, distance, has, receipt, passed_on, lacks }
         };
         let mut nodes: Vec<TraceNode> = replies.iter().enumerate().map(node).collect();
+
         // The paths of all copies that any holder has stored.
         let paths = || replies.iter().filter_map(held_message).flat_map(|info| &info.paths);
         // A node that appears on another node's path had the message, whatever it reports now.
@@ -171,9 +179,11 @@ impl Trace {
             let never_seen = reply.holding == Some(Holding::Unknown);
             node.infer_delivery(passed_on.remove(&node.node), never_seen);
         }
+
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
         let figures =
             metrics::compute(id, relays, message.copy_bytes_min(), &nodes, &paths, &overlay);
+
         // Links to nodes that were not observed are omitted.
         let is_observed =
             |node| nodes.binary_search_by_key(&node, |node: &TraceNode| node.node).is_ok();
@@ -185,6 +195,7 @@ impl Trace {
             cut: faults.past.cuts(u, v, sent_at),
         };
         let links = links.map(link).collect();
+
         let (sent, sent_known) = sent_frames(&replies);
         Some(Self {
             network: network.to_owned(),
@@ -218,9 +229,11 @@ impl Trace {
     #[must_use]
     pub fn of_partial_view(mut self) -> Self {
         let figures = &mut self.figures;
-        (figures.coverage.all_known, figures.coverage.value) = (false, None);
+        figures.coverage.all_known = false;
+        figures.coverage.value = None;
         figures.time_to_us = Times { p50: None, p90: None, p99: None, p100: None };
-        (figures.all_told, figures.relative_message_redundancy) = (false, None);
+        figures.all_told = false;
+        figures.relative_message_redundancy = None;
         figures.forget_theory();
         self.sent_known = false;
         self
@@ -305,7 +318,8 @@ fn held_message(reply: &Said) -> Option<&MessageInfo> {
 /// Lists what the nodes report having sent, and whether every report is complete.
 fn sent_frames(replies: &[Said]) -> (Vec<TraceSent>, bool) {
     let known = |node| replies.binary_search_by_key(&node, |reply| reply.node).is_ok();
-    let (mut list, mut is_complete) = (Vec::new(), true);
+    let mut list = Vec::new();
+    let mut is_complete = true;
     for (from, holding) in replies.iter().map(|reply| (reply.node, &reply.holding)) {
         let Some(Holding::Held(_, sent)) = holding else { continue };
         let to_known = sent.list.iter().filter(|(to, ..)| known(*to));

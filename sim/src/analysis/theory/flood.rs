@@ -18,6 +18,7 @@ pub(in crate::analysis) fn flood_copies(adjacent: &[Vec<usize>], origin: usize, 
         *count = 1;
         in_flight.push_back((origin, link));
     }
+
     while let Some((sender, link)) = in_flight.pop_front() {
         let node = adjacent[sender][link];
         for (link, count) in sent[node].iter_mut().enumerate() {
@@ -27,6 +28,7 @@ pub(in crate::analysis) fn flood_copies(adjacent: &[Vec<usize>], origin: usize, 
             }
         }
     }
+
     sent.iter().flatten().map(|count| u64::from(*count)).sum()
 }
 

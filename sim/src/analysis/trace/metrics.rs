@@ -131,7 +131,8 @@ impl Figures {
         let times = &mut self.time_to_us;
         let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
         for metric in times.into_iter().flatten().chain([&mut self.last_delivery_hop]) {
-            (metric.floor, metric.to_floor) = (None, None);
+            metric.floor = None;
+            metric.to_floor = None;
         }
     }
 
@@ -141,7 +142,9 @@ impl Figures {
         let times = [&mut times.p50, &mut times.p90, &mut times.p99, &mut times.p100];
         let all = times.into_iter().flatten().chain([&mut self.copies]);
         for metric in all {
-            (metric.theory, metric.to_theory, metric.estimate) = (None, None, None);
+            metric.theory = None;
+            metric.to_theory = None;
+            metric.estimate = None;
         }
     }
 }
@@ -185,12 +188,14 @@ pub(super) fn compute(
     // A restarted origin receives its own message like any other node, after at least one hop. Its
     // record of what it sent at first is then lost.
     let origin_has_original = receipts.get(&origin).is_some_and(|receipt| receipt.hops == 0);
+
     let coverage = coverage(nodes, origin, overlay);
     let (spread, timed_spread) = spreads(nodes, coverage);
     // The origin has the message without a delivery.
     let delivery_count = coverage.have - 1;
     let all_told =
         origin_has_original && coverage.all_known && have_all_reported(nodes, &receipts, paths);
+
     let sum = |field: fn(&Receipt) -> u64| all_receipts().map(|receipt| field(receipt)).sum();
     let Cost { copies, repairs, payloads: with_text, bytes } = Cost::new(
         sum(|receipt| receipt.copies_sent.into()),
@@ -199,6 +204,7 @@ pub(super) fn compute(
         sum(|receipt| receipt.bytes_sent),
     );
     let hop_latencies = hop_latencies_us(&receipts);
+
     // Whether the message travelled only over links that are still in use.
     let still_linked =
         origin_has_original && paths.iter().all(|path| overlay.is_last_step_in_use(path));
@@ -209,12 +215,14 @@ pub(super) fn compute(
     let matches_theory = is_plain_flood && !has_wasted_link(overlay, &receipts);
     let flood_cost = overlay.place(origin).filter(|_| matches_theory).map(flood_cost_from);
     let copies_min = all_told.then_some(delivery_count as f64);
+
     // The holders' distances from the origin, or none at all if any holder is now unreachable.
     let distances = nodes.iter().filter(|node| node.receipt.is_some()).map(|node| node.distance);
     let mut distances: Vec<u32> = distances.collect::<Option<_>>().unwrap_or_default();
     distances.sort_unstable();
     let farthest = distances.last().filter(|_| still_linked).map(|hops| f64::from(*hops));
     let deepest = all_receipts().map(|receipt| receipt.hops_max).max().unwrap_or(0);
+
     Figures {
         coverage,
         all_told,
@@ -250,13 +258,16 @@ pub(super) fn compute(
 fn spreads(nodes: &[TraceNode], coverage: Coverage) -> (Spread, Spread) {
     let arrivals = nodes.iter().filter_map(TraceNode::arrival).filter(|(_, hops)| *hops > 0);
     let duration = |us: f64| Duration::from_nanos((us * 1e3).round() as u64);
-    let (mut timed, mut untimed) = (Vec::new(), Vec::new());
+
+    let mut timed = Vec::new();
+    let mut untimed = Vec::new();
     for (after_us, hops) in arrivals {
         match after_us {
             Some(us) => timed.push(Delivery { after: duration(us), hops }),
             None => untimed.push(hops),
         }
     }
+
     let after = timed.iter().map(|delivery| delivery.after).max().unwrap_or_default();
     let last = untimed.into_iter().map(|hops| Delivery { after, hops });
     let all = timed.iter().copied().chain(last).collect();
@@ -292,11 +303,13 @@ fn have_all_reported(
     if possible_holders.filter_map(|node| node.lacks).any(unreported) {
         return false;
     }
+
     // A restarted node reports only what it sent since the restart.
     let ended_process = |away: &Away| away.state != NodeState::Paused && away.span.from_us > 0.0;
     if nodes.iter().any(|node| node.state.lives() && node.away.iter().any(ended_process)) {
         return false;
     }
+
     // A node that has exited matters only if it relayed the message, and it is then on some
     // receiver's path. A `None` in a path is a node omitted by truncation, which could be any of
     // the exited nodes.
@@ -352,6 +365,7 @@ fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
         let distance = distances.get(index).copied().map(f64::from);
         let time_at_latency =
             |hop: Option<f64>| distance.zip(hop).map(|(distance, hop)| distance * hop);
+
         // The shortest latency gives a lower bound only if the latency of every hop is known: there
         // must be one for each node reached, except the origin.
         let shortest =
@@ -363,6 +377,7 @@ fn times(spread: &Spread, distances: &[u32], hop_latencies: &[f64]) -> Times {
             ..Figure::of(value).floor(floor)
         })
     };
+
     Times { p50: time_to(0.5), p90: time_to(0.9), p99: time_to(0.99), p100: time_to(1.0) }
 }
 

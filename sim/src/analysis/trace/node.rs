@@ -160,6 +160,7 @@ impl TraceNode {
             Some(_) if self.away.iter().any(|away| away.span.covers_whole_trace()) => Has::No,
             Some(_) => Has::Unknown,
         };
+
         // Keep the inferred delivery only if the node reports no delivery, or a later one.
         let reported_us = self.receipt.as_ref().map(|receipt| receipt.after_us);
         self.passed_on = passed_on.filter(|passed| {
@@ -188,6 +189,7 @@ impl Receipt {
         // The path ends with this node, preceded by the sender.
         let from = path.len().checked_sub(2).and_then(|index| path[index]);
         let hops_max = info.paths.iter().map(|path| path.hops).max().unwrap_or(0);
+
         Self {
             after_us: micros(info.received_at.since(sent_at)),
             from,

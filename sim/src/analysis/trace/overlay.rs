@@ -93,6 +93,7 @@ impl Overlay {
         let ordered = |a: NodeId, b: NodeId| (a.min(b), a.max(b));
         let planned = planned.iter().map(|(a, b)| ordered(NodeId(*a), NodeId(*b)));
         let planned: BTreeSet<(NodeId, NodeId)> = planned.collect();
+
         let mut reported: BTreeMap<(NodeId, NodeId), Vec<PeerState>> =
             planned.iter().map(|ends| (*ends, Vec::new())).collect();
         for reply in replies {
@@ -100,6 +101,7 @@ impl Overlay {
                 reported.entry(ordered(reply.node, peer.node)).or_default().push(peer.state);
             }
         }
+
         let mut overlay = Self { adjacent: vec![Vec::new(); nodes.len()], nodes, links: vec![] };
         for (ends, states) in reported {
             let planned = planned.contains(&ends);
@@ -121,6 +123,7 @@ impl Overlay {
         use PeerState::{Alive, Cut, Dead, Joining, Suspected};
         let any_reports =
             |wanted: &[PeerState]| wanted.iter().any(|wanted| reported.contains(wanted));
+
         let (u, v) = ends;
         let indices = (self.place(u), self.place(v));
         // A node that is not in `nodes` runs on another host, and is assumed to be alive.
@@ -128,6 +131,7 @@ impl Overlay {
             |index: Option<usize>| index.is_none_or(|index| self.nodes[index].1.lives());
         let both_members = is_member(indices.0) && is_member(indices.1);
         let used = both_members && any_reports(&[Joining, Alive, Suspected]);
+
         let state = match () {
             () if !both_members => LinkState::Lost,
             () if faults.cut(u.0, v.0) => LinkState::Cut,
@@ -140,9 +144,11 @@ impl Overlay {
             () if any_reports(&[Cut]) => LinkState::Cut,
             () => LinkState::Lost,
         };
+
         let suspected = used && any_reports(&[Suspected, Dead, Cut]);
         let faulty = faults.affect(u.0, v.0);
         self.links.push(Link { u, v, state, planned, used, suspected, faulty });
+
         if state.is_in_use()
             && let (Some(u), Some(v)) = indices
         {

@@ -70,6 +70,7 @@ impl Tree {
             self.branches.iter().map(|branch| branch.after_us.unwrap_or(f64::INFINITY)).collect();
         by_us[ROOT] = 0.0;
         let mut passed_on = BTreeMap::new();
+
         // Reverse order visits children before their parents, so times propagate upwards.
         for (index, branch) in self.branches.iter().enumerate().rev() {
             for child in &branch.children {
@@ -82,6 +83,7 @@ impl Tree {
                 }
             }
         }
+
         for (index, branch) in self.branches.iter().enumerate().rev() {
             if branch.after_us.is_none() {
                 let by_us = Some(by_us[index]);
@@ -103,6 +105,7 @@ pub(super) fn intermediate_nodes<'a>(
         let prefix_len = path.iter().take_while(|node| node.is_some()).count();
         for (index, node) in path.iter().enumerate().take(path.len().saturating_sub(1)) {
             let Some(node) = node else { continue };
+
             // Before the truncated part, the index is the hop count. After that part, the hop count
             // must be counted back from the end of the path.
             let to_end = u32::try_from(path.len() - 1 - index).unwrap_or(u32::MAX);
@@ -110,6 +113,7 @@ pub(super) fn intermediate_nodes<'a>(
                 Ok(hops_from_start) if index < prefix_len => hops_from_start,
                 _ => hops.saturating_sub(to_end),
             };
+
             let from = index.checked_sub(1).and_then(|before| path[before]);
             let passed = PassedOn { by_us: None, from, hops };
             let known = nodes.entry(*node).or_insert(passed);
@@ -154,7 +158,8 @@ impl TreeBuilder {
         }
         let ancestors = receipt.path.split_last().map_or(&[][..], |(_, ancestors)| ancestors);
         let parent = self.parent(ancestors, receipt.hops);
-        let (after_us, repaired) = (Some(receipt.after_us), receipt.repaired);
+        let after_us = Some(receipt.after_us);
+        let repaired = receipt.repaired;
         let branch = Branch { after_us, repaired, ..Branch::inferred(node, receipt.hops) };
         let index = self.attach(branch, parent);
         self.reported.insert(node, index);
@@ -166,6 +171,7 @@ impl TreeBuilder {
     fn parent(&mut self, ancestors: &[Option<NodeId>], hops: u32) -> usize {
         let Some((Some(node), rest)) = ancestors.split_last() else { return ROOT };
         let parent_hops = hops.saturating_sub(1);
+
         // A parent's own report counts only if it is nearer to the origin than the child. Otherwise
         // the parent is reporting a later copy.
         let reported = self.reported.get(node).filter(|index| self.branches[**index].hops < hops);
@@ -175,6 +181,7 @@ impl TreeBuilder {
         if parent_hops == 0 {
             return ROOT;
         }
+
         let parent = self.parent(rest, parent_hops);
         let index = self.attach(Branch::inferred(*node, parent_hops), parent);
         self.inferred.insert((*node, parent_hops), index);
