@@ -163,6 +163,7 @@ impl Plan {
         for (node, limits) in &self.limits {
             simulation.set_limits(*node, Arc::clone(limits));
         }
+
         simulation.set_node_options(self.node_options.clone());
         if self.node_options.member_table == Some(true) {
             simulation.tag_each_start();
@@ -280,12 +281,14 @@ impl Plan {
         let Some((node, application)) = late.find(|(node, _)| living.contains(node)) else {
             return Ok(());
         };
+
         simulation.crash(node);
         let subscribes_at = Some(simulation.elapsed());
         let application = Application { subscribes_at, is_after_rest: true, ..application.clone() };
         simulation.set_application(node, application);
         simulation.start(node);
         simulation.run_for(CHECK_INTERVAL)?;
+
         let text = "from now".into();
         simulation.act(&Action::Send { node: living[living.len() / 2], text, relays: 1 });
         simulation.run_for(QUIET_FOR)?;

@@ -64,10 +64,12 @@ impl PlanBuilder {
             everywhere: Vec::new(),
             cuts: Vec::new(),
         };
+
         builder.options = builder.draw_options();
         builder.draw_messages();
         builder.draw_late_joiners();
         builder.draw_general_faults();
+
         let faults = builder.rng.random_range(0..16);
         let mut times: Vec<Duration> = (0..faults).map(|_| builder.time()).collect();
         times.sort_unstable();
@@ -75,8 +77,10 @@ impl PlanBuilder {
             builder.draw_fault(at);
         }
         builder.end_faults();
+
         builder.draw_replays();
         hazards.iter().for_each(|hazard| hazard.draw(seed, &mut builder));
+
         // The sort is stable, so simultaneous actions keep their order.
         builder.actions.sort_by_key(|(at, _)| *at);
         let Self {
@@ -273,11 +277,13 @@ impl PlanBuilder {
                 }
             }
             10 => {
-                let (node, by_ms) = (self.node(), self.rng.random_range(-100_000_000..100_000_000));
+                let node = self.node();
+                let by_ms = self.rng.random_range(-100_000_000..100_000_000);
                 self.schedule(at, Action::StepWall { node, by_ms });
             }
             _ => {
-                let (node, bytes) = (self.node(), self.rng.random_range(0..2_000));
+                let node = self.node();
+                let bytes = self.rng.random_range(0..2_000);
                 self.schedule(at, Action::Rubbish { node, bytes });
             }
         }
@@ -341,10 +347,12 @@ impl PlanBuilder {
     fn cut_some(&mut self, at: Duration) {
         let middle = self.node();
         if self.rng.random_bool(0.5) {
-            let (low, high) = ((1, middle), (middle + 1, self.nodes));
+            let low = (1, middle);
+            let high = (middle + 1, self.nodes);
             self.cuts = vec![cut(low, high), cut(high, low)];
         } else {
-            let (a, b) = (self.node(), self.node());
+            let a = self.node();
+            let b = self.node();
             self.cuts.push(cut((a, a), (b, b)));
         }
         self.update_faults(at);
@@ -355,12 +363,14 @@ impl PlanBuilder {
         if self.rng.random_bool(0.66) {
             return;
         }
+
         for _ in 0..self.rng.random_range(5..=200) {
             let at = self.time();
             // The eavesdropper keeps the recent datagrams and a sample of older ones. `back` counts
             // from the newest, and reaches the very latest, all recent ones, or the sample too.
             let back_limit = [8, 256, 512][self.below(3)];
             let back = self.rng.random_range(0..back_limit);
+
             // The source is the original one, a node, or one of the eavesdropper's addresses.
             let from = match self.below(3) {
                 0 => None,

@@ -162,6 +162,7 @@ fn use_minimum_limits(builder: &mut PlanBuilder) {
         |limits| &mut limits.repair_replies_max,
         |limits| &mut limits.contacts_max,
     ];
+
     let mut drawn = Limits::default();
     for limit in limits {
         if builder.rng.random_bool(0.5) {
@@ -178,7 +179,9 @@ pub(super) fn minimum_of(limit: fn(&mut Limits) -> &mut usize, nodes: u32) -> us
         *limit(&mut limits) = value;
         limits.validate_for(nodes).is_ok()
     };
-    let (mut refused, mut allowed) = (0, *limit(&mut Limits::default()));
+
+    let mut refused = 0;
+    let mut allowed = *limit(&mut Limits::default());
     while allowed - refused > 1 {
         let middle = refused + (allowed - refused) / 2;
         if is_allowed(middle) {
@@ -240,7 +243,8 @@ fn remove_subscribers(builder: &mut PlanBuilder) {
 /// Some nodes send as fast as flow control allows, until the faults end at the latest.
 fn feed(builder: &mut PlanBuilder) {
     for _ in 0..=builder.below(3) {
-        let (at, node) = (builder.time(), builder.node());
+        let at = builder.time();
+        let node = builder.node();
         let texts = builder.rng.random_range(20..400);
         builder.schedule(at, Action::Feed { node, texts });
         // Empty the queue when the faults end. `schedule` moves any later time to that moment.

@@ -29,7 +29,8 @@ pub(super) fn draw_subscribers(builder: &mut PlanBuilder) {
             Duration::ZERO..Duration::ZERO
         };
         let application = &mut builder.applications[index];
-        (application.filter, application.stalled) = (filter, stalled);
+        application.filter = filter;
+        application.stalled = stalled;
         application.forgets_cursor = builder.rng.random_bool(0.2);
     }
 }
@@ -42,14 +43,17 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     for index in 0..builder.applications.len() {
         let sends_on = topic(builder);
         let save_interval = Duration::from_millis([0, 20, 2_000][builder.below(3)]);
-        let (replicas, hand_over_ms) = (builder.below(4), [0, 300, 2_000][builder.below(3)]);
+        let replicas = builder.below(4);
+        let hand_over_ms = [0, 300, 2_000][builder.below(3)];
+
         let application = &mut builder.applications[index];
         application.sends_on = sends_on;
         application.save_interval =
             builder.rng.random_bool(durable_fraction).then_some(save_interval);
-        (application.replicas, application.hand_over_timeout) =
-            (replicas, Duration::from_millis(hand_over_ms));
+        application.replicas = replicas;
+        application.hand_over_timeout = Duration::from_millis(hand_over_ms);
     }
+
     if builder.rng.random_bool(0.3) {
         builder.node_options.gap_timeout =
             Duration::from_millis(builder.rng.random_range(0..2_000));

@@ -68,6 +68,7 @@ fn fill(builder: &mut PlanBuilder, filler: u32) -> u32 {
     let by_bytes = builder.nodes <= 8 && builder.rng.random_bool(0.5);
     let messages = minimum_of(|limits| &mut limits.messages_max, builder.nodes);
     let bytes = minimum_of(|limits| &mut limits.retained_bytes_max, builder.nodes);
+
     let overrides = builder.limits.iter_mut().map(|(_, limits)| limits);
     for limits in overrides.chain([&mut builder.options.limits]).map(Arc::make_mut) {
         if by_bytes {
@@ -76,6 +77,7 @@ fn fill(builder: &mut PlanBuilder, filler: u32) -> u32 {
             limits.messages_max = limits.messages_max.min(messages);
         }
     }
+
     let size = if by_bytes { 50_000 } else { 10 };
     let count = if by_bytes { bytes / size } else { builder.options.limits.messages_max };
     builder.applications[filler as usize - 1].load_bytes = Some(size..size + 1);
@@ -153,9 +155,11 @@ pub(super) fn return_with_backlog(builder: &mut PlanBuilder) {
     if builder.nodes > LOADED_NODES_MAX {
         return;
     }
+
     let texts = fill(builder, filler);
     let link = Shaper::access_link([1_000_000, 5_000_000, 50_000_000][builder.below(3)]);
     builder.hosts.get_or_insert_default().exceptions.insert(node, Host::behind(link));
+
     let quarter = builder.faulty_for / 4;
     builder.schedule(quarter, Action::Partition(vec![(node, node)]));
     for _ in 0..builder.rng.random_range(10..40) {
@@ -212,11 +216,13 @@ pub(super) fn burst(builder: &mut PlanBuilder) {
     if builder.nodes > LOADED_NODES_MAX {
         return;
     }
+
     if builder.rng.random_bool(0.8) {
         narrow_uplinks(builder);
     }
     let timeout = Duration::from_secs([1, 2, 5][builder.below(3)]);
     builder.node_options.gap_timeout = builder.node_options.gap_timeout.min(timeout);
+
     let (nodes, bytes) = senders(builder);
     let capacity = hosts::slowest_rate(builder.hosts.as_ref()) / 8 / bytes * BURST_SECONDS_MAX;
     let messages = capacity.min((BURST_DELIVERIES / builder.nodes).into()) as u32;

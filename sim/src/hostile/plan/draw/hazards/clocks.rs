@@ -49,10 +49,12 @@ pub(super) fn restore_backup(builder: &mut PlanBuilder) {
     let mut times: Vec<Duration> =
         (0..builder.rng.random_range(3..=5)).map(|_| builder.time()).collect();
     times.sort_unstable();
+
     let application = &mut builder.applications[node as usize - 1];
     application.save_interval.get_or_insert(Duration::from_millis(20));
     // The first restart is normal. The backup is taken at the second, where the clock steps back.
     application.restores_backup = times[1]..Duration::MAX;
+
     for (restart, at) in times.into_iter().enumerate() {
         builder.schedule(at, Action::Crash(node));
         if restart == 1 {

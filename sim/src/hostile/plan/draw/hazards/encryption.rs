@@ -30,11 +30,13 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     let compatible_pairs =
         [[Required; 2], [Required; 2], [Required, Transitional], [Transitional, Off], [Off; 2]];
     let modes = compatible_pairs[rng.random_range(0..compatible_pairs.len())];
+
     let mut security = Security::default();
     security.label = rng.random_bool(0.5).then(|| "drawn".into());
     // Shorter intervals would exceed the bound on idle traffic. They are tested in
     // `tests/sim/encryption.rs`.
     security.rekey_after = Duration::from_secs([30, 120][rng.random_range(0..2)]);
+
     let mut draw = |_| {
         security.encryption = modes[rng.random_range(0..2)];
         security.clone()
@@ -46,7 +48,8 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
 /// the rotation reaches all nodes before the next begins. Some draws have no rotation, and
 /// return an empty sequence.
 pub fn rotation(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<(u32, Keys)> {
-    let (mut changes, mut order) = (Vec::new(), (1..=nodes).collect::<Vec<_>>());
+    let mut changes = Vec::new();
+    let mut order = (1..=nodes).collect::<Vec<_>>();
     if rng.random_bool(0.6) {
         for keys in rotation_steps() {
             order.shuffle(rng);

@@ -28,9 +28,11 @@ pub(super) fn mix_limits(builder: &mut PlanBuilder) {
         let node = builder.node();
         builder.limits.push((node, Arc::new(limits)));
     }
+
     for _ in 0..=builder.below(3) {
-        let (at, node, bytes) =
-            (builder.time(), builder.node(), [500, 5_000, 70_000][builder.below(3)]);
+        let at = builder.time();
+        let node = builder.node();
+        let bytes = [500, 5_000, 70_000][builder.below(3)];
         send_confirmed(builder, at, node, bytes);
     }
 }
@@ -42,12 +44,14 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
     if up.len() < 3 {
         return;
     }
+
     // The nodes that leave have consecutive numbers, so in a ring they are neighbours.
     let first = builder.below(up.len());
     // Two to five nodes leave, and at least one stays.
     let count = 2 + builder.below((up.len() - 2).min(4));
     up.rotate_left(first);
     let leaving = &up[..count];
+
     let at = builder.time();
     if builder.rng.random_bool(0.6) {
         let cut_at = at.saturating_sub(Duration::from_millis([0, 500, 6_000][builder.below(3)]));
@@ -58,14 +62,17 @@ pub(super) fn drain(builder: &mut PlanBuilder) {
         let healed_at = at + Duration::from_millis(builder.rng.random_range(0..8_000));
         builder.schedule(healed_at, Action::Heal);
     }
+
     let bytes = [20, 20, 70_000][builder.below(3)];
     send_confirmed(builder, at, leaving[0], bytes);
+
     let stagger_ms = [1, 50, 3_000][builder.below(3)];
     for &node in leaving {
         let timeout = Duration::from_millis([300, 2_000][builder.below(2)]);
         builder.applications[node as usize - 1].hand_over_timeout = timeout;
         let leaves_at = at + Duration::from_millis(100 + builder.rng.random_range(0..stagger_ms));
         builder.schedule(leaves_at, Action::Leave(node));
+
         let back_at =
             leaves_at + timeout + Duration::from_millis(builder.rng.random_range(0..5_000));
         // `Start` is ignored while the node runs, so kill it in case it has not exited yet.

@@ -28,6 +28,7 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
     if builder.rng.random_bool(0.5) {
         hosts.packet_loss = builder.rng.random_range(0.0..0.1);
     }
+
     if builder.rng.random_bool(0.7) {
         hosts.host = host(builder, [2_000_000, 20_000_000, 1_000_000_000]);
     }
@@ -37,17 +38,22 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
         slow.delay = Duration::from_millis([0, 0, 50, 300][builder.below(4)]);
         hosts.exceptions.insert(builder.node(), slow);
     }
+
     if builder.rng.random_bool(0.25) {
         builder.options.latency = Duration::from_millis([100, 400, 1_100][builder.below(3)]);
     }
     builder.hosts = Some(hosts);
+
     for _ in 0..=builder.below(6) {
         let bytes_max = if builder.rng.random_bool(0.03) { 1_000_000 } else { 80_000 };
         let bytes = builder.rng.random_range(1_000..bytes_max);
         // Fill the text with numbers, so that no two chunks are equal.
         let salt: u32 = builder.rng.random();
         let text = (0..bytes / 8).map(|word| format!("{:08x}", salt ^ word)).collect();
-        let (at, node, relays) = (builder.time(), builder.node(), builder.rng.random_range(1..=2));
+
+        let at = builder.time();
+        let node = builder.node();
+        let relays = builder.rng.random_range(1..=2);
         builder.schedule(at, Action::Send { node, text, relays });
     }
 }
@@ -56,7 +62,8 @@ pub(super) fn draw(builder: &mut PlanBuilder) {
 pub(super) fn vary_delay(builder: &mut PlanBuilder) {
     let [jitter, wander] = [(); 2].map(|()| Duration::from_millis([0, 5, 20][builder.below(3)]));
     if let Some(Hosts { host, .. }) = &mut builder.hosts {
-        (host.jitter, host.wander) = (jitter, wander);
+        host.jitter = jitter;
+        host.wander = wander;
     }
 }
 
@@ -102,6 +109,7 @@ pub(in crate::hostile) fn allowance(plan: &Plan) -> Duration {
         }
         _ => 0,
     });
+
     // A host sends a message once to each neighbour.
     let bits = bytes.sum::<usize>() * degree(&plan.options) * 8;
     let slowest_rate = slowest_rate(Some(hosts));
