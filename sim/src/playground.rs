@@ -111,6 +111,7 @@ impl Playground {
         if request.len() > REQUEST_BYTES_MAX {
             return Err(Error::TooLarge);
         }
+
         let answer = match serde_json::from_slice(request)? {
             Request::Hello {} => json!({
                 "canRewind": true,
@@ -159,7 +160,9 @@ impl Playground {
 #[must_use]
 pub fn strategy_forms() -> impl Serialize {
     let form = |it: StrategyChoice| {
-        let (name, summary, fields) = (it.name(), it.summary(), it.fields());
+        let name = it.name();
+        let summary = it.summary();
+        let fields = it.fields();
         json!({ "name": name, "summary": summary, "fields": fields })
     };
     strategy::all().map(form).collect::<Vec<_>>()

@@ -42,10 +42,12 @@ pub(super) fn bends(
 /// Tries growing offsets on both sides, and returns the first that clears all nodes, or else the
 /// one with the most clearance.
 fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
-    let (from, to) = (positions[a], positions[b]);
+    let from = positions[a];
+    let to = positions[b];
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let length = dx.hypot(dy);
     let bend_max = BEND_MAX.min(BEND_FRACTION_MAX * length);
+
     let as_obstacle = |(node, position): (usize, &Position)| {
         let (x, y) = (position.0 - from.0, position.1 - from.1);
         // The node's position in the link's coordinate system.
@@ -56,7 +58,9 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
         (is_near && node != a && node != b).then_some((along, aside, radius))
     };
     let near: Vec<Obstacle> = positions.iter().enumerate().filter_map(as_obstacle).collect();
-    let (mut best_bend, mut best_clearance) = (0.0, clearance(&near, length, 0.0));
+
+    let mut best_bend = 0.0;
+    let mut best_clearance = clearance(&near, length, 0.0);
     let offsets = (1..).map(|step| f64::from(step) * STEP).take_while(|bend| *bend <= bend_max);
     for bend in offsets.flat_map(|bend| [bend, -bend]) {
         if best_clearance >= 0.0 {
@@ -64,7 +68,8 @@ fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f6
         }
         let clearance = clearance(&near, length, bend);
         if clearance > best_clearance {
-            (best_bend, best_clearance) = (bend, clearance);
+            best_bend = bend;
+            best_clearance = clearance;
         }
     }
     best_bend
@@ -78,14 +83,17 @@ fn clearance(near: &[Obstacle], length: f64, bend: f64) -> f64 {
         // A parabola that is 0 at both ends and `bend` at t = 0.5.
         (length * t, 4.0 * bend * t * (1.0 - t))
     };
+
     // The distance from a point to the nearest point of one segment.
     let to_segment = |(x, y): (f64, f64), segment: u32| {
-        let (start, end) = (point(segment), point(segment + 1));
+        let start = point(segment);
+        let end = point(segment + 1);
         let (dx, dy) = (end.0 - start.0, end.1 - start.1);
         let t = ((x - start.0) * dx + (y - start.1) * dy) / (dx * dx + dy * dy).max(1e-12);
         let t = t.clamp(0.0, 1.0);
         (x - start.0 - t * dx).hypot(y - start.1 - t * dy)
     };
+
     let spare_distance = |&(x, y, radius): &Obstacle| {
         let distances = (0..segments).map(|segment| to_segment((x, y), segment));
         distances.fold(f64::INFINITY, f64::min) - radius

@@ -70,6 +70,7 @@ pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Positio
         }
         return positions;
     }
+
     // A fixed seed, so that the layout depends only on the graph.
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
     let mut pairs = pairs(&neighbours, &mut rng);
@@ -77,6 +78,7 @@ pub(super) fn spread(diameters: &[f64], links: &[(usize, usize)]) -> Vec<Positio
     let mut anywhere = || (rng.random_range(-1.0..1.0), rng.random_range(-1.0..1.0));
     let mut positions: Vec<Position> = diameters.iter().map(|_| anywhere()).collect();
     descend(&mut positions, &mut pairs, &mut rng);
+
     scale_to_diameters(&mut positions, diameters);
     rotate_to_horizontal(&mut positions);
     push_apart(&mut positions, diameters);
@@ -101,12 +103,14 @@ fn cycle_order(neighbours: &[Vec<usize>]) -> Option<Vec<usize>> {
     if neighbours.len() < 3 || neighbours.iter().any(|list| list.len() != 2) {
         return None;
     }
-    let (mut previous, mut current) = (0, neighbours[0][0]);
+    let mut previous = 0;
+    let mut current = neighbours[0][0];
     let mut order = vec![0];
     while current != 0 {
         order.push(current);
         let next = neighbours[current].iter().copied().find(|next| *next != previous)?;
-        (previous, current) = (current, next);
+        previous = current;
+        current = next;
     }
     (order.len() == neighbours.len()).then_some(order)
 }
@@ -122,6 +126,7 @@ fn pairs(neighbours: &[Vec<usize>], rng: &mut Xoshiro256PlusPlus) -> Vec<Pair> {
         let mut add = |other: usize| {
             pairs.push((node, other, f64::from(hops[other].unwrap_or(disconnected))));
         };
+
         if all <= PAIRS_MAX {
             (node + 1..count).for_each(add);
         } else {
@@ -139,6 +144,7 @@ fn descend(positions: &mut [Position], pairs: &mut [Pair], rng: &mut Xoshiro256P
     let farthest = pairs.iter().map(|&(_, _, hops)| hops).fold(1.0, f64::max);
     let first_step = farthest * farthest;
     let shrink = (LAST_STEP / first_step).ln() / f64::from(ROUNDS - 1);
+
     for round in 0..ROUNDS {
         let step = first_step * (shrink * f64::from(round)).exp();
         pairs.shuffle(rng);
@@ -181,6 +187,7 @@ fn rotate_to_horizontal(positions: &mut [Position]) {
 fn push_apart(positions: &mut [Position], diameters: &[f64]) {
     let mut order: Vec<usize> = (0..positions.len()).collect();
     let widest = diameters.iter().copied().fold(1.0, f64::max) + GAP;
+
     for _ in 0..PUSH_PASSES_MAX {
         let mut moved = false;
         order.sort_by(|a, b| positions[*a].0.total_cmp(&positions[*b].0));
@@ -192,6 +199,7 @@ fn push_apart(positions: &mut [Position], diameters: &[f64]) {
                 moved |= push(positions, a, b, (diameters[a] + diameters[b]) / 2.0 + GAP);
             }
         }
+
         if !moved {
             return;
         }

@@ -140,7 +140,8 @@ impl Event {
             kind: group.kind,
             ids: group.messages.iter().map(ToString::to_string).collect(),
         });
-        let (arrives, lost) = (micros(at + delay.unwrap_or(latency)), delay.is_none());
+        let arrives = micros(at + delay.unwrap_or(latency));
+        let lost = delay.is_none();
         let frames = frames.collect();
         Self::new(at, Change::Datagram { number, from, to, arrives, lost, bytes, purpose, frames })
     }
@@ -154,7 +155,8 @@ impl Event {
             // The excerpt may end in the middle of a character.
             text = text.trim_end_matches(char::REPLACEMENT_CHARACTER).to_owned() + "…";
         }
-        let (id, sent) = (id.to_string(), micros(sent));
+        let id = id.to_string();
+        let sent = micros(sent);
         Self::new(at, Change::Received { node, id, text, sent, hops, path, repaired })
     }
 
@@ -172,7 +174,8 @@ impl Layout {
         let arrangement = Arrangement::of(ring, nodes, links);
         let round = |value: f64| (value * 1e3).round() / 1e3;
         let place = |(index, &n): (usize, &u32)| {
-            let ((x, y), d) = (arrangement.positions[index], arrangement.diameters[index]);
+            let (x, y) = arrangement.positions[index];
+            let d = arrangement.diameters[index];
             let label = labels.of(n).map(String::from);
             PlacedNode { n, x: round(x), y: round(y), d: round(d), label }
         };

@@ -16,6 +16,7 @@ pub(super) fn text(run: &Run) -> Result<String, Error> {
     let Some(last) = run.actions.last().filter(|_| has_messages) else {
         return Err(Error::Invalid("send a message first; an experiment measures them".into()));
     };
+
     let mut keys = vec![
         ("title", json!("Playground run")),
         ("topology", json!(run.topology_text())),
@@ -28,6 +29,7 @@ pub(super) fn text(run: &Run) -> Result<String, Error> {
         ("seed", json!(run.seed()?)),
         ("seeds", json!(1)),
     ]);
+
     let mut text: String = keys.iter().map(|(key, value)| line(key, value)).collect();
     for step in &run.actions {
         text += "\n[[actions]]\n";

@@ -77,6 +77,7 @@ impl Playback {
             run,
         };
         playback.report_states();
+
         if let Some(until) = until {
             playback.advance(until, false)?;
             playback.report_beliefs(&playback.run.all_nodes());
@@ -96,7 +97,8 @@ impl Playback {
     pub(super) fn play(&mut self, until: u64) -> Result<Batch, Error> {
         let until = self.advance(until, true)?;
         let ended = self.is_exhausted() || until >= micros(DURATION_MAX);
-        let (events, beliefs) = (take(&mut self.events), take(&mut self.beliefs));
+        let events = take(&mut self.events);
+        let beliefs = take(&mut self.beliefs);
         Ok(Batch { events, beliefs, until, ended })
     }
 
@@ -120,6 +122,7 @@ impl Playback {
                 self.events.clear();
             }
         }
+
         self.report_actions();
         let reached = micros(self.simulation.elapsed());
         self.reported_until = Some(reached);
@@ -134,7 +137,8 @@ impl Playback {
             self.report_states();
         }
         active.iter().for_each(|node| self.report_node(*node));
-        let (at, latency) = (self.simulation.elapsed(), self.run.latency());
+        let at = self.simulation.elapsed();
+        let latency = self.run.latency();
         self.events.extend(departures.into_iter().map(|Departure { number, from, datagram }| {
             Event::datagram(at, (Some(number), from), datagram, latency)
         }));
@@ -155,6 +159,7 @@ impl Playback {
             let all = self.run.all_nodes();
             let mut report = |change| self.events.push(Event::new(step.at(), change));
             report(Change::Command { command: step.operation.command(&all) });
+
             // Only the operations that change the faults reach the report after the `match`.
             match &step.operation {
                 Operation::Degrade(it) => self.faults.push(Fault::Effect(it.rule())),
@@ -189,6 +194,7 @@ impl Playback {
                 let change = Change::Node { node: NodeId(node), state };
                 self.events.push(Event::new(self.simulation.elapsed(), change));
             }
+
             // A node restarts with an empty store and new links, which must be reported afresh.
             if state == NodeState::Down {
                 *reported = Reported { state: Some(state), ..Reported::default() };
@@ -199,8 +205,10 @@ impl Playback {
     /// Reports a node's new messages and links.
     fn report_node(&mut self, number: u32) {
         let Some(running) = self.simulation.node(number) else { return };
-        let (at, node) = (self.simulation.elapsed(), NodeId(number));
+        let at = self.simulation.elapsed();
+        let node = NodeId(number);
         let reported = &mut self.nodes[number as usize - 1];
+
         let (arrivals, next_message) = running.arrivals(reported.next_message, u64::MAX);
         reported.next_message = next_message;
         self.delivery_count += arrivals.len() as u64;
@@ -210,6 +218,7 @@ impl Playback {
             let sent = Duration::from_nanos(arrival.sent_at.0.saturating_sub(start.0));
             self.events.push(Event::received(at, sent, node, arrival));
         }
+
         let peers = running.links();
         if peers != reported.peers {
             reported.peers.clone_from(&peers);

@@ -105,6 +105,7 @@ impl Run {
             format!("the delay must be from 1 to {DELAY_MS_MAX} ms"),
         )?;
         script::check(&self.actions, self.nodes, DURATION_MAX)?;
+
         let seed = self.seed()?;
         let graph = match &self.file {
             Some(file) => file.graph(self.nodes)?,
@@ -230,6 +231,7 @@ impl TopologyFile {
         let is_known = |name: &String| FILE_OPTIONS.contains(&name.as_str());
         require(self.options.keys().all(is_known), "unknown option of a topology file".into())?;
         check_link_count(self.links.len())?;
+
         let mut graph = Graph::default();
         let indices: Vec<_> = (1..=nodes).map(|node| graph.add_node(node)).collect();
         for &(a, b) in &self.links {

@@ -14,6 +14,7 @@ const MARGIN_MS: u32 = 4_000;
 pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
     // Building the graph validates the run.
     run.graph()?;
+
     let mut lines = vec![
         "set -e".into(),
         "export GOSSIP_NETWORK=playground".into(),
@@ -22,13 +23,17 @@ pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
         // The run goes on if a paused or crashed node does not answer a command.
         "set +e".into(),
     ];
+
     // A fault would add to the latencies in a topology file.
     let mut links = run.file.iter().flat_map(|file| &file.particulars.links);
     let injects_delay = links.all(|(_, link)| link.latency.is_none());
     if injects_delay {
         lines.push(format!("gossip inject-faults --delay {}ms", run.delay_ms));
     }
-    let (all, mut now_ms, mut fault_count) = (run.all_nodes(), 0, 0);
+
+    let all = run.all_nodes();
+    let mut now_ms = 0;
+    let mut fault_count = 0;
     for step in &run.actions {
         lines.extend((step.at_ms > now_ms).then(|| sleep(step.at_ms - now_ms)));
         now_ms = step.at_ms;
@@ -48,10 +53,12 @@ pub(super) fn text(run: &Run, until_ms: u32) -> Result<String, Error> {
             operation => lines.push(operation.command(&all)),
         }
     }
+
     lines.push(sleep(until_ms.saturating_sub(now_ms).saturating_add(MARGIN_MS)));
     if script::message_count(&run.actions) > 0 {
         lines.push("gossip trace-message last".into());
     }
+
     // A terminal acts on pasted control characters, even between quotes.
     let body = lines.join("\n").replace(|c: char| c.is_control() && c != '\n', " ");
     Ok(format!("(\n{body}\n)\n"))
