@@ -258,12 +258,14 @@ impl Simulation {
         let network_rng = Xoshiro256PlusPlus::seed_from_u64(rng.next_u64());
         let mut network = Network::new(options.latency, &options.links, network_rng);
         network.hop_times = options.hop_times;
+
         let nodes = u32::try_from(options.neighbours.len()).expect("nodes are numbered with u32");
         let members = (1..).zip(options.neighbours);
         let members = members.map(|(node, peers)| Member {
             is_silent: options.silent.contains(&node),
             ..Member::new(NodeId(node), peers, &mut rng)
         });
+
         Self {
             at: 0,
             queue: EventQueue::default(),
@@ -362,8 +364,10 @@ impl Simulation {
                 self.at = until;
                 return Ok(true);
             };
+
             self.at = at;
             self.prefetch();
+
             match (event, member) {
                 (Event::Act(index), _) => {
                     self.pending_actions -= 1;
@@ -381,6 +385,7 @@ impl Simulation {
                 (Event::Stream, Some(member)) => self.stream(member + 1),
                 (Event::Drain, Some(member)) => self.drain(member as usize),
             }
+
             if let Some(violation) = &self.checker.violation {
                 return Err(violation.clone());
             }
@@ -430,9 +435,11 @@ impl Simulation {
         let now = member.now(self.at);
         self.checker.check_waits(self.at, member);
         let Some(node) = member.node.as_mut() else { return };
+
         let sent_before = node.traffic().for_messages();
         let received_before = node.rumors_received();
         let differing_before = node.summaries_differing();
+
         node.lend_buffers(std::mem::take(&mut self.buffers));
         settled::lend(self.incarnations.as_ref(), index, node);
         act(node, now, &mut self.out);
@@ -440,12 +447,14 @@ impl Simulation {
             let began_to_leave = applications.drive(index, self.at, node, now);
             member.leaving |= began_to_leave;
         }
+
         if node.rumors_received() > received_before {
             self.last_arrival_at = Some(self.at);
         }
         if node.summaries_differing() > differing_before {
             self.last_difference_at = Some(self.at);
         }
+
         if node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             node.tick(now);
         }
@@ -464,6 +473,7 @@ impl Simulation {
         let Self { members, out, checker, trace, eavesdropper, at: time, buffers, .. } = self;
         let member = &mut members[index];
         let Some(node) = member.node.as_mut() else { return };
+
         node.flush(out);
         checker.on_flush(*time, member.id, node, out);
         if let Some(eavesdropper) = eavesdropper {
@@ -472,8 +482,10 @@ impl Simulation {
         if node.traffic().for_messages() != sent_before {
             self.last_activity_at = *time;
         }
+
         *buffers = node.take_buffers();
         node.set_incarnations(None);
+
         // A node that has left stays until its fault injector has sent all delayed datagrams, but
         // not beyond its deadline for leaving.
         let has_left = member.leaving && node.has_left(now);
@@ -481,6 +493,7 @@ impl Simulation {
         let has_delayed_datagrams = member.apply_faults(now, out);
         let exits = has_left && (!has_delayed_datagrams || is_overdue);
         let mut ended = exits.then_some(Life::Left);
+
         member.note_incarnation();
         for event in &out.events {
             log_event(trace, *time, || format!("{} {event:?}", members[index].id));
@@ -491,10 +504,12 @@ impl Simulation {
                 ended = Some(Life::Crashed);
             }
         }
+
         checker.after_step(*time, &members[index]);
         if eavesdropper.is_some() {
             Eavesdropper::check(*time, &members[index], nodes, checker);
         }
+
         // Let the simulated subscribers read what this step has delivered.
         if self.applications.is_some() {
             self.run_application(index);
@@ -502,6 +517,7 @@ impl Simulation {
         if self.node_options.member_table == Some(true) {
             self.read_member_table(index);
         }
+
         self.send_datagrams(index);
         match ended {
             Some(life) => self.end(index, life),
@@ -585,10 +601,12 @@ impl Simulation {
         let index = node as usize - 1;
         let member = &mut self.members[index];
         assert!(member.life == Life::Up, "node {node} is not up");
+
         let now = member.now(self.at);
         let node = member.node.as_mut().expect("a node that is up");
         settled::lend(self.incarnations.as_ref(), index, node);
         let id = node.send_anyway_on(now, topic, payload, relays)?;
+
         self.checker.accepted(
             self.at,
             &self.members[index],
@@ -596,6 +614,7 @@ impl Simulation {
             self.members.len(),
         );
         self.on_accepted(index, id);
+
         // Choose measured latencies for this message, if there are any, and flush its copies.
         self.network.draw_hop_times();
         self.drive(index, |_, _, _| ());

@@ -190,20 +190,25 @@ impl Simulation {
     /// itself `number`, which may be another node's number. If `incarnation` is `None`, the node
     /// derives one from its clock, as `run-node` does.
     fn start_as(&mut self, node: u32, number: NodeId, incarnation: Option<Incarnation>) {
-        let (index, nodes) = (node as usize - 1, self.nodes());
+        let index = node as usize - 1;
+        let nodes = self.nodes();
         if self.members[index].is_alive() {
             return;
         }
+
         self.detections.on_start(&self.members, &self.members[index]);
         let saved_incarnation = self.open_disk(index);
         let member = &mut self.members[index];
+
         // Each start draws a new seed, which also makes its nonce unique.
         let seed = self.rng.next_u64();
         let nonce = ((u128::from(seed) << 64) | u128::from(self.at)).to_le_bytes();
         let wall = member.now(self.at).wall;
         let incarnation =
             incarnation.unwrap_or_else(|| fresh_incarnation(wall, saved_incarnation, &nonce));
-        (member.number, member.incarnation) = (number, incarnation);
+
+        member.number = number;
+        member.incarnation = incarnation;
         if number != member.id {
             self.numbers_taken.push((member.id, number));
         }
@@ -211,6 +216,7 @@ impl Simulation {
         member.incarnations += 1;
         member.life = Life::Up;
         member.is_relaying = self.node_options.relaying && !self.non_relaying.contains(&node);
+
         let peers = |nodes: &[u32]| {
             let others = nodes.iter().filter(|node| **node != number.0);
             others.map(|node| self.addresses.peer(*node)).collect()
@@ -226,6 +232,7 @@ impl Simulation {
         if self.applications.is_some() {
             self.checker.observed.on_start(self.at, member.id, &limits);
         }
+
         let config = Config {
             node: number,
             limits,
@@ -237,6 +244,7 @@ impl Simulation {
             sample: peers(&sample),
             ..self.config.clone()
         };
+
         member.set_faults(&self.config, &self.node_faults);
         let mut started = match &self.cluster {
             Some(cluster) => cluster.start(config.clone(), member.now(self.at)),
@@ -251,6 +259,7 @@ impl Simulation {
         if self.tags_each_start {
             member_tables::tag_start(&mut started, member);
         }
+
         self.settle(index, &mut started);
         self.members[index].node = Some(Box::new(started));
         self.live_nodes += 1;
@@ -261,7 +270,8 @@ impl Simulation {
     /// Calls `ask` with a node and its current time, then flushes its output. Returns `None` if the
     /// node is not up.
     pub fn ask<T>(&mut self, node: u32, ask: impl FnOnce(&mut Node, Now) -> T) -> Option<T> {
-        let (index, mut answer) = (node as usize - 1, None);
+        let index = node as usize - 1;
+        let mut answer = None;
         if self.members[index].life == Life::Up {
             self.drive(index, |node, now, _| answer = Some(ask(node, now)));
         }

@@ -254,11 +254,13 @@ impl Simulation {
         reading_since: Option<u64>,
         id: MessageId,
     ) -> bool {
-        let (observed, sent) = (&self.checker.observed, &self.checker.sent);
+        let observed = &self.checker.observed;
+        let sent = &self.checker.sent;
         let has_just_ended_wait = |id: &MessageId| {
             [observed.stored_at(member, *id), observed.given_up_at(member, *id)]
                 .contains(&Some(self.at))
         };
+
         let first = MessageId { sequence: 0, ..id };
         let allowance = match () {
             () if !observed.has_ever_stored(member, id) => None,
@@ -277,9 +279,12 @@ impl Simulation {
         if self.is_requested_early(member, id) {
             return None;
         }
-        let (observed, sent) = (&self.checker.observed, &self.checker.sent);
+
+        let observed = &self.checker.observed;
+        let sent = &self.checker.sent;
         let evicted_at = observed.evicted_at(member, id).unwrap_or(self.at);
         let stay = observed.stored_at(member, id)?..=evicted_at;
+
         let mut held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
         held_back.retain(|id| !self.is_requested_early(member, *id));
         let senders: BTreeSet<_> = held_back.iter().chain([&id]).map(|id| id.origin).collect();
@@ -290,6 +295,7 @@ impl Simulation {
         {
             return Some(Allowance::HeldBackFull);
         }
+
         // Before the wait ends, only a message that fills most of the store can displace it.
         let is_burst = |(id, other): &(&MessageId, &Sent)| {
             let stored_at = observed.stored_at(member, **id).filter(|at| stay.contains(at));

@@ -140,6 +140,7 @@ impl Applications {
             }
             is_waiting
         });
+
         let leaves_now = leaves_by.take_if(|by| *by <= time || node.is_handed_over(now)).is_some();
         if leaves_now {
             if let Some(drain) = drain {
@@ -205,13 +206,16 @@ impl Simulation {
     pub(crate) fn undelivered_up_to(&self, mark: Duration) -> Option<String> {
         let all = self.applications.as_ref()?;
         self.alive().find_map(|member| {
-            let (me, neighbours) = (member.id.0, self.neighbours(member.id.0));
+            let me = member.id.0;
+            let neighbours = self.neighbours(member.id.0);
             let subscriber = &all.running.get(me as usize - 1)?.subscriber;
             let node = self.node(me).filter(|_| !neighbours.is_empty())?;
+
             let checker = &self.checker;
             let neighbours = || neighbours.iter().map(|it| &self.members[*it as usize - 1]);
             let listed = neighbours().flat_map(|it| it.node.as_deref()).flat_map(Node::last_listed);
             let listed: BTreeSet<MessageId> = listed.collect();
+
             let is_owed = |id: MessageId, sent: &Sent| {
                 let stored_at = |it| checker.observed.stored_at(it, id);
                 let holds = |it: &Member| it.node.as_ref().is_some_and(|node| node.holds(id));
@@ -224,6 +228,7 @@ impl Simulation {
                         .any(|it| holds(it) || listed.contains(&id) || !self.may_be_unlisted(it));
                 node.knows(id) || (can_learn && !is_covered)
             };
+
             let mut open =
                 checker.sent.iter().filter(|(id, it)| !subscriber.has_accounted_for(**id, it));
             let (id, _) = open.find(|(id, sent)| sent.at <= nanos(mark) && is_owed(**id, sent))?;
@@ -263,14 +268,17 @@ impl Simulation {
 
     /// Restores the messages of a node that has just started.
     pub(super) fn start_application(&mut self, index: usize) {
-        let (Some(all), member) = (&mut self.applications, &mut self.members[index]) else {
-            return;
-        };
-        let (now, has_own_number) = (member.now(self.at), member.number == member.id);
-        let (running, Some(node)) = (all.of(index), &mut member.node) else { return };
+        let member = &mut self.members[index];
+        let Some(all) = &mut self.applications else { return };
+        let now = member.now(self.at);
+        let has_own_number = member.number == member.id;
+        let running = all.of(index);
+        let Some(node) = &mut member.node else { return };
+
         running.values = Values::default();
         running.behind_since = None;
         running.subscriber.on_start(running.behaviour.forgets_cursor);
+
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
                 self.checker.violated(self.at, member.id, format!("was not restored: {error}"));
@@ -304,6 +312,7 @@ impl Simulation {
         if timeout.is_zero() {
             return false;
         }
+
         if !self.members[index].leaving && all.of(index).leaves_by.is_none() {
             all.of(index).leaves_by = Some(self.at + nanos(timeout));
             let node = self.members[index].node.as_ref();
@@ -316,6 +325,7 @@ impl Simulation {
             let drain = Drain::new(held.copied().collect(), unavailable.map(|(_, it)| it));
             all.of(index).drain = Some(drain);
         }
+
         self.drive(index, |node, now, _| node.hand_over(now));
         true
     }
@@ -333,7 +343,8 @@ impl Simulation {
 
     /// Observes a member without message events before a flush that may make it forget ids.
     pub(super) fn observe_before_flush(&mut self, index: usize) {
-        let (member, observed) = (&self.members[index], &self.checker.observed);
+        let member = &self.members[index];
+        let observed = &self.checker.observed;
         if member.is_silent
             && observed.senders.len() > observed.limit(member)
             && let Err(what) = self.observe_step(index)
@@ -369,11 +380,13 @@ impl Simulation {
         if is_audit {
             self.check_evictions(index)?;
         }
+
         let Self { ref members, ref checker, ref out, .. } = *self;
         let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };
         let Running { disk, behind_since, .. } = all.of(index);
         self.check_caught_up(member, disk.is_used(), behind_since)?;
+
         // Check the replica counts and the handover that have ended since the last step.
         for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
             Holders::check_replicas(&checker.observed, member, id, count)?;
@@ -387,6 +400,7 @@ impl Simulation {
         {
             drain.check(self, index, &all.running[index].peers_seen)?;
         }
+
         let Running { behaviour, subscriber, values, disk, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
             && member.number == member.id
@@ -398,6 +412,7 @@ impl Simulation {
         if checker.has_values {
             values.on_step(node, member.now(time), &checker.sent, is_audit)?;
         }
+
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
@@ -430,6 +445,7 @@ impl Simulation {
         } else {
             subscriber.on_stalled();
         }
+
         if is_audit && self.config.spreading.repair {
             all.holders.check_unshared(&checker.observed, members, index)?;
             let evicted = all.holders.take_evicted(&checker.observed, member);
@@ -442,20 +458,24 @@ impl Simulation {
 
     /// Stops the application of a member whose node is about to end.
     pub(super) fn end_application(&mut self, index: usize, is_graceful: bool) {
-        let (Some(all), member) = (&mut self.applications, &self.members[index]) else { return };
+        let member = &self.members[index];
+        let Some(all) = &mut self.applications else { return };
         let Some(node) = member.node.as_deref() else { return };
+
         if self.config.spreading.repair
             && let Err(what) =
                 all.holders.check_unshared(&self.checker.observed, &self.members, index)
         {
             self.checker.violated(self.at, member.id, what);
         }
+
         let running = all.of(index);
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
             running.disk.save(node, self.at);
         }
         running.unconfirmed.clear();
         running.peers_seen.clear();
-        (running.leaves_by, running.drain) = (None, None);
+        running.leaves_by = None;
+        running.drain = None;
     }
 }

@@ -18,9 +18,11 @@ impl Simulation {
     pub(super) fn arrive(&mut self, from: u32, to: u32, bytes: &[u8]) {
         let at = self.at;
         log_event(&mut self.trace, at, || {
-            let (shown, hash) = (inspect::describe(bytes), blake3::hash(bytes).to_hex());
+            let shown = inspect::describe(bytes);
+            let hash = blake3::hash(bytes).to_hex();
             format!("{} ➜ {} {shown} {}", from + 1, to + 1, &hash[..16])
         });
+
         let ends = (NodeId(from + 1), NodeId(to + 1));
         let member = &mut self.members[to as usize];
         match member.life {
@@ -46,11 +48,14 @@ impl Simulation {
     /// Passes one datagram straight to a running node, and checks how the node treats it.
     #[inline]
     fn receive_unbuffered(&mut self, from: u32, to: u32, bytes: &[u8]) {
-        let (at, index) = (self.at, to as usize);
-        let (sender, receiver) = (NodeId(from + 1), NodeId(to + 1));
+        let at = self.at;
+        let index = to as usize;
+        let sender = NodeId(from + 1);
+        let receiver = NodeId(to + 1);
         let source = self.addresses.of(sender).into();
         let has_eavesdropper = self.eavesdropper.is_some();
         let requires_encryption = self.checker.requires_encryption(self.members[index].id);
+
         // Tracked only for an eavesdropper, which checks that no replay is accepted.
         let mut accepted = false;
         let mut clear_text_check = Ok(());
@@ -67,6 +72,7 @@ impl Simulation {
                 clear_text_check = secrecy::check_refused(node, bytes);
             }
         });
+
         if let Err(what) = clear_text_check {
             self.checker.violated(at, receiver, what);
         }
@@ -74,6 +80,7 @@ impl Simulation {
         if accepted {
             self.report_accepted(index, bytes);
         }
+
         // A restarted node rejects datagrams from sessions that predate the restart. Record such a
         // datagram as dropped because the node was down.
         let member = &self.members[index];
@@ -89,14 +96,18 @@ impl Simulation {
         while self.members[index].life == Life::Up && !self.members[index].buffer.is_empty() {
             let member = &mut self.members[index];
             let batch: Vec<_> = std::iter::from_fn(|| member.unbuffer()).take(DRAIN_MAX).collect();
+
             // `accepted` is filled only for an eavesdropper.
-            let (mut accepted, addresses) = (Vec::new(), self.addresses);
+            let mut accepted = Vec::new();
+            let addresses = self.addresses;
             let has_eavesdropper = self.eavesdropper.is_some();
             let id = member.id;
             let requires_encryption = self.checker.requires_encryption(id);
             let mut clear_text_check = Ok(());
+            let at = self.at;
             // These checks need the verdict on each datagram.
-            let (at, has_bursts) = (self.at, !has_eavesdropper && !requires_encryption);
+            let has_bursts = !has_eavesdropper && !requires_encryption;
+
             self.drive(index, |node, now, _| {
                 for burst in batch.chunk_by(|a, b| has_bursts && (a.0, a.1) == (b.0, b.1)) {
                     let (arrived_at, from, bytes) = &burst[0];
@@ -115,6 +126,7 @@ impl Simulation {
                 }
                 node.set_socket_wait(Duration::ZERO);
             });
+
             if let Err(what) = clear_text_check {
                 self.checker.violated(self.at, id, what);
             }

@@ -69,6 +69,7 @@ impl Simulation {
         let Some(Ok(id)) = self.ask(node, |node, now| node.survey(now, query, timeout)) else {
             return Ok(None);
         };
+
         let index = node as usize - 1;
         // The start count reveals a restart, which loses the survey.
         let starts = self.members[index].starts;

@@ -12,14 +12,17 @@ impl Simulation {
     /// Hands the datagrams that a node has just flushed to the network.
     pub(super) fn send_datagrams(&mut self, index: usize) {
         let Self { members, out, checker, network, queue, eavesdropper, at: time, .. } = self;
-        let (from, nodes) = (members[index].id, members.len() as u32);
+        let from = members[index].id;
+        let nodes = members.len() as u32;
         let mut failed_datagrams = Vec::new();
+
         // If the playground is watching, the node has described each datagram, in order.
         let observed = out.observer.as_mut().map(|it| std::mem::take(&mut it.datagrams));
         let mut observed = observed.into_iter().flatten();
         if let Some(tap) = &mut self.tap {
             tap.active.push(from.0);
         }
+
         for (to, bytes) in out.datagrams() {
             let description = observed.next();
             let Some(to) = node_at(to) else { continue };
@@ -27,10 +30,12 @@ impl Simulation {
             if to.0 > nodes {
                 continue;
             }
+
             if let Some(eavesdropper) = eavesdropper {
                 eavesdropper.record((from.0 - 1, to.0 - 1, bytes.into()));
             }
             checker.on_send(*time, members, (index, to), bytes);
+
             // The datagram's delay, number of copies and corrupted bytes (`changed`), or the cause
             // of its loss.
             let decision = network.carry(*time, from, to, bytes);
@@ -40,6 +45,7 @@ impl Simulation {
                 datagram.delay = intact.map(|it| it.delay);
                 tap.departures.push(Departure { number, from, datagram });
             }
+
             // A script may drop a datagram by its number. This comes after the tap, because the
             // playground shows the datagram as sent normally until the user's action drops it.
             let decision =
@@ -50,6 +56,7 @@ impl Simulation {
                 Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
                 None => decision.as_ref().err().copied(),
             };
+
             let is_corrupt = decision.as_ref().is_ok_and(|it| it.changed.is_some());
             if let Some(cause) = failure.or(is_corrupt.then_some(Cause::Lost)) {
                 failed_datagrams.push((to, bytes.to_vec(), cause));
@@ -58,6 +65,7 @@ impl Simulation {
                 let ends = (self.addresses.of(from), self.addresses.of(to));
                 capture.add(member::wall(*time), ends, bytes, failure.is_some());
             }
+
             // On hosts, `paths.send` has already scheduled the packets.
             if self.paths.is_some() {
                 continue;
@@ -70,6 +78,7 @@ impl Simulation {
             }
         }
         out.clear();
+
         for (to, bytes, cause) in failed_datagrams {
             self.on_drop((from, to), &bytes, cause);
         }

@@ -68,6 +68,7 @@ impl Detections {
             _ => return,
         };
         let Some(accused) = member(members, node) else { return };
+
         if accused.is_alive() {
             // The accuser may not have heard of a restart, and is then right about the crash.
             let known = by.node.as_ref().and_then(|it| it.belief_about(node)).map_or(0, |it| it.1);
@@ -76,7 +77,8 @@ impl Detections {
             && is_death
             && crash.unaware.remove(&by.id)
         {
-            (crash.first_at, crash.last_at) = (crash.first_at.or(Some(at)), Some(at));
+            crash.first_at = crash.first_at.or(Some(at));
+            crash.last_at = Some(at);
         }
     }
 

@@ -37,13 +37,15 @@ impl Disk {
             self.revision = node.store_revision();
             let evicted = (stored.start - self.first).min(self.messages.len() as u64);
             self.messages.drain(..evicted as usize);
-            (self.first, self.evicted) = (stored.start, Some(node.save_evicted()));
+            self.first = stored.start;
+            self.evicted = Some(node.save_evicted());
             let kept = node.retained_indexes().take_while(|index| *index < stored.start);
             self.retained = kept.filter_map(|it| Some((it, node.save_message(it)?))).collect();
         }
         let unsaved = self.first + self.messages.len() as u64..stored.end;
         self.messages.extend(unsaved.filter_map(|index| node.save_message(index)));
-        (self.saved_at, self.stamp_clock) = (at, node.save_clock());
+        self.saved_at = at;
+        self.stamp_clock = node.save_clock();
     }
 
     /// Loads the saved clock and messages into a node that has just started.

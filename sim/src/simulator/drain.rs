@@ -41,7 +41,8 @@ impl Drain {
 
     /// Records what the node reports, just before it leaves.
     pub(super) fn on_leave(&mut self, node: &Node) {
-        (self.reported_lost, self.peers) = (Some(node.unshared().collect()), node.links());
+        self.reported_lost = Some(node.unshared().collect());
+        self.peers = node.links();
     }
 
     /// Whether the handover has ended, so that it can be checked.
@@ -64,9 +65,9 @@ impl Drain {
     ) -> Result<(), String> {
         let members = &simulation.members;
         let observed = &simulation.checker.observed;
-        let (Some(reported_lost), Some(node)) = (&self.reported_lost, &members[index].node) else {
-            return Ok(());
-        };
+        let Some(reported_lost) = &self.reported_lost else { return Ok(()) };
+        let Some(node) = &members[index].node else { return Ok(()) };
+
         let member = |id: NodeId| &members[id.0 as usize - 1];
         // A peer that is really up counts even if the leaving node considers it dead.
         let is_running_peer = |(peer, state): &&(NodeId, PeerState)| {
@@ -75,6 +76,7 @@ impl Drain {
                 && member(*peer).life == Life::Up
         };
         let is_available = |id: NodeId| !self.unavailable.contains(&(id, member(id).starts));
+
         let unreported =
             self.held.iter().copied().filter(|id| node.holds(*id) && !reported_lost.contains(id));
         for id in unreported {
@@ -83,6 +85,7 @@ impl Drain {
                     && !(observed.given_up_at(member(peer), id).is_some()
                         && simulation.may_refuse(member(peer), id))
             };
+
             let mut running_peers =
                 self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);
             if members[index].is_relaying

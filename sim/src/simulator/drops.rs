@@ -16,6 +16,7 @@ impl Simulation {
         if self.checker.observed.linked_at(from, to).is_some() && !self.path_works(from, to) {
             self.observe_links(from.0 as usize - 1);
         }
+
         // A stopped receiver or a cut link takes precedence over `cause`, because the datagram
         // could not have arrived in any case.
         let cause = match () {
@@ -23,6 +24,7 @@ impl Simulation {
             () if self.network.is_cut(from, to) => Cause::CutOff,
             () => cause,
         };
+
         inspect::messages(bytes, |id, is_request| {
             // If a request for a message is dropped, the node that misses the message is the
             // datagram's sender, not its receiver. `Cause::Down` would wrongly say that this sender

@@ -166,13 +166,15 @@ impl EventQueue {
             recycle(&mut self.current.bytes, finished.bytes, &mut self.spare.bytes);
             self.current.entries.sort_unstable_by_key(|entry| Reverse(entry.order_in_bucket()));
         }
-        let (sorted, added) =
-            (self.current.entries.last(), self.added.peek().map(|Reverse(added)| added));
+
+        let sorted = self.current.entries.last();
+        let added = self.added.peek().map(|Reverse(added)| added);
         let added_is_first = sorted.is_none_or(|sorted| added.is_some_and(|added| added < sorted));
         let next = if added_is_first { added } else { sorted };
         if next?.at > until {
             return None;
         }
+
         let next = if added_is_first {
             self.added.pop().map(|Reverse(next)| next)
         } else {

@@ -14,6 +14,7 @@ impl Simulation {
         let Some(audit) = self.checker.observed.take_evictions(self.at, member) else {
             return Ok(());
         };
+
         let ordinary = |id: &MessageId| {
             let sent = self.checker.sent.get(id)?;
             (sent.effect.is_none() && id.origin.node != member.number).then_some((*id, sent))
@@ -24,10 +25,12 @@ impl Simulation {
         let Some((id, newest)) = unexpired.max_by_key(|(_, sent)| sent.stamp_time) else {
             return Ok(());
         };
+
         let stayed = audit.stayed.iter().filter_map(ordinary).map(|(_, sent)| sent);
         let older = stayed.filter(|sent| sent.stamp_time < newest.stamp_time);
         let (count, bytes) =
             older.fold((0, 0), |(count, bytes), sent| (count + 1, bytes + sent.bytes));
+
         // The latest arrival stays, however large it is.
         if count > 1
             && (count > audit.limits.messages_max / 4

@@ -204,6 +204,7 @@ impl Experiment {
         // the largest degree, as the launcher does.
         let neighbours_max = workload.limits.neighbours_max.max(degree_max.unwrap_or(0) * 2);
         options.limits = Arc::new(Limits { neighbours_max, ..workload.limits.clone() });
+
         let mut simulation = match &workload.hosts {
             Some(hosts) => Simulation::on_hosts(options, hosts.clone()),
             None => Simulation::waiting(options),
@@ -215,11 +216,13 @@ impl Experiment {
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.network.scripted_drops = script::dropped(&workload.script).collect();
         simulation.set_faults(incidents::everywhere(self.effect));
+
         let partners = simulation.config.directory.len();
         simulation.incarnations = (partners > 0).then(|| vec![1; partners].into());
         if !is_scripted {
             simulation.plan_settled_start();
         }
+
         let idle_time = self.idle_time(workload, &simulation, is_scripted);
         if !idle_time.is_zero() {
             let Effect { delay, jitter, .. } = self.effect;
@@ -230,6 +233,7 @@ impl Experiment {
                 ..Effect::default()
             }));
         }
+
         Running::new(self, workload, simulation, idle_time)
     }
 
@@ -242,6 +246,7 @@ impl Experiment {
     ) -> Duration {
         let Spreading { strategy, rounds, .. } = self.spreading;
         let mut time = workload.settle;
+
         // The timers of a periodic strategy all fire at the start, which they never do again. Wait
         // for the replies, unless a script counts its times from the start.
         if strategy.is_periodic() && !is_scripted {
@@ -250,9 +255,11 @@ impl Experiment {
             let heartbeats = two_rtts + 2 * workload.timing.summary_interval_max;
             time = time.max(two_rtts).max(strategy.round().unwrap_or(heartbeats));
         }
+
         if workload.effective_options().member_table == Some(true) && !is_scripted {
             time = time.max(TABLES_FILL_TIME);
         }
+
         // Aligned rounds are counted from the first message.
         let round = strategy.round().filter(|_| rounds == RoundPhase::Aligned).map_or(1, nanos);
         Duration::from_nanos(nanos(time).next_multiple_of(round))

@@ -84,6 +84,7 @@ impl Simulation {
         let Some(mut feed) = self.feeds.remove(&index) else { return };
         let node = self.members[index].id.0;
         self.held_up = self.held_up.max(Duration::from_nanos(self.at - feed.waiting_since));
+
         while feed.remaining > 0
             && let Some(sent) = self.send_if_open(node, feed.bytes.clone())
         {
@@ -93,6 +94,7 @@ impl Simulation {
             feed.remaining -= 1;
             feed.waiting_since = self.at;
         }
+
         if feed.remaining > 0 {
             self.feeds.insert(index, feed);
         }

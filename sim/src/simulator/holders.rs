@@ -60,7 +60,8 @@ impl Holders {
         members: &[Member],
         index: usize,
     ) -> Result<(), String> {
-        let (me, Some(node)) = (members[index].id, &members[index].node) else { return Ok(()) };
+        let me = members[index].id;
+        let Some(node) = &members[index].node else { return Ok(()) };
         let Some(mut ids) = self.unshared.remove(&index) else { return Ok(()) };
         ids.retain(|id| observed.holders(*id).all(|(member, _)| member == me));
         if ids.is_empty() {

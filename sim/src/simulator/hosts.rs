@@ -294,10 +294,12 @@ impl Paths {
         decision: &Result<Decision, Cause>,
         events: &mut EventQueue,
     ) -> Option<Cause> {
-        let (sender, receiver) = (self.host_state(from).host, self.host_state(to).host);
+        let sender = self.host_state(from).host;
+        let receiver = self.host_state(to).host;
         let sizes = packet_sizes(bytes.len(), self.hosts.mtu);
         let count = sizes.len();
         let is_filtered = count > 1 && self.hosts.drop_fragments;
+
         let HostState { uplink, variation, .. } = &mut self.host_states[from.0 as usize];
         let dropped_before = uplink.traffic.dropped_packets;
         // Returns the departure time and size of a packet that is neither dropped nor lost.
@@ -309,14 +311,17 @@ impl Paths {
         };
         let survivors: Vec<_> = sizes.filter_map(survives).collect();
         let overflow = (uplink.traffic.dropped_packets > dropped_before).then_some(Cause::Queue);
+
         let decision = match decision {
             Ok(decision) => decision,
             Err(cause) => return overflow.or(Some(*cause)),
         };
+
         let delay = nanos(decision.delay + sender.delay + receiver.delay);
         let uplink_wait = survivors.last().map_or(0, |(departure, _)| departure - now);
         self.longest_transit =
             self.longest_transit.max(uplink_wait + delay - nanos(decision.delay));
+
         let is_intact = survivors.len() == count;
         for _ in 0..decision.copies {
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
@@ -326,6 +331,7 @@ impl Paths {
                 events.schedule(departure + delay, Some(to.0 - 1), Event::Packet(packet));
             }
         }
+
         overflow.or((!is_intact).then_some(Cause::Lost))
     }
 
@@ -351,7 +357,8 @@ impl Paths {
 
 /// The sizes of the IPv4 packets that carry a UDP payload of `bytes` (RFC 791).
 fn packet_sizes(bytes: usize, mtu: usize) -> impl ExactSizeIterator<Item = usize> {
-    let (total, payload_max) = (UDP_HEADER_BYTES + bytes, mtu - IP_HEADER_BYTES);
+    let total = UDP_HEADER_BYTES + bytes;
+    let payload_max = mtu - IP_HEADER_BYTES;
     // Fragment offsets count in units of 8 bytes, so all fragments but the last carry a multiple of
     // 8.
     let fragment_bytes = payload_max / 8 * 8;

@@ -164,7 +164,8 @@ impl Sent {
         self.last_at = at;
         let receipt = &mut self.receipts[member.id.0 as usize - 1];
         if receipt.start == 0 {
-            (receipt.at, receipt.hops) = (at, hops);
+            receipt.at = at;
+            receipt.hops = hops;
         }
         receipt.start = member.starts;
     }
@@ -280,7 +281,8 @@ impl Checker {
     ) {
         let receipts = vec![Receipt::default(); members];
         let bytes = payload.len();
-        let (payload, copies) = (Payload::of(payload), HashMap::default());
+        let payload = Payload::of(payload);
+        let copies = HashMap::default();
         let mut sent = Sent {
             at,
             payload,
@@ -299,6 +301,7 @@ impl Checker {
             copies,
         };
         sent.on_arrival(at, member, NO_HOPS);
+
         self.held += 1;
         self.observed.on_accepted(at, id);
         if self.sent.insert(id, sent).is_some() {
@@ -348,11 +351,14 @@ impl Checker {
         if let Event::OtherKey { addr } = event {
             self.other_keys.extend(node_at(*addr));
         }
+
         let Event::Delivered { id, payload, from, hops, .. } = event else { return };
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which was never sent"));
         };
-        let (altered, is_duplicate) = (!sent.payload.matches(payload), sent.is_received_by(member));
+        let altered = !sent.payload.matches(payload);
+        let is_duplicate = sent.is_received_by(member);
+
         if !sent.receipts[member.id.0 as usize - 1].has_arrived() {
             let node = member.node.as_ref();
             sent.repaired += u64::from(node.is_some_and(|node| node.was_repaired(*id)));
@@ -363,8 +369,10 @@ impl Checker {
                 || self.former_links.contains(&(from.0, member.id.0));
             sent.off_topology += u64::from(!is_given);
         }
+
         sent.on_arrival(at, member, *hops);
         self.held += u64::from(!is_duplicate);
+
         if altered {
             let shown = &payload[..payload.len().min(KEPT_BYTES_MAX)];
             self.violated(at, member.id, format!("delivered {id} altered: {shown:?}"));
@@ -391,6 +399,7 @@ impl Checker {
         let Some(first) = info.paths.first() else {
             return self.violated(at, member.id, format!("{id} has no path"));
         };
+
         // The path ends with this node, so the sender is the last entry but one.
         let from = first.path.iter().rev().nth(1).copied().flatten();
         if from != Some(sender) || first.hops != hops {
@@ -400,6 +409,7 @@ impl Checker {
                 format!("{id} arrived by a path other than {:?}", first.path),
             );
         }
+
         self.check_paths(at, member, id);
     }
 
@@ -434,6 +444,7 @@ impl Checker {
         if self.checks != Checks::All {
             return;
         }
+
         if self.addresses == Addresses::Hosts && bytes.len() > HOST_DATAGRAM_BYTES_MAX {
             let what = format!(
                 "sent node {to} a datagram too large for the path: {}",
@@ -444,12 +455,14 @@ impl Checker {
         if self.nodes_duplicate_or_corrupt {
             return;
         }
+
         // A node that has not started yet counts as being in its first incarnation.
         let receiver_incarnations = members[to.0 as usize - 1].incarnations.max(1);
         let from = &members[from];
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let requests = encrypted.map_or_else(|| inspect::requests(bytes), |it| it.requests.clone());
         self.observed.on_requests(at, (from.id, to), members, &requests);
+
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {
             let Some(sent) = self.sent.get_mut(&rumor.id) else {
@@ -459,11 +472,13 @@ impl Checker {
                 let what = format!("does not relay, but sent {} to node {to}", rumor.id);
                 return self.violated(at, from.id, what);
             }
+
             // Repair, and strategies other than the flood, may send a neighbour the same message
             // again.
             if rumor.repaired || !sent.is_only_flooded {
                 return;
             }
+
             // The count starts again when the sender restarts. Each incarnation of the receiver is
             // allowed its own `relays` copies.
             let link = (from.id, from.starts, to.0);
@@ -474,6 +489,7 @@ impl Checker {
                 self.violated(at, from.id, what);
             }
         };
+
         match encrypted {
             Some(rumors) => rumors.into_iter().for_each(check),
             None => inspect::rumors(bytes, check),
@@ -513,7 +529,9 @@ impl Checker {
         let Some(node) = member.node.as_ref().filter(|_| self.checks == Checks::All) else {
             return;
         };
-        let (me, timeout) = (member.id, self.suspect_after);
+
+        let me = member.id;
+        let timeout = self.suspect_after;
         for peer in node.awaited() {
             let Some(other) = node_at(peer.addr) else { continue };
             // The link last worked both ways at the earlier of its two latest receptions.
@@ -527,6 +545,7 @@ impl Checker {
             if broken_for <= timeout {
                 continue;
             }
+
             let Some(since) = node.in_flight_since(peer.node) else { continue };
             let waited = member.now(at).monotonic.since(since).min(broken_for);
             if waited > timeout {

@@ -35,7 +35,9 @@ impl TableReader {
     /// Records an event, and checks that it may follow the previous event about the same node.
     fn on_event(&mut self, event: Event) -> Result<(), String> {
         use EventKind::{Failed, Forgotten, Joined, Left, Updated};
-        let (node, kind) = (event.member.node, event.kind);
+        let node = event.member.node;
+        let kind = event.kind;
+
         match kind {
             Joined | Updated => _ = self.pool.insert(event.member.addr),
             Left | Failed if event.member.addr.is_some() => {
@@ -43,6 +45,7 @@ impl TableReader {
             }
             _ => {}
         }
+
         let before = self.latest.insert(node, event).map(|event| event.kind);
         self.history.push((node, kind));
         match (before, kind) {
@@ -70,9 +73,11 @@ impl Simulation {
         let Some(node) = member.node.as_ref().filter(|_| self.checker.checks == Checks::All) else {
             return;
         };
+
         let reader = self.table_readers.entry(member.id).or_default();
         for event in node.member_events(&mut reader.follower) {
-            let (kind, about) = (event.kind, event.member.node);
+            let kind = event.kind;
+            let about = event.member.node;
             log_event(&mut self.trace, self.at, || {
                 format!("{} member {about} {kind:?}", member.id)
             });
@@ -121,6 +126,7 @@ impl Simulation {
         };
         // For each node with a table: the entries that are alive, and whether it is complete.
         let tables: BTreeMap<NodeId, _> = self.alive().filter_map(live_entries).collect();
+
         // A node counts as connected if it can be reached from the first node that has a table.
         let first = *tables.keys().next()?;
         let adjacency_list = |member: &Member| {
@@ -129,6 +135,7 @@ impl Simulation {
         let adjacent: Vec<Vec<usize>> = self.members.iter().map(adjacency_list).collect();
         let hops = measure::hops(&adjacent, [first.0 as usize - 1]);
         let connected = || tables.iter().filter(|(node, _)| hops[node.0 as usize - 1].is_some());
+
         let entry = |entries: &[Entry], node| {
             let found = entries.binary_search_by_key(&node, |it| it.node).ok();
             found.map(|index| entries[index].clone())
@@ -136,6 +143,7 @@ impl Simulation {
         // What each connected node shows about itself.
         let own_entries: Vec<_> =
             connected().map(|(node, (entries, _))| (*node, entry(entries, *node))).collect();
+
         connected().find_map(|(node, (entries, is_complete))| {
             if let Some((other, own)) =
                 own_entries.iter().find(|(other, own)| entry(entries, *other) != *own)
@@ -149,6 +157,7 @@ impl Simulation {
             if self.table_readers.get(node).is_some_and(|reader| !reader.alive().eq(entries)) {
                 return Some(format!("the events of node {node} differ from its member table"));
             }
+
             let must_be_complete = own_entries.len() >= self.node_options.min_members.max(2)
                 && tables.len() == self.alive().count();
             (must_be_complete && !is_complete)

@@ -90,6 +90,7 @@ impl Observed {
         if std::mem::replace(&mut storage.audited, stored.clone()) == stored {
             return None;
         }
+
         let since = std::mem::replace(&mut storage.audited_at, at);
         let evicted: Vec<_> =
             storage.held.extract_if(.., |(id, _)| !member.holds(*id)).map(|(id, _)| id).collect();
@@ -168,7 +169,8 @@ impl Observed {
         let storage = self.members.entry(member).or_default();
         let limit = limits.id_ranges_max.max(limits.messages_max);
         storage.limit = Some(storage.limit.map_or(limit, |before| before.min(limit)));
-        (storage.before_start, storage.next) = (std::mem::take(&mut storage.since_start), 0);
+        storage.before_start = std::mem::take(&mut storage.since_start);
+        storage.next = 0;
         storage.started_at = at;
         storage.gaps = 0;
         storage.links.clear();
@@ -251,13 +253,16 @@ impl Observed {
         storable: impl Iterator<Item = MessageId>,
     ) -> Result<bool, String> {
         let Some(node) = &member.node else { return Ok(false) };
-        let (storage, stored) = (self.members.entry(member.id).or_default(), node.stored());
+        let storage = self.members.entry(member.id).or_default();
+        let stored = node.stored();
         let first = std::mem::replace(&mut storage.next, stored.end);
+
         let reported = events.iter().filter_map(|event| match event {
             Event::Accepted { id, .. } | Event::Delivered { id, .. } => Some(*id),
             _ => None,
         });
         let mut ids: BTreeSet<MessageId> = reported.collect();
+
         // A silent member has no events, so list its messages as `get-messages` does.
         let is_short = |ids: &BTreeSet<_>| first + (ids.len() as u64) < stored.end;
         let mut after = Some(first);
@@ -266,6 +271,7 @@ impl Observed {
             ids.extend(page.messages.iter().map(|message| message.id));
             after = page.next;
         }
+
         // Only their ids are left of those that it stored and evicted within this step.
         let unobserved = stored.end.saturating_sub(first + ids.len() as u64) as usize;
         if unobserved > 0 {
@@ -279,6 +285,7 @@ impl Observed {
             });
             ids.extend(known.into_iter().take(unobserved));
         }
+
         for id in ids {
             let has_any = |first, last| {
                 let [first, last] = [first, last].map(|sequence| MessageId { sequence, ..id });
@@ -289,6 +296,7 @@ impl Observed {
             let holes = storage.holes + usize::from(has_any(1, u64::MAX));
             storage.holes = holes.saturating_sub(adjacent.iter().sum());
             storage.holes_max = storage.holes_max.max(storage.holes);
+
             storage.held.push((id, at));
             storage.evicted.remove(&id);
             storage.ever.insert((id, member.number));
@@ -296,6 +304,7 @@ impl Observed {
                 return Err(format!("stored {id} twice"));
             }
         }
+
         Ok(unobserved > 0)
     }
 

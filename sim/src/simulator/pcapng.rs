@@ -32,12 +32,16 @@ pub(super) struct Capture {
 impl Capture {
     pub(super) fn begin() -> Self {
         let mut capture = Self { bytes: Vec::new() };
+
+        let byte_order = 0x1a2b_3c4d_u32;
         // In little-endian order, the `u32` 1 is major version 1 followed by minor version 0.
-        let (byte_order, version, unknown_length) = (0x1a2b_3c4d_u32, 1u32, u64::MAX);
+        let version = 1u32;
+        let unknown_length = u64::MAX;
         capture.block(
             SECTION_HEADER_BLOCK,
             &[&byte_order.to_le_bytes(), &version.to_le_bytes(), &unknown_length.to_le_bytes()],
         );
+
         // A snapshot length of 0 means that packets are not truncated.
         capture.block(
             INTERFACE_BLOCK,
@@ -59,6 +63,7 @@ impl Capture {
         let length_field = (length as u32).to_le_bytes();
         let padding = &[0; 3][..length.next_multiple_of(4) - length];
         let options: &[&[u8]] = if is_lost { &[&LOST, &END_OF_OPTIONS] } else { &[] };
+
         let packet: [&[u8]; 9] = [
             &[0; 4], // The interface.
             &time_high,
@@ -93,7 +98,8 @@ impl Capture {
 /// The header of an IPv4 packet of this length (RFC 791).
 fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTES] {
     let [high, low] = (length as u16).to_be_bytes();
-    let ([a, b, c, d], [e, f, g, h]) = (from.octets(), to.octets());
+    let [a, b, c, d] = from.octets();
+    let [e, f, g, h] = to.octets();
     // Version 4 with a 20-byte header, "don't fragment", and a TTL of 64.
     let mut header = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, UDP, 0, 0, a, b, c, d, e, f, g, h];
     // The checksum is the complement of the ones' complement sum of all 16-bit words (RFC 1071).

@@ -60,6 +60,7 @@ impl Simulation {
                     if checker.observed.stored_at(member, *id).is_some() || holds(&member.id.0) {
                         return None;
                     }
+
                     let holder = self.neighbours(member.id.0).into_iter().find(holds)?;
                     // `undelivered` checks that the subscriber gets a gap instead.
                     if self.may_refuse(member, *id) {
@@ -95,7 +96,9 @@ impl Simulation {
                     // The link is gone; the peer may have come back elsewhere since.
                     PeerState::Removed => true,
                 };
-                let (node, peer) = (member.id.0, peer.0);
+
+                let node = member.id.0;
+                let peer = peer.0;
                 if !is_accurate {
                     return Some(format!("node {node} considers node {peer} {state:?}"));
                 }

@@ -35,6 +35,7 @@ impl Simulation {
             return Ok(());
         }
         let Some(since) = behind_since.take() else { return Ok(()) };
+
         let observed = &self.checker.observed;
         // Until the node hears of a restart, its neighbour is the crashed process, whose answer may
         // still arrive.
@@ -44,6 +45,7 @@ impl Simulation {
                 it.knows_stamps() && node.incarnation_of(peer.number) == Some(it.incarnation())
             })
         };
+
         let lacks_of = |peer: &Member| {
             let has_crashed = is_unnoticed(peer);
             let is_owed = |id: &MessageId| {
@@ -63,17 +65,20 @@ impl Simulation {
             };
             self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
         };
+
         let neighbours = self.neighbours(member.id.0);
         // Two members may run under one number, so the address decides which is the neighbour.
         let peers = node.peers().into_iter().filter(|peer| neighbours.contains(&peer.node.0));
         let hosts = Vec::from_iter(peers.filter_map(|peer| node_at(peer.addr)));
         let peers = self.members.iter().filter(|peer| hosts.contains(&peer.id));
+
         // A fresh neighbour has nothing to owe, so it counts only if all are fresh.
         let is_fresh = |peer: &&Member| {
             !is_unnoticed(peer) && peer.node.as_ref().is_some_and(|node| !node.knows_stamps())
         };
         let (fresh, others): (Vec<_>, Vec<_>) = peers.partition(is_fresh);
         let peers = if others.is_empty() { fresh } else { others };
+
         let lacking: Option<Vec<_>> = peers.into_iter().map(lacks_of).collect();
         match lacking.as_deref() {
             Some([id, ..]) if self.config.spreading.repair => {

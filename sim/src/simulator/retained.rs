@@ -42,7 +42,9 @@ impl Values {
         let batches = std::iter::repeat_with(|| node.read(now, subscription).items);
         for item in batches.take_while(|items| !items.is_empty()).flatten() {
             let Item::Message(value) = item else { return Err("read a gap of values".into()) };
-            let (id, stamp) = (value.id, (value.stamp.time, value.id));
+            let id = value.id;
+            let stamp = (value.stamp.time, value.id);
+
             let is_as_sent = |it: &Sent| match it.effect.filter(|_| it.topic == value.topic) {
                 Some(ValueEffect::Sets) => it.payload.matches(&value.payload),
                 Some(ValueEffect::Clears) => value.payload.is_empty(),
@@ -51,14 +53,17 @@ impl Values {
             if !sent.get(&id).is_some_and(is_as_sent) {
                 return Err(format!("read the value {id}, which was not sent like that"));
             }
+
             if let Some((_, newer)) = self.read.insert(value.topic, stamp).filter(|it| *it >= stamp)
             {
                 return Err(format!("read the value {id} after {newer}"));
             }
         }
+
         if !is_audit {
             return Ok(());
         }
+
         let current = current(node, sent);
         let is_replaced = |topic: &Topic, stamp: &Stamp| {
             let mut writes =
@@ -104,21 +109,26 @@ impl Simulation {
         topic: &Topic,
         payload: &[u8],
     ) -> Result<MessageId, RetainError> {
-        let (index, relays) = (node as usize - 1, 1);
+        let index = node as usize - 1;
+        let relays = 1;
         let member = &mut self.members[index];
         assert!(member.life == Life::Up, "node {node} is not up");
+
         let now = member.now(self.at);
         let node = member.node.as_mut().expect("a node that is up");
         let id = node.send_retained(now, topic, payload, relays)?;
+
         // The marker of a cleared value has its topic as the payload.
         let (bytes, effect) = match payload {
             [] => (topic.as_str().as_bytes(), ValueEffect::Clears),
             _ => (payload, ValueEffect::Sets),
         };
-        let (member, members) = (&self.members[index], self.members.len());
+        let member = &self.members[index];
+        let members = self.members.len();
         self.checker.accepted(self.at, member, (id, topic, bytes, relays), members);
         self.checker.on_retained(id, effect);
         self.on_accepted(index, id);
+
         self.network.draw_hop_times();
         // Flush the node, so that the message goes out.
         self.drive(index, |_, _, _| ());
@@ -149,12 +159,15 @@ impl Simulation {
         let sent = &self.checker.sent;
         self.alive().filter(|_| self.checker.has_values).find_map(|member| {
             let node = member.node.as_deref()?;
-            let (own, neighbours) = (current(node, sent), self.neighbours(member.id.0));
+            let own = current(node, sent);
+            let neighbours = self.neighbours(member.id.0);
             let neighbour_nodes = neighbours.iter().filter_map(|it| self.node(*it));
+
             let mut unknown = neighbour_nodes.clone().flat_map(|it| it.unknown_retained(""));
             if let Some(topic) = unknown.find(|it| !own.contains_key(it) && !is_unknown(node, it)) {
                 return Some(format!("node {} has not heard of a value on {topic}", member.id));
             }
+
             let mut named = node.unknown_retained("").filter(|topic| !topic.as_str().is_empty());
             if let Some(topic) = named.find(|topic| {
                 !self.has_newer_value(member.id.0, topic) && !self.may_have_refused_value(topic)
@@ -164,6 +177,7 @@ impl Simulation {
                     member.id
                 ));
             }
+
             let mut their_values = neighbour_nodes.flat_map(|neighbour| current(neighbour, sent));
             let (topic, (_, id)) = their_values.find(|(topic, stamp @ (_, id))| {
                 let is_refused = || sent[id].is_too_large_for(member) && is_unknown(node, topic);

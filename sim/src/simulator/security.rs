@@ -52,7 +52,8 @@ impl Simulation {
     pub fn set_keys(&mut self, node: u32, keys: &Keys) {
         let is_alive = self.members[node as usize - 1].is_alive();
         let settings = self.settings(node);
-        (settings.keys, settings.is_reload_due) = (keys.clone(), is_alive);
+        settings.keys = keys.clone();
+        settings.is_reload_due = is_alive;
         self.reload_keys(node);
     }
 

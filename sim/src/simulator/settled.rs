@@ -29,14 +29,17 @@ impl Simulation {
 
         // The root's beats travel hop by hop, so a node that is further away has an older one.
         let Some(root) = nodes.min_by_key(|node| root_rank(NodeId(*node))) else { return };
-        let (mut hops, mut hops_max) = (vec![None; members.len()], 0);
+        let mut hops = vec![None; members.len()];
+        let mut hops_max = 0;
         let mut queue = VecDeque::from([(root, 0)]);
         while let Some((node, distance)) = queue.pop_front() {
             if hops[node as usize - 1].is_none() {
-                (hops[node as usize - 1], hops_max) = (Some(distance), distance);
+                hops[node as usize - 1] = Some(distance);
+                hops_max = distance;
                 queue.extend(neighbours(node).map(|next| (next, distance + 1)));
             }
         }
+
         for (profile, hops) in self.profiles.iter_mut().zip(hops) {
             profile.root = hops.map(|hops| (NodeId(root), hops_max - hops));
         }

@@ -129,7 +129,9 @@ impl Subscriber {
     /// `forgets_cursor` is set.
     pub(super) fn on_start(&mut self, forgets_cursor: bool) {
         self.unsubscribe();
-        (self.latest_seen, self.stamp_offset, self.timeout) = (None, None, Duration::ZERO);
+        self.latest_seen = None;
+        self.stamp_offset = None;
+        self.timeout = Duration::ZERO;
         if forgets_cursor {
             self.positions.clear();
             self.pruned.clear();
@@ -166,7 +168,8 @@ impl Subscriber {
 
     /// Checks that a late subscription does not yield an item from before it began.
     fn check_new(&self, item: &Item, sent: &AllSent, tally: &Tally) -> Result<(), String> {
-        let (Some(late), id) = (self.late, Position::after(item).id) else { return Ok(()) };
+        let Some(late) = self.late else { return Ok(()) };
+        let id = Position::after(item).id;
         // For a gap, look at its last message and at all later messages of the same sender.
         let last = match item {
             Item::Gap(_) => allowances::last_to_date(id),
@@ -258,10 +261,12 @@ impl Subscriber {
                 }
                 subscription
             });
+
             let batch = node.read(now, subscription);
             if batch.is_empty() {
                 return Ok(());
             }
+
             for item in &batch.items {
                 on_item(item);
                 let first = match item {
@@ -281,6 +286,7 @@ impl Subscriber {
                 self.check_new(item, sent, tally)?;
                 self.advance(first, Position::after(item), filter, sent, tally)?;
             }
+
             for position in batch.skipped {
                 // Sequence number 0 means that the node has forgotten this sender.
                 if position.id.sequence == 0 {
@@ -294,6 +300,7 @@ impl Subscriber {
                 let next = MessageId { sequence: position.id.sequence + 1, ..position.id };
                 self.advance(next, position, filter, sent, tally)?;
             }
+
             if keeps_items {
                 self.items.extend(batch.items);
             }
@@ -323,6 +330,7 @@ impl Subscriber {
         if self.has_passed(first.min(position.id)) {
             return Err(format!("read {} twice or out of order", first.min(position.id)));
         }
+
         let origin = first.origin;
         let is_filtered = |id: &MessageId| {
             sent.get(id).is_some_and(|sent| {
@@ -330,6 +338,7 @@ impl Subscriber {
                     || filter.is_some_and(|it| sent.topic != *it)
             })
         };
+
         let skipped = self.position(origin) + 1..first.sequence;
         let skipped = skipped.map(|sequence| MessageId { origin, sequence });
         let dated = |id: &MessageId| self.late.zip(sent.get(id));
@@ -343,6 +352,7 @@ impl Subscriber {
                 return Err(format!("skipped {id} without a gap"));
             }
         }
+
         self.positions.insert(origin, position);
         self.delayed.remove(&origin);
         Ok(())

@@ -26,6 +26,7 @@ impl Simulation {
         let sent = &self.checker.sent[&id];
         let known_at = self.checker.observed.could_know_at(member, sent.at).unwrap_or(self.at);
         let waited = Duration::from_nanos(self.at - known_at);
+
         let error = if waited < gap_timeout(member) {
             format!("gave up {id} after at most {waited:?}")
         } else {
@@ -37,6 +38,7 @@ impl Simulation {
                 }
             }
         };
+
         if self.may_refuse(member, id) || self.may_stop_awaiting(member, id) {
             Ok(())
         } else {
@@ -73,16 +75,20 @@ impl Simulation {
         let Some(node) = self.members[index].node.as_mut().filter(|_| !gaps.is_empty()) else {
             return Ok(());
         };
+
         let added = subscriber.count_losses(node);
         let counted = node.delivery_status().gap_messages;
-        let (member, observed) = (&self.members[index], &self.checker.observed);
+        let member = &self.members[index];
+        let observed = &self.checker.observed;
         let mut lost = gaps.iter().flat_map(|gap| self.checker.sent.range(gap.first..=gap.last));
+
         // A clock that has jumped makes a message seem older.
         let since = subscriber.reading_since.max(observed.restored_after_jump_at);
         let new = lost.clone().filter(|(_, sent)| Some(sent.at) > since).count();
         if counted < new as u64 {
             return Err(format!("counts {counted} lost messages, but its subscriber lost {new}"));
         }
+
         let is_history = |(id, sent): (&MessageId, &Sent)| {
             sent.at < observed.started_at(member)
                 && !observed.has_ever_stored(member, *id)
@@ -100,11 +106,13 @@ impl Simulation {
         if !self.config.spreading.repair || !self.members.iter().any(|other| other.holds(id)) {
             return Err(Allowance::NoHolder);
         }
+
         let observed = &self.checker.observed;
         let mut obstacle = Allowance::NoWorkingPath;
         let mut seen = BTreeSet::from([member.id]);
         // The end of each path, since when all of it has worked, and how long news takes on it.
         let mut paths = VecDeque::from([(member, 0, Duration::ZERO)]);
+
         while let Some((near, since, delay)) = paths.pop_front() {
             for (far, link_since) in self.working_links(near) {
                 let since = link_since.max(since);
@@ -113,6 +121,7 @@ impl Simulation {
                 if !has_lasted(since) || !seen.insert(far.id) {
                     continue;
                 }
+
                 let is_gone =
                     || observed.has_ever_stored(far, id) || self.refusal(far, id).is_some();
                 let is_willing = far.is_relaying || far.number == id.origin.node;

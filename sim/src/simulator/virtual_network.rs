@@ -157,7 +157,8 @@ impl Network {
 
     /// Removes all partitions and fault rules.
     pub(super) fn heal(&mut self) {
-        (self.partitions, self.rules) = (Vec::new(), Vec::new());
+        self.partitions = Vec::new();
+        self.rules = Vec::new();
     }
 
     /// Whether a partition or a broken link stops all datagrams in this direction.
@@ -228,6 +229,7 @@ impl Network {
         if self.is_cut(from, to) {
             return Err(Cause::CutOff);
         }
+
         let applies = |rule: &&FaultRule| rule.concerns_sender(from) && rule.concerns_receiver(to);
         let properties = self.link(from, to);
         let own_latency = self.own_latency(properties, from, to);
@@ -239,12 +241,14 @@ impl Network {
         });
         let effects = self.rules.iter().filter(applies).map(|rule| rule.effect).chain(link_effect);
         let decision = decide(effects, bytes, &mut self.rng).ok_or(Cause::Lost)?;
+
         let latency = own_latency.unwrap_or_else(|| self.hop_time(now, to));
         let mut delay = decision.delay + latency;
         if let Some(bandwidth) = decision.bandwidth {
             let queue = self.queues.entry((from, to)).or_default();
             delay += queue.add(Monotonic(now), bytes.len(), bandwidth).ok_or(Cause::Queue)?;
         }
+
         self.longest_delay = self.longest_delay.max(delay);
         Ok(Decision { delay, ..decision })
     }

@@ -33,14 +33,17 @@ impl Simulation {
                 _ => {}
             }
         }
+
         // The node of the event `by` positions ahead. `None` if the preceding event has the same
         // node, because that node is then already being loaded.
         let node = |by| {
-            let (index, previous) = (peek(by)?.0, peek(by - 1).map(|(index, _)| index));
+            let (index, _) = peek(by)?;
+            let previous = peek(by - 1).map(|(index, _)| index);
             self.members[index as usize].node.as_deref().filter(|_| Some(index) != previous)
         };
         node(2).map(memory_of).into_iter().for_each(fetch);
         node(1).iter().flat_map(|node| node.tables()).for_each(fetch);
+
         if let Some((index, _)) = peek(1) {
             fetch(memory_of(&*self.members[index as usize].neighbours));
         }

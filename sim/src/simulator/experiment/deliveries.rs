@@ -68,7 +68,9 @@ impl<'a> DeliveryReport<'a> {
                 | Incident::SetStrategy(_) => {}
             }
         }
-        let (sent, is_quiet) = (simulation.sent_since(warm_up_end), simulation.is_quiet());
+
+        let sent = simulation.sent_since(warm_up_end);
+        let is_quiet = simulation.is_quiet();
         Self { simulation, sent, outages, partitions, is_quiet }
     }
 

@@ -27,14 +27,18 @@ impl IdleWindow {
     #[must_use]
     pub fn with_workload(experiment: &Experiment, workload: &Workload) -> Self {
         let timing = &workload.timing;
-        let (min, max) = (timing.summary_interval_min, timing.summary_interval_max);
+        let min = timing.summary_interval_min;
+        let max = timing.summary_interval_max;
         // The heartbeat interval doubles from `min` until it reaches `max`.
         let intervals = std::iter::successors(Some(min), |interval| Some(*interval * 2));
         let back_off: Duration = intervals.take_while(|interval| *interval < max).sum();
-        let (mut strategy, mut detection_time) = (experiment.spreading.strategy, Duration::ZERO);
+
+        let mut strategy = experiment.spreading.strategy;
+        let mut detection_time = Duration::ZERO;
         if workload.churn.is_some() {
             detection_time = 2 * timing.suspect_after;
         }
+
         let scripted: Vec<_> = workload.script.iter().filter_map(|step| step.incident()).collect();
         let mut incidents: Vec<_> = experiment.incidents.iter().chain(&scripted).collect();
         incidents.sort_by_key(|(at, _)| *at);
@@ -48,6 +52,7 @@ impl IdleWindow {
                 _ => {}
             }
         }
+
         // A strategy that polls when idle sends traffic in every round, so the window must cover
         // whole rounds. Other strategies need just one heartbeat interval.
         let round = strategy.round().filter(|_| strategy.calls_at_rest()).unwrap_or(max);

@@ -146,10 +146,12 @@ impl Plan {
             rng,
             churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
         };
+
         if !workload.script.is_empty() {
             plan.plan_script(&workload.script, experiment);
             return plan;
         }
+
         let mut incidents = experiment.incidents.clone();
         incidents.sort_by_key(|(after, _)| *after);
         let mut incidents = incidents.into_iter().peekable();
@@ -157,6 +159,7 @@ impl Plan {
         for _ in 0..experiment.warm_up {
             plan.warm_up.extend(plan.origin(experiment.from, &mut origin_rng));
         }
+
         for number in 0..experiment.messages {
             let after = experiment.interval * number;
             while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= after) {
@@ -169,8 +172,10 @@ impl Plan {
                 plan.messages += 1;
             }
         }
+
         incidents.for_each(|(after, incident)| plan.plan_incident(after, incident));
         plan.churn_until(Duration::MAX);
+
         if experiment.warms_up_each_sender() {
             plan.warm_up_senders(nodes);
         }
@@ -195,7 +200,9 @@ impl Plan {
         for step in script {
             match &step.operation {
                 Operation::Send { node, text } => {
-                    let (node, text, relays) = (*node, text.clone(), experiment.relays);
+                    let node = *node;
+                    let text = text.clone();
+                    let relays = experiment.relays;
                     self.actions.push((step.at(), Action::Send { node, text, relays }));
                     self.messages += 1;
                 }
@@ -208,6 +215,7 @@ impl Plan {
                 // `Drop`: the network is given all datagrams to drop before the run starts.
                 _ => {}
             }
+
             step.incident().into_iter().for_each(|(at, incident)| self.plan_incident(at, incident));
         }
     }
@@ -231,6 +239,7 @@ impl Plan {
                     (node, Life::Up, Action::Start(node), Incident::Start(only(node)))
                 }
             };
+
             self.node_states[node as usize - 1] = life;
             self.actions.push((at, action));
             self.incidents.push((at, incident));
@@ -252,6 +261,7 @@ impl Plan {
     fn plan_incident(&mut self, after: Duration, incident: Incident) {
         use Life::{Crashed, Left, Paused, Up};
         self.churn_until(after);
+
         // A node that is killed or removed by name stays down, even if churn has just crashed it.
         if let Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)) =
             &incident
@@ -262,6 +272,7 @@ impl Plan {
                 (first..=last.min(nodes)).for_each(|node| churn.cancel_restart(node));
             }
         }
+
         let incident = match incident {
             Incident::Kill(chosen) => Incident::Kill(self.transition(
                 after,

@@ -63,7 +63,8 @@ impl Baseline {
     /// Takes a snapshot of the counters.
     pub(super) fn of(simulation: &Simulation) -> Self {
         let at = simulation.at;
-        let (counters, traffic) = (simulation.counters(), simulation.traffic_by_purpose());
+        let counters = simulation.counters();
+        let traffic = simulation.traffic_by_purpose();
         let queue_drops = simulation.queue_drops;
         let announced = copies_announced(simulation);
         Self { at, counters, queue_drops, announced, traffic, costs: costs(simulation).collect() }
@@ -88,6 +89,7 @@ impl Baseline {
         let deliveries = sent().flat_map(|sent| &sent.receipts).filter(|it| it.hops > 0).count();
         let repaired: u64 = sent().map(|sent| sent.repaired).sum();
         let off_topology: u64 = sent().map(|sent| sent.off_topology).sum();
+
         Accounting {
             off_topology_share: (deliveries > 0 && simulation.config.directory.is_empty())
                 .then(|| off_topology as f64 / deliveries as f64),
@@ -162,10 +164,12 @@ impl Outcome {
             || sent.iter().map(|(_, sent)| sent.last_at).max().unwrap_or(baseline.at);
         let since = |at: u64| Duration::from_nanos(at.saturating_sub(baseline.at));
         let unsent = messages - u32::try_from(sent.len()).unwrap_or(messages);
+
         let mut counters = simulation.counters();
         counters.subtract(&baseline.counters);
         let is_fully_delivered =
             unsent == 0 && simulation.is_fully_delivered() && !simulation.is_extinct(baseline.at);
+
         Self {
             nodes: simulation.nodes(),
             spread: simulation.spread_of(sent.iter().map(|(_, sent)| *sent)),
@@ -217,7 +221,9 @@ impl Simulation {
     /// The deliveries of the `sent` messages. A node that died without a message is excluded from
     /// its coverage. A node that received the message counts, even if it has restarted since.
     fn spread_of<'a>(&self, sent: impl Iterator<Item = &'a Sent>) -> Spread {
-        let (mut origins, mut nodes, mut deliveries) = (0, 0, Vec::new());
+        let mut origins = 0;
+        let mut nodes = 0;
+        let mut deliveries = Vec::new();
         for sent in sent {
             for (member, receipt) in self.members.iter().zip(&sent.receipts) {
                 let has_arrived = receipt.has_arrived();
@@ -229,6 +235,7 @@ impl Simulation {
                 }
             }
         }
+
         Spread::new(origins, nodes, deliveries)
     }
 

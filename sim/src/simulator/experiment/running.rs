@@ -79,6 +79,7 @@ impl Running {
         if !workload.sends_warm_up(experiment) {
             plan.warm_up.clear();
         }
+
         // A warm-up that was extended to all senders gets more time in proportion.
         let time_limits = (plan.warm_up.len() as u32).div_ceil(experiment.warm_up.max(1)).max(1);
         let mut running = Self {
@@ -97,6 +98,7 @@ impl Running {
             check_at: nanos(idle_time).saturating_sub(1),
             started: 0,
         };
+
         if running.warm_up_messages == 0 {
             running.schedule_plan(idle_time);
             running.baseline = idle_time.is_zero().then(Baseline::default);
@@ -118,6 +120,7 @@ impl Running {
         if !self.simulation.advance(self.check_at, EVENTS_PER_STEP)? {
             return Ok(None);
         }
+
         let ending = match self.baseline {
             Some(_) => self.ending(),
             None => {
@@ -127,6 +130,7 @@ impl Running {
                 None
             }
         };
+
         // Check no later than the timeout, but always let time advance.
         let latest_check_at = self.timeout_at.max(self.simulation.at + 1);
         self.check_at = (self.check_at + CHECK_INTERVAL).min(latest_check_at);
@@ -145,10 +149,12 @@ impl Running {
         if simulation.sent() > 0 && !has_settled() && !has_timed_out {
             return;
         }
+
         if let Some(node) = self.plan.warm_up.pop().filter(|_| !has_timed_out) {
             simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
             return;
         }
+
         self.baseline = Some(Baseline::of(simulation));
         simulation.detections = Default::default();
         self.timeout_at = simulation.at + self.time_limit;
@@ -185,6 +191,7 @@ impl Running {
         let has_timed_out = simulation.at >= self.timeout_at;
         let is_detected =
             || has_timed_out || simulation.detections.is_complete(&simulation.members);
+
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
             _ if is_done && is_detected() && simulation.is_quiet() => Some(Ending::Quiet),
@@ -296,6 +303,7 @@ impl Simulation {
             node.owes_copies()
                 || (member.life == Life::Up && (node.in_flight() > 0 || may_change_coverage()))
         };
+
         let host_delay = self.paths.as_ref().map_or(0, |paths| paths.longest_delay());
         let longest_hop = nanos(self.network.longest_delay + self.node_options.batch) + host_delay;
         let anti_entropy_wait = nanos(self.config.timing.summary_interval_max);

@@ -125,10 +125,13 @@ pub fn check(script: &[Step], nodes: u32, time_limit: Duration) -> Result<(), Sc
     if let Some(last) = script.last().filter(|last| last.at() > time_limit) {
         return Err(ScriptError::TooLate(last.at_ms));
     }
+
     let all: Vec<u32> = (1..=nodes).collect();
-    let (mut node_states, mut fault_count) = (vec![Life::Up; all.len()], 0);
+    let mut node_states = vec![Life::Up; all.len()];
+    let mut fault_count = 0;
     for Step { operation, .. } in script {
         operation.check(&all)?;
+
         // Moves each of `nodes` whose state is in `from` to the state `to`.
         let mut change = |nodes: &[u32], from: &[Life], to| {
             for index in nodes.iter().map(|node| *node as usize - 1) {
@@ -136,6 +139,7 @@ pub fn check(script: &[Step], nodes: u32, time_limit: Duration) -> Result<(), Sc
                     if from.contains(&node_states[index]) { to } else { node_states[index] };
             }
         };
+
         match operation {
             Operation::Kill { nodes } => change(nodes, &[Life::Up, Life::Paused], Life::Crashed),
             Operation::Start { nodes } => change(nodes, &[Life::Crashed], Life::Up),
@@ -191,6 +195,7 @@ impl Operation {
             let unknown = nodes.iter().find(|node| all.binary_search(node).is_err());
             unknown.map_or(Ok(()), |node| Err(ScriptError::UnknownNode(*node)))
         };
+
         match self {
             Self::Send { text, .. }
                 if !(1..=TEXT_BYTES_MAX).contains(&text.len())

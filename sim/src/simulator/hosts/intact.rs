@@ -33,7 +33,8 @@ impl IntactDatagrams {
             self.slots.len() as u32 - 1
         });
         let slot = &mut self.slots[index as usize];
-        (slot.from, slot.bytes) = (from, bytes);
+        slot.from = from;
+        slot.bytes = bytes;
         DatagramKey { slot: index, generation: slot.generation }
     }
 

@@ -73,6 +73,7 @@ impl Queue {
     pub(super) fn add(&mut self, now: u64, bytes: usize, shaper: Option<Shaper>) -> Option<u64> {
         let bytes = bytes as u64;
         self.empty_at = self.empty_at.max(now);
+
         if let Some(shaper) = shaper {
             let queued = shaper.bytes_in(self.empty_at - now).saturating_add(bytes);
             if queued > shaper.queue_bytes || shaper.bits_per_second == 0 {
@@ -81,6 +82,7 @@ impl Queue {
                 return None;
             }
             self.traffic.queue_peak_bytes = self.traffic.queue_peak_bytes.max(queued);
+
             self.refilled_at = self.refilled_at.max(self.empty_at) + shaper.nanos_for(bytes);
             // A packet takes its tokens at once, which may overdraw the bucket, and leaves when the
             // balance is back at zero. Refilling from zero takes the time of one burst.
@@ -88,6 +90,7 @@ impl Queue {
                 self.refilled_at.saturating_sub(shaper.nanos_for(shaper.burst_bytes));
             self.empty_at = self.empty_at.max(tokens_ready_at);
         }
+
         self.traffic.packets += 1;
         self.traffic.bytes += bytes;
         Some(self.empty_at)

@@ -30,14 +30,17 @@ impl Variation {
         if !host.jitter.is_zero() {
             delayed += rng.random_range(0..nanos(host.jitter));
         }
+
         if !host.wander.is_zero() {
             let level = |period: u64| {
                 Xoshiro256PlusPlus::seed_from_u64(seed.rotate_left(32) ^ period).random::<f64>()
             };
-            let (from, to) = (level(at / WANDER_PERIOD), level(at / WANDER_PERIOD + 1));
+            let from = level(at / WANDER_PERIOD);
+            let to = level(at / WANDER_PERIOD + 1);
             let progress = (at % WANDER_PERIOD) as f64 / WANDER_PERIOD as f64;
             delayed += nanos(host.wander.mul_f64(from + (to - from) * progress));
         }
+
         self.last = self.last.max(delayed);
         self.last
     }
