@@ -213,12 +213,14 @@ pub fn listed(sides: &[u32]) -> String {
 /// Returns an [`Error`] if the parameters are impossible, or if no attempt gives a connected graph.
 pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>), Error> {
     check(kind, nodes)?;
+
     let mut rng = Generator::seed_from_u64(seed);
     let mut adapted = Vec::new();
     if let Kind::Random { degree: None } = kind {
         let links = with_default_degree(nodes, &mut rng, &mut adapted);
         return Ok((graph(nodes, links), adapted));
     }
+
     // `for_nodes` fills in every missing parameter, so no `unwrap_or` below uses its fallback.
     let mut generate = || match kind.for_nodes(nodes) {
         Kind::Random { degree } => {
@@ -244,6 +246,7 @@ pub fn build(kind: Kind, nodes: u32, seed: u64) -> Result<(Graph, Vec<Adapted>),
     };
     let (links, discarded) = stochastic::connected(nodes, &mut generate)
         .map_err(|draws| Error::Apart { kind: kind.for_nodes(nodes), nodes, draws })?;
+
     let sides = deterministic::sides(kind, nodes).filter(|_| kind != Kind::Hypercube);
     adapted.extend(sides.map(|sides| Adapted::Sides { sides }));
     if discarded > 0 {
@@ -281,10 +284,12 @@ pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Erro
         () if min == max && min % 2 == 1 && nodes % 2 == 1 => return refuse(NoBounds::OddEnds),
         () => {}
     }
+
     let links = u64::from(nodes) * u64::from(max.min(nodes - 1)) / 2;
     if links > LINKS_MAX {
         return Err(Error::TooManyLinks { links });
     }
+
     let mut rng = Generator::seed_from_u64(seed);
     Ok(graph(nodes, bounded_degree::links(nodes, min, max, &mut rng)))
 }
@@ -336,6 +341,7 @@ fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
     if nodes == 0 {
         return Err(Error::NoNodes);
     }
+
     let at_least = |least| {
         if nodes < least { Err(Error::TooFew { kind, nodes, least }) } else { Ok(()) }
     };
@@ -367,6 +373,7 @@ fn check(kind: Kind, nodes: u32) -> Result<(), Error> {
         }
         _ => {}
     }
+
     match expected_links(kind, nodes) {
         links if links > LINKS_MAX => Err(Error::TooManyLinks { links }),
         _ => Ok(()),

@@ -35,6 +35,7 @@ pub(super) fn links(nodes: u32, min: u32, max: u32, rng: &mut Generator) -> Vec<
 fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
     let mut order: Vec<u32> = (0..nodes).collect();
     order.shuffle(rng);
+
     let mut free_stubs = vec![max; nodes as usize];
     // The nodes in the tree that can take another link.
     let mut open: Vec<u32> = Vec::new();
@@ -50,6 +51,7 @@ fn tree(nodes: u32, max: u32, rng: &mut Generator) -> Vec<Link> {
                 open.swap_remove(index);
             }
         }
+
         if free_stubs[node as usize] > 0 {
             open.push(node);
         }
@@ -64,11 +66,13 @@ fn add_random_links(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: 
         missing_links[a as usize] = missing_links[a as usize].saturating_sub(1);
         missing_links[b as usize] = missing_links[b as usize].saturating_sub(1);
     }
+
     let mut stubs: Vec<u32> = Vec::new();
     for (node, &missing) in (0u32..).zip(&missing_links) {
         stubs.extend((0..missing).map(|_| node));
     }
     stubs.shuffle(rng);
+
     // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
     for pair in stubs.chunks_exact(2) {

@@ -102,6 +102,7 @@ pub struct Particulars {
 pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Imported, ImportError> {
     let decoded = decode::decode(bytes, options.encoding)?;
     let text = decoded.text();
+
     // In JSON, two column names select the keys of a link's source and target.
     let keys = options.columns.as_ref().and_then(Columns::names);
     let format = match detect::format(text, name) {
@@ -110,6 +111,7 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         _ if options.columns.is_some() => FileFormat::EdgeList,
         detected => detected?,
     };
+
     let mut builder = Builder::default();
     let table = match format {
         FileFormat::EdgeList => edge_list::read(text, options, &mut builder),
@@ -121,12 +123,14 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         }
     };
     let table = table.map_err(|failure| failure.locate(text, format))?;
+
     if format != FileFormat::EdgeList && (options.separator.is_some() || options.header.is_some()) {
         builder.warn(Warning::TableOptionsUnused);
     }
     if let Some(warning) = decoded.check_guess(builder.ids())? {
         builder.warn(warning);
     }
+
     let dialect = Dialect {
         format,
         is_gzip: decoded.is_gzip,
@@ -134,9 +138,12 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         table,
         ignored: builder.ignored(),
     };
+
     let built = builder.finish(options)?;
     let particulars = Particulars { file: name.into(), labels: built.labels, links: built.links };
-    let (graph, changes, warnings) = (built.graph, built.changes, built.warnings);
+    let graph = built.graph;
+    let changes = built.changes;
+    let warnings = built.warnings;
     Ok(Imported { graph, particulars, hosts: built.hosts, dialect, changes, warnings })
 }
 

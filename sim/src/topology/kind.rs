@@ -342,6 +342,7 @@ impl Entry {
             let meets_minimum = *value >= min && (*value > 0.0 || parameter.default.is_some());
             meets_minimum && *value <= max && (!parameter.is_whole || value.fract() == 0.0)
         };
+
         let is_plain_decimal = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         let value = text.parse().ok().filter(fits).filter(|_| is_plain_decimal);
         value.ok_or_else(|| KindError::Value {

@@ -50,14 +50,18 @@ impl Figures {
     #[must_use]
     pub fn of(graph: &Graph) -> Self {
         let neighbours = adjacency_lists(graph);
-        let (nodes, links) = (neighbours.len(), graph.edge_count());
+        let nodes = neighbours.len();
+        let links = graph.edge_count();
         let degrees = || neighbours.iter().map(Vec::len);
+
         let visits_per_search = nodes + 2 * links;
         let source_count = match visits_per_search.saturating_mul(nodes) {
             0..=EXACT_VISITS_MAX => nodes,
             _ => (SAMPLED_VISITS_MAX / visits_per_search).max(SAMPLE_MIN),
         };
-        let (mut diameter, mut sum) = (0, 0);
+
+        let mut diameter = 0;
+        let mut sum = 0;
         let mut farthest = 0;
         // The seed is fixed, so that a graph always gives the same metrics.
         let sampled = index::sample(&mut Generator::seed_from_u64(1), nodes, source_count);
@@ -65,15 +69,18 @@ impl Figures {
             let found = Distances::of(&neighbours, sources);
             sum += found.sum;
             if found.longest > diameter {
-                (diameter, farthest) = (found.longest, found.farthest);
+                diameter = found.longest;
+                farthest = found.farthest;
             }
         }
+
         if source_count < nodes {
             // The node that is farthest from a sampled node is probably at the edge of the graph,
             // so a second search from there gives a better lower bound on the diameter.
             let eccentricity = hops(&neighbours, [farthest]).into_iter().flatten().max();
             diameter = diameter.max(eccentricity.unwrap_or(0));
         }
+
         Self {
             nodes,
             links,
@@ -120,7 +127,9 @@ impl Distances {
         let mut frontier: Vec<(usize, u64)> =
             sources.iter().enumerate().map(|(bit, source)| (*source, 1 << bit)).collect();
         frontier.iter().for_each(|(source, bit)| reached[*source].so_far = *bit);
-        let (mut found, mut next) = (Self::default(), Vec::new());
+
+        let mut found = Self::default();
+        let mut next = Vec::new();
         loop {
             for &(node, bits) in &frontier {
                 for &neighbour in &neighbours[node] {
@@ -133,6 +142,7 @@ impl Distances {
                     *this_step |= added;
                 }
             }
+
             if next.is_empty() {
                 // The last frontier holds the farthest nodes. Choose the one that the earliest
                 // source reached, which is the one with the lowest set bit.
@@ -140,6 +150,7 @@ impl Distances {
                     frontier.iter().map(|(node, bits)| (bits.trailing_zeros(), *node)).min();
                 return Self { farthest: first.map_or(0, |(_, node)| node), ..found };
             }
+
             frontier.clear();
             frontier.extend(
                 next.drain(..).map(|node| (node, std::mem::take(&mut reached[node].this_step))),

@@ -37,6 +37,7 @@ pub(super) fn links(
     if let Some(node) = extra_link_at {
         degrees[node as usize] += 1;
     }
+
     if degree > (nodes - 1) / 2 {
         // A dense graph leaves too few absent links for swaps, so generate its sparse complement
         // instead. The result is connected, because each node is linked to at least half of the
@@ -46,6 +47,7 @@ pub(super) fn links(
         }
         return complement(nodes, &random_simple_graph(&degrees, rng));
     }
+
     let mut links = random_simple_graph(&degrees, rng);
     connect(nodes, &mut links, rng);
     links
@@ -82,6 +84,7 @@ fn pair(stubs: &[u32], rng: &mut Generator) -> Option<Vec<Link>> {
             invalid.push(link);
         }
     }
+
     for link in invalid {
         add_or_swap(link, &mut links, &mut present, rng)?;
     }
@@ -107,6 +110,7 @@ fn add_or_swap(
     if links.is_empty() {
         return None;
     }
+
     let start = rng.random_range(0..links.len());
     let flip: bool = rng.random();
     // Find a link (c, d), in either orientation, that can be replaced by (a, c) and (b, d).
@@ -118,6 +122,7 @@ fn add_or_swap(
             .find(|&(c, d)| can_add(a, c, present) && can_add(b, d, present))
             .map(|(c, d)| (index, c, d))
     })?;
+
     // The two new links differ. Otherwise either b = c and a = d, so (a, c) would already exist, or
     // a = b and c = d, so (c, d) would be a self-loop.
     present.remove(&ordered((c, d)));
@@ -143,6 +148,7 @@ fn connect(nodes: u32, links: &mut [Link], rng: &mut Generator) {
             !components.union(a, b)
         })
         .collect();
+
     // The cycle-closing links of the main component. That is the component of the first such link,
     // and it absorbs all others.
     let mut main_closing: Vec<usize> = Vec::new();
@@ -155,6 +161,7 @@ fn connect(nodes: u32, links: &mut [Link], rng: &mut Generator) {
             main_closing.push(index);
             continue;
         }
+
         let other = main_closing[rng.random_range(0..main_closing.len())];
         let (a, b) = links[other];
         let (c, d) = if rng.random() { links[index] } else { (links[index].1, links[index].0) };

@@ -33,6 +33,7 @@ pub(super) fn connected(
         if joined + 1 == nodes as usize {
             return Ok((links, discarded));
         }
+
         work += nodes as usize + links.len();
         if work >= WORK_MAX {
             return Err(discarded + 1);
@@ -58,6 +59,7 @@ pub(super) fn erdos_renyi(nodes: u32, probability: f64, rng: &mut Generator) -> 
             a -= b;
             b += 1;
         }
+
         if b >= u64::from(nodes) {
             return links;
         }
@@ -78,12 +80,14 @@ pub(super) fn small_world(
     let pairs =
         (1..=nearest / 2).flat_map(|offset| (0..nodes).map(move |a| (a, (a + offset) % nodes)));
     let mut links: Vec<Link> = pairs.collect();
+
     // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
     for link in &mut links {
         if !rng.random_bool(rewired) {
             continue;
         }
+
         // The attempts are bounded, because a node may already be linked to nearly all others.
         let mut candidates = (0..nodes).map(|_| ordered((link.0, rng.random_range(0..nodes))));
         let free = |new: &Link| new.0 != new.1 && !present.contains(new);
@@ -120,14 +124,17 @@ pub(super) fn geometric(nodes: u32, radius: f64, rng: &mut Generator) -> Vec<Lin
 pub(super) fn islands(nodes: u32, islands: u32, rng: &mut Generator) -> Vec<Link> {
     let first_node =
         |island: u32| (u64::from(nodes) * u64::from(island) / u64::from(islands)) as u32;
+
     let mut links = Vec::new();
     for island in 0..islands {
-        let (start, size) = (first_node(island), first_node(island + 1) - first_node(island));
+        let start = first_node(island);
+        let size = first_node(island + 1) - first_node(island);
         let degree = DEGREE_DEFAULT.min(size - 1);
         let has_odd_degree_sum = size % 2 == 1 && degree % 2 == 1;
         let extra_link_at = has_odd_degree_sum.then(|| rng.random_range(0..size));
         let inner = regular::links(size, degree, extra_link_at, rng).into_iter();
         links.extend(inner.map(|(a, b)| (start + a, start + b)));
+
         // If there are only two islands, they get a single link.
         if island > 0 || islands > 2 {
             let previous = (island + islands - 1) % islands;
@@ -146,6 +153,7 @@ pub(super) fn add_extra_links(nodes: u32, links: &mut Vec<Link>, rng: &mut Gener
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
     let mut unpaired: Vec<u32> = (0..nodes).collect();
     unpaired.shuffle(rng);
+
     while let Some(node) = unpaired.pop() {
         let is_free = |other: u32| other != node && !present.contains(&ordered((node, other)));
         // The list is shuffled, so the last eligible node is a random choice.
@@ -156,6 +164,7 @@ pub(super) fn add_extra_links(nodes: u32, links: &mut Vec<Link>, rng: &mut Gener
                 (start..nodes).chain(0..start).find(|other| is_free(*other))
             }
         };
+
         if let Some(other) = other {
             present.insert(ordered((node, other)));
             links.push((node, other));

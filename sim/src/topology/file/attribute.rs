@@ -52,6 +52,7 @@ impl Meaning {
         if name.len() > NAME_BYTES_MAX {
             return Self::Other(excerpt(name));
         }
+
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
         let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
         let property = |property: Property| {
@@ -59,6 +60,7 @@ impl Meaning {
             (unit.is_empty() || property.has_unit(unit))
                 .then(|| Self::Property(property, unit.into()))
         };
+
         let first_word = name.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
         let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
         // Skip the `s` in units such as `Mbit/s`.
@@ -76,6 +78,7 @@ impl Meaning {
                 || name.split(|c: char| !c.is_ascii_alphabetic()).any(is_rtt)
                 || RELATED_UNITS.iter().any(|unit| last_word.eq_ignore_ascii_case(unit))
         };
+
         match normalised.as_str() {
             "directed" | "isdirected" | "direction" | "dir" => Self::Direction,
             "type" | "edgetype" => Self::Type,
@@ -147,6 +150,7 @@ impl LinkAttributes {
             Meaning::Type => is_any(&["directed"]),
             Meaning::Related(_) | Meaning::Other(_) => false,
         };
+
         if is_directed && self.direction == Direction::Undirected {
             self.direction = Direction::Marked;
         }

@@ -137,12 +137,14 @@ impl Builder {
     pub(super) fn attribute(&mut self, link: &mut LinkAttributes, meaning: &Meaning, value: &str) {
         let value = value.trim();
         link.set(meaning, value);
+
         if matches!(meaning, Meaning::Property(it, unit) if it.is_bare_time(value, unit)) {
             self.warn(Warning::BareTimes);
         }
         if matches!(meaning, Meaning::Property(it, unit) if it.is_ambiguous_time(value, unit)) {
             self.warn(Warning::AmbiguousUnit);
         }
+
         if let Meaning::Related(name) = meaning
             && !is_missing(value)
         {
@@ -230,6 +232,7 @@ impl Builder {
     pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, GraphError> {
         self.check_direction(options.undirected)?;
         self.warn_of_ids_and_attributes();
+
         let components = self.components();
         self.simplify();
         let kept = self.largest_component(&components, options.largest_piece)?;
@@ -237,12 +240,14 @@ impl Builder {
         if self.declared_nodes == 0 {
             self.warnings.extend(spelling::likely_mistake(&self.ids));
         }
+
         // The node with index `order[i]` gets the number `i + 1`.
         let order = self.numbering_order(kept);
         self.reindex_links(&order);
         let links = self.link_properties();
         let labels = self.labels(&order);
         let hosts = self.hosts(&order);
+
         let graph = graph(order.len() as u32, self.links.into_iter().map(|it| it.ends).collect());
         Ok(Built { graph, labels, links, hosts, changes: self.changes, warnings: self.warnings })
     }
@@ -291,7 +296,8 @@ impl Builder {
         self.links.retain(|link| link.ends.0 != link.ends.1);
         self.changes.extend(if_any(before - self.links.len()).map(Notice::Loops));
 
-        let (before, mut conflicts) = (self.links.len(), 0);
+        let before = self.links.len();
+        let mut conflicts = 0;
         // Sorting by the property index puts the duplicates of a link in file order, except that
         // those without properties come last. So if `later` has properties, `first` has some too.
         self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties_index));
@@ -305,6 +311,7 @@ impl Builder {
             }
             is_duplicate
         });
+
         self.changes.extend(if_any(before - self.links.len()).map(Notice::Parallel));
         self.warnings.extend(if_any(conflicts).map(Warning::ConflictingDuplicates));
     }
@@ -319,6 +326,7 @@ impl Builder {
         // The size of each component, stored at the index of its representative.
         let mut sizes = vec![0usize; components.len()];
         components.iter().for_each(|component| sizes[*component as usize] += 1);
+
         // Drop the groups that have no links, each of which is a component of size 1.
         let mut dropped_groups = 0;
         for group in self.groups.iter().map(|group| *group as usize) {
@@ -328,12 +336,14 @@ impl Builder {
             }
         }
         self.warnings.extend((dropped_groups > 0).then_some(Warning::Groups(dropped_groups)));
+
         let nodes = components.len() - dropped_groups;
         // Unlike `max_by_key`, this picks the first of several equally large components.
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
         let Some((largest, &largest_size)) = largest.filter(|_| nodes > 0) else {
             return Err(GraphError::Empty);
         };
+
         if largest_size < nodes {
             sizes.retain(|size| *size > 0);
             sizes.sort_unstable_by_key(|size| Reverse(*size));
@@ -342,6 +352,7 @@ impl Builder {
             }
             self.changes.push(Notice::Piece { pieces: sizes.len(), taken: largest_size, nodes });
         }
+
         let members = (0u32..).zip(components).filter(|(_, component)| **component == largest);
         Ok(members.map(|(index, _)| index).collect())
     }

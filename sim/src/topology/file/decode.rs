@@ -64,20 +64,24 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
     if bytes.len() > BYTES_MAX {
         return Err(Limit::Bytes.into());
     }
+
     let is_gzip = bytes.starts_with(b"\x1f\x8b");
     let bytes = if is_gzip { Cow::Owned(decompress(bytes)?) } else { Cow::Borrowed(bytes) };
     if let Some(format) = binary_format(&bytes) {
         return Err(ImportError::Unsupported(format.into()));
     }
+
     let marked = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
     let known = marked.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
     let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
+
     // Zero bytes indicate binary data, except at the end, where some programs add them as padding.
     let content_len =
         bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
     if !is_utf16 && bytes[..content_len.min(PREFIX_BYTES)].contains(&0) {
         return Err(ImportError::Unsupported("binary data".into()));
     }
+
     let (text, encoding, guessed_at) = match known.filter(|known| *known != UTF_8) {
         Some(known) => (transcode(&bytes, known)?.into(), known, None),
         None => match utf8(bytes) {
@@ -94,6 +98,7 @@ pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_
             }
         },
     };
+
     let encoding = (encoding != UTF_8).then(|| encoding.name());
     Ok(Decoded { text: with_line_feeds(text)?, is_gzip, encoding, guessed_at })
 }
@@ -131,19 +136,24 @@ impl Decoded<'_> {
 fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
     // The largest window of DEFLATE, 32 KiB.
     const WINDOW_BITS: u8 = 15;
-    let (mut plain, mut chunk) = (Vec::new(), vec![0; CHUNK_BYTES]);
+
+    let mut plain = Vec::new();
+    let mut chunk = vec![0; CHUNK_BYTES];
     let mut member = Decompress::new_gzip(WINDOW_BITS);
     loop {
-        let (in_before, out_before) = (member.total_in(), member.total_out());
+        let in_before = member.total_in();
+        let out_before = member.total_out();
         let status = member.decompress(bytes, &mut chunk, FlushDecompress::None);
         let status = status.map_err(|error| ImportError::Gzip(error.to_string()))?;
         let read = (member.total_in() - in_before) as usize;
         let written = (member.total_out() - out_before) as usize;
+
         if plain.len() + written > STREAM_BYTES_MAX {
             return Err(Limit::StreamBytes.into());
         }
         plain.extend_from_slice(&chunk[..written]);
         bytes = &bytes[read..];
+
         match status {
             Status::StreamEnd if bytes.iter().all(|padding| *padding == 0) => return Ok(plain),
             Status::StreamEnd => member = Decompress::new_gzip(WINDOW_BITS),
@@ -177,6 +187,7 @@ fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
         let has_controls = units().any(|unit| unit[1 - low] == 0 && unit[low] < b'\t');
         ascii * 8 > units().count() && !has_controls
     };
+
     if fits(0) {
         Some(UTF_16LE)
     } else if fits(1) {
@@ -215,7 +226,8 @@ fn transcode(
     encoding: &'static encoding_rs::Encoding,
 ) -> Result<String, ImportError> {
     let mut decoder = encoding.new_decoder_with_bom_removal();
-    let (mut text, mut chunk) = (String::new(), String::with_capacity(CHUNK_BYTES));
+    let mut text = String::new();
+    let mut chunk = String::with_capacity(CHUNK_BYTES);
     loop {
         chunk.clear();
         let is_last_input = true;
@@ -223,6 +235,7 @@ fn transcode(
             decoder.decode_to_string_without_replacement(bytes, &mut chunk, is_last_input);
         bytes = &bytes[read..];
         append(&mut text, &chunk)?;
+
         match result {
             DecoderResult::InputEmpty => return Ok(text),
             DecoderResult::OutputFull => {}
@@ -269,6 +282,7 @@ fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
     if text.len() > STREAM_BYTES_MAX {
         return Err(Limit::StreamBytes);
     }
+
     let mut bytes = text.into_owned().into_bytes();
     for offset in 0..bytes.len() {
         if bytes[offset] == b'\r' && is_alone(&bytes, offset) {

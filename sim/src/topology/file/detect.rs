@@ -43,6 +43,7 @@ pub(super) fn format(text: &str, name: &str) -> Result<FileFormat, ImportError> 
     let content = without_leading_comments(text);
     let end = (0..=HEAD_BYTES.min(content.len())).rfind(|end| content.is_char_boundary(*end));
     let head = content[..end.unwrap_or(0)].to_lowercase();
+
     if let Some(format) = unsupported(text, &head, name) {
         return Err(ImportError::Unsupported(format.into()));
     }
@@ -73,12 +74,14 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
     if let Some((_, format)) = SIGNATURES.into_iter().find(|(start, _)| head.starts_with(start)) {
         return Some(format);
     }
+
     let first = head.lines().next().unwrap_or_default().trim_end();
     let second = head.lines().nth(1).unwrap_or_default().trim();
     let words: Vec<&str> = first.split_whitespace().collect();
     let consists_of = |line: &str, set: &str| line.chars().all(|c| set.contains(c));
     let name = name.to_ascii_lowercase();
     let extension = name.trim_end_matches(".gz").rsplit_once('.').map(|(_, extension)| extension);
+
     Some(match words[..] {
         _ if is_dense_matrix_market(text) => "a dense Matrix Market matrix",
         _ if is_dimacs(head) => "DIMACS",
@@ -126,6 +129,7 @@ fn is_yaml(head: &str, has_extension: bool) -> bool {
             || (is_item(line) && line.contains([':', '[']))
             || (is_key(line) && line.contains(": ["))
     };
+
     let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
     let could_be_yaml = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
     let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(could_be_yaml);

@@ -184,6 +184,7 @@ impl<'a> Parser<'a, '_> {
         if !matches!(self.lexer.token, Token::Edge { .. }) {
             return self.node_attributes(&left);
         }
+
         let mut links = Vec::new();
         while let Token::Edge { is_directed } = self.lexer.token {
             self.lexer.advance()?;
@@ -193,6 +194,7 @@ impl<'a> Parser<'a, '_> {
                 let id = self.lexer.expect_id("a node")?;
                 self.node_list(&id, scope, depth)?
             };
+
             self.pending_links += left.len() as u64 * right.len() as u64;
             self.builder.check_room(self.pending_links)?;
             // An empty subgraph adds no links, so the limit on links would not bound this loop.
@@ -203,6 +205,7 @@ impl<'a> Parser<'a, '_> {
             }
             left = right;
         }
+
         let EdgeAttributes { properties, is_one_way } = self.edge_attributes()?.or(defaults);
         self.pending_links -= links.len() as u64;
         for (ends, is_directed) in links {
@@ -232,6 +235,7 @@ impl<'a> Parser<'a, '_> {
         if depth == DEPTH_MAX {
             return Err(Limit::Depth.into());
         }
+
         let mut name = None;
         if self.lexer.is_keyword("subgraph") {
             self.lexer.advance()?;
@@ -242,6 +246,7 @@ impl<'a> Parser<'a, '_> {
         if self.subgraphs > SUBGRAPHS_MAX {
             return Err(Limit::Subgraphs.into());
         }
+
         // Older versions of the grammar refer to an earlier subgraph by its name alone.
         let has_body = known.is_none() || self.lexer.token == Token::Symbol('{');
         let mut scope = known.unwrap_or_default();
@@ -251,10 +256,12 @@ impl<'a> Parser<'a, '_> {
             self.statements(&mut scope, inherited, depth + 1)?;
             self.lexer.expect('}')?;
         }
+
         // The nodes that the subgraph has just gained belong to its parent too.
         for node in &scope.members[before..] {
             self.add_member(parent, *node, depth)?;
         }
+
         let members = Rc::clone(&scope.members);
         parent.subgraphs.extend(name.map(|name| (name, scope)));
         Ok(Operand::Subgraph(members))
@@ -317,6 +324,7 @@ impl<'a> Parser<'a, '_> {
             }
             _ => builder.foreign_attribute("node", name),
         })?;
+
         if let (Some(label), Operand::Node(_) | Operand::List(_)) = (label, operand) {
             let label = super::label::label(&label);
             operand.nodes().for_each(|node| self.builder.label(node, &label));
@@ -325,7 +333,8 @@ impl<'a> Parser<'a, '_> {
     }
 
     fn edge_attributes(&mut self) -> Result<EdgeAttributes, ReadError> {
-        let (mut link, mut is_one_way) = (LinkAttributes::default(), None);
+        let mut link = LinkAttributes::default();
+        let mut is_one_way = None;
         self.attributes(|builder, name, value| {
             let value = match value {
                 Token::Bare(text) | Token::Html(text) => *text,
@@ -338,6 +347,7 @@ impl<'a> Parser<'a, '_> {
                 builder.attribute(&mut link, &Meaning::of(name), value);
             }
         })?;
+
         // Without `dir`, an attribute such as `directed=true` may make the edge one-way.
         let is_one_way = is_one_way.or((link.direction == Direction::Marked).then_some(true));
         Ok(EdgeAttributes { properties: link.properties, is_one_way })

@@ -48,6 +48,7 @@ pub(super) fn read(
     builder: &mut Builder,
 ) -> Result<Option<Table>, ReadError> {
     check_row_count(text)?;
+
     let declared = separator::declared(text);
     let start = declared.map_or(0, |(_, start)| start);
     let separator = match options.separator.or(declared.map(|(separator, _)| separator)) {
@@ -56,13 +57,17 @@ pub(super) fn read(
             separator::detect(text).map_err(|cause| ReadError::Ambiguous { offset: 0, cause })?
         }
     };
+
     let sample = Sample::take(Rows::new(text, start, separator))?;
     if sample.rows.is_empty() {
         return Ok(None);
     }
+
     let layout = Layout::detect(&sample, separator, options)?;
     let mut reader = Reader::new(&layout, &sample.rows[layout.skipped..], options, builder);
-    let (mut rows, mut row, mut index) = (Rows::new(text, start, separator), Row::default(), 0);
+    let mut rows = Rows::new(text, start, separator);
+    let mut row = Row::default();
+    let mut index = 0;
     while rows.next(&mut row)? {
         reader.banner.on_comments(&row);
         let is_size_row = index == 0 && reader.banner.has_size_row;
@@ -71,6 +76,7 @@ pub(super) fn read(
         }
         index += 1;
     }
+
     // After the last row, `row` holds only the comments at the end of the file.
     reader.has_comments |= row.comments().next().is_some();
     reader.finish(&sample.rows)?;
@@ -120,6 +126,7 @@ impl<'r> Reader<'r> {
         let has_float_ids = ids().any(|id| id.parse::<u64>().is_ok())
             && ids().any(|id| float_as_integer(id).is_some())
             && ids().all(|id| id.parse::<u64>().is_ok() || float_as_integer(id).is_some());
+
         let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
         // Allow one unnamed last column, unless the table has a link property: the extra cell could
         // then be the fractional part of a value that was split at its decimal comma.
@@ -130,6 +137,7 @@ impl<'r> Reader<'r> {
             _ if options.columns.is_some() => usize::MAX,
             named => named + usize::from(has_unnamed_column),
         };
+
         let banner = Banner::default();
         Self {
             layout,
@@ -146,12 +154,14 @@ impl<'r> Reader<'r> {
     fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
         let Layout { names, ends, arrow, .. } = self.layout;
         let [source, target] = ends.map(|column| row.cell(column));
+
         // Skip a repeated header, which appears where files were concatenated.
         let repeats_name =
             |index: &usize| names.get(*index).is_some_and(|it| it == row.cell(*index));
         if !is_number_like(source) && ends.iter().all(repeats_name) {
             return Ok(());
         }
+
         // A marker such as `NA` may be a node's name, so it counts as missing only next to a
         // number.
         let is_absent = |id: &str, other| {
@@ -165,6 +175,7 @@ impl<'r> Reader<'r> {
         if [source, target].iter().any(|id| id.contains('\n') && id.contains(line::DELIMITERS)) {
             return Err(ReadError::syntax(row.offset, "a quote is not closed on its line"));
         }
+
         self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
         let mut link = LinkAttributes::with_direction(self.banner.direction);
         let has_directed_arrow =
@@ -172,13 +183,16 @@ impl<'r> Reader<'r> {
         if has_directed_arrow {
             link.direction = Direction::Declared;
         }
+
         for (column, cell) in row.cells().enumerate() {
             if !ends.contains(&column) && Some(column) != *arrow {
                 self.on_cell(row, column, cell, &mut link)?;
             }
         }
         self.on_attributes(row.tail.unwrap_or_default(), &mut link);
-        let (source, target) = (self.id(source, "left"), self.id(target, "right"));
+
+        let source = self.id(source, "left");
+        let target = self.id(target, "right");
         let ends = (self.builder.node(&source)?, self.builder.node(&target)?);
         Ok(self.builder.link(ends, &link)?)
     }
@@ -201,6 +215,7 @@ impl<'r> Reader<'r> {
             column >= self.width && !is_harmless
         };
         let is_second_arrow = self.layout.arrow.is_some() && line::arrow_direction(cell).is_some();
+
         match self.meanings.get(column) {
             Some(meaning) if !matches!(meaning, Meaning::Other(_)) => {
                 self.builder.attribute(link, meaning, cell)
@@ -245,6 +260,7 @@ impl<'r> Reader<'r> {
         if self.has_comments && self.builder.ids().any(|id| id.starts_with(['#', '%'])) {
             self.builder.warn(Warning::CommentLikeNames);
         }
+
         // A Matrix Market file declares its size, which reveals nodes that have no links.
         if self.banner.has_size_row {
             let size = |column| sample[0].cell(column).parse::<usize>().unwrap_or(0);
@@ -255,6 +271,7 @@ impl<'r> Reader<'r> {
             }
             return Ok(());
         }
+
         let first = &sample[self.layout.titles];
         if self.options.header.is_some() {
             return Ok(());
@@ -326,6 +343,7 @@ impl<'r> Reader<'r> {
         let name = |column| self.layout.column(column).to_string();
         let first: Vec<String> = ignored().take(IGNORED_COLUMNS_MAX).map(name).collect();
         let ignored = (!first.is_empty()).then(|| examples(&first, ignored().count()));
+
         /// The maximum number of property columns that are listed.
         const PROPERTIES_MAX: usize = 8;
         let layout = self.layout;
@@ -335,12 +353,14 @@ impl<'r> Reader<'r> {
             }
             _ => None,
         };
+
         let name =
             |node: u32| self.builder.ids().nth(node as usize).map(excerpt).unwrap_or_default();
         let first_link =
             self.builder.links().next().map(|(source, target)| [source, target].map(name));
         let mut is_source = vec![false; self.builder.ids().len()];
         self.builder.links().for_each(|(source, _)| is_source[source as usize] = true);
+
         Table {
             first_link: first_link.unwrap_or_default(),
             has_shared_nodes: self.builder.links().any(|(_, target)| is_source[target as usize]),

@@ -94,6 +94,7 @@ impl Dialect {
         let mut details = Vec::new();
         details.extend(self.is_gzip.then(|| "gzip".into()));
         details.extend(self.encoding.map(String::from));
+
         if let Some(Table { separator, ends: [source, target], has_header, titles, .. }) =
             &self.table
         {
@@ -106,6 +107,7 @@ impl Dialect {
             details.extend((!has_header).then(|| "no header".into()));
             details.push(format!("columns {source} and {target}"));
         }
+
         let properties = self.table.iter().flat_map(|table| &table.properties);
         details.extend(properties.map(|(property, column)| format!("{property} from {column}")));
         let ignored = self.table.iter().flat_map(|table| &table.ignored).chain(&self.ignored);

@@ -52,6 +52,7 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
         }
         parser.skip(&entry)?;
     }
+
     if has_graph { Ok(()) } else { Err(ReadError::syntax(0, "missing `graph [ … ]`")) }
 }
 
@@ -80,8 +81,12 @@ fn read_node(
     offset: usize,
     builder: &mut Builder,
 ) -> Result<(), ReadError> {
-    let (mut id, mut label, mut name, mut is_group) = (None, None, None, false);
-    let (mut up, mut down) = (None, None);
+    let mut id = None;
+    let mut label = None;
+    let mut name = None;
+    let mut is_group = false;
+    let mut up = None;
+    let mut down = None;
     while let Some(entry) = parser.entry()? {
         match entry.value {
             None => parser.skip(&entry)?,
@@ -96,6 +101,7 @@ fn read_node(
             Some(_) => builder.foreign_attribute("node", entry.key),
         }
     }
+
     let node =
         builder.declare(id.ok_or_else(|| ReadError::syntax(offset, "the node has no id"))?)?;
     builder.label(node, &without_entities(label.or(name).unwrap_or_default()));
@@ -116,7 +122,9 @@ fn read_edges(
             parser.skip(&edge)?;
             continue;
         }
-        let (mut source, mut target) = (None, None);
+
+        let mut source = None;
+        let mut target = None;
         let mut link = LinkAttributes::with_direction(direction);
         while let Some(entry) = parser.entry()? {
             match entry.value {
@@ -129,6 +137,7 @@ fn read_edges(
                 }
             }
         }
+
         let missing = |end| ReadError::syntax(edge.offset, format!("the link has no {end}"));
         let source = builder.node(source.ok_or_else(|| missing("source"))?)?;
         let target = builder.node(target.ok_or_else(|| missing("target"))?)?;

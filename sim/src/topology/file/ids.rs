@@ -57,9 +57,12 @@ impl Ids {
         if self.len() == NODES_MAX {
             return Err(Limit::Nodes);
         }
-        let (index, id) = (self.len() as u32, normalised(id));
+
+        let index = self.len() as u32;
+        let id = normalised(id);
         self.text.push_str(&id);
         self.ends.push(self.text.len());
+
         if let Some(number) = small_number(&id) {
             self.by_number.resize(self.by_number.len().max(number + 1), UNUSED);
             self.by_number[number] = index;

@@ -107,7 +107,10 @@ impl<'a> Item<'a> {
     /// list, which is how networkx writes a tuple, its elements are joined with commas.
     fn set(&mut self, field: usize, path: &[Cow<'a, str>], value: Cow<'a, str>, is_number: bool) {
         match (&mut self.fields[field], path) {
-            (slot, []) => (*slot, self.is_number[field]) = (Some(value), is_number),
+            (slot, []) => {
+                *slot = Some(value);
+                self.is_number[field] = is_number;
+            }
             (slot @ None, [key, ..]) if key == "[]" => *slot = Some(value),
             (Some(start), [key, ..]) if key == "[]" => start.to_mut().extend([", ", &value]),
             _ => {}
@@ -168,6 +171,7 @@ impl<'a> Reader<'a, '_> {
         if positions.len() == NODES_MAX {
             return Err(Limit::Nodes.into());
         }
+
         *has_ids |= id.is_some();
         // `positions` holds the earlier nodes that had no id.
         if *has_ids && (id.is_none() || !positions.is_empty()) {
@@ -176,6 +180,7 @@ impl<'a> Reader<'a, '_> {
                 "some nodes have an `id` and others do not",
             ));
         }
+
         let position = || positions.len().to_string().into();
         let node = self.builder.declare(&id.or(name.clone()).unwrap_or_else(position))?;
         if !*has_ids {
@@ -191,6 +196,7 @@ impl<'a> Reader<'a, '_> {
         if !matches!(key.as_ref(), "links" | "edges") || list != "[]" {
             return Ok(());
         }
+
         match (inner, event) {
             ([], Event::EndOfObject) => self.end_link()?,
             ([], _) => {

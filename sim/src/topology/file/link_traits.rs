@@ -195,7 +195,8 @@ impl Properties {
 pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clone) -> Vec<Notice> {
     let notice = |property: Property| {
         let links = Count(links.clone().filter(|link| link.is_invalid(property)).count());
-        let (name, why) = (property.name(), property.expected());
+        let name = property.name();
+        let why = property.expected();
         (links.0 > 0).then_some(Notice::NotApplied { name, links, why })
     };
     Property::ALL.into_iter().filter_map(notice).collect()

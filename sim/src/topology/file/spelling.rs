@@ -30,6 +30,7 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
             return Some(Warning::SimilarIds(excerpt(id), excerpt(other)));
         }
     }
+
     let non_numeric =
         ids.iter().filter(|id| id.parse::<i64>().is_err() && id.parse::<u64>().is_err());
     let non_numeric: Vec<_> = non_numeric.take(NON_NUMERIC_IDS_MAX + 1).collect();

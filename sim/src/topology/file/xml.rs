@@ -60,7 +60,8 @@ pub(super) fn read(text: &str, format: FileFormat, builder: &mut Builder) -> Res
         builder,
     };
     reader.document()?;
-    (reader.parser, reader.pass) = (Parser::new(text), Pass::Edges);
+    reader.parser = Parser::new(text);
+    reader.pass = Pass::Edges;
     reader.document()
 }
 
@@ -95,6 +96,7 @@ impl Reader<'_, '_> {
     fn document(&mut self) -> Result<(), ReadError> {
         let missing = || ReadError::syntax(0, "missing `graph` element");
         let root = self.parser.child()?.ok_or_else(missing)?;
+
         let mut graphs = 0;
         if root.name() == "graph" {
             graphs += 1;
@@ -111,6 +113,7 @@ impl Reader<'_, '_> {
                 }
             }
         }
+
         if graphs > 1 || self.parser.child()?.is_some() {
             self.builder.warn(Warning::MoreGraphs);
         }
@@ -123,10 +126,12 @@ impl Reader<'_, '_> {
         if self.node_keys.len().max(self.edge_keys.len()) == KEYS_MAX {
             return Err(Limit::Keys.into());
         }
+
         let id = key.attribute("id")?.unwrap_or_default();
         let name = key.attribute("attr.name")?.or(key.attribute("title")?);
         let name = name.as_deref().unwrap_or(&id);
         let meaning = matches!(domain, "edge" | "all").then(|| Meaning::of(name));
+
         while let Some(child) = self.parser.child()? {
             let value = self.parser.text()?;
             match (child.name(), &meaning) {
@@ -137,6 +142,7 @@ impl Reader<'_, '_> {
                 _ => {}
             }
         }
+
         if domain != "edge" {
             self.node_keys.insert(id.to_string(), label(name));
         }
@@ -260,6 +266,7 @@ impl Reader<'_, '_> {
             // The edge itself is read in the second pass, but a graph nested in it may have nodes.
             return self.edge_contents(&mut link, &mut default_direction, inherited);
         }
+
         let source = self.builder.node(&edge.required("source")?)?;
         let target = self.builder.node(&edge.required("target")?)?;
         for attribute in edge.attributes() {
@@ -268,6 +275,7 @@ impl Reader<'_, '_> {
                 self.builder.attribute(&mut link, &Meaning::of(name), &value);
             }
         }
+
         self.edge_contents(&mut link, &mut default_direction, inherited)?;
         if link.direction == Direction::Undirected {
             link.direction = default_direction;
@@ -289,7 +297,8 @@ impl Reader<'_, '_> {
                 "graph" => self.graph(&child, inherited)?,
                 "attvalues" => self.edge_contents(link, default_direction, inherited)?,
                 "data" | "attvalue" | "att" if self.pass == Pass::Edges => {
-                    let (id, value) = (key_id(&child)?, self.value(&child)?);
+                    let id = key_id(&child)?;
+                    let value = self.value(&child)?;
                     let meaning = self.edge_keys.get(&id).cloned();
                     let meaning = meaning.unwrap_or_else(|| Meaning::of(&id));
                     if matches!(meaning, Meaning::Direction | Meaning::Type) {

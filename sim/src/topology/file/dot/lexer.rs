@@ -84,6 +84,7 @@ impl<'a> Lexer<'a> {
         self.skip_blanks();
         self.token_at = self.position;
         let rest = self.rest();
+
         // Read `10ms` or `a.b` as one token, as the author meant. Graphviz would split it and warn.
         let is_id_byte =
             |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte) || !byte.is_ascii();
@@ -103,6 +104,7 @@ impl<'a> Lexer<'a> {
             }
             [symbol, ..] => (Token::Symbol(symbol.into()), 1),
         };
+
         self.position += length;
         self.token = token;
         Ok(())
@@ -116,10 +118,12 @@ impl<'a> Lexer<'a> {
                 quoted(self.rest()).ok_or_else(|| self.error("unterminated string"))?;
             joined += part;
             self.position += length;
+
             self.skip_blanks();
             if !self.rest().starts_with('+') {
                 return Ok(joined);
             }
+
             self.position += 1;
             self.skip_blanks();
             if !self.rest().starts_with('"') {
@@ -153,6 +157,7 @@ fn quoted(text: &str) -> Option<(Cow<'_, str>, usize)> {
         if special.starts_with('"') {
             return Some((plain, text.len() - special.len() + 1));
         }
+
         let (replacement, length) = match special.as_bytes()[1..] {
             // The line breaks of a label: centred, left and right.
             [b'n' | b'l' | b'r', ..] => (" ", 2),

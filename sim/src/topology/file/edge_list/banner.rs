@@ -25,6 +25,7 @@ impl Banner {
             let mut words = comment.split_whitespace();
             let first_word = words.next().unwrap_or_default();
             let is_banner_line = is_first_row && index == 0 && row.above.starts_with('%');
+
             match first_word {
                 // KONECT starts with `% asym` for a directed graph and `% bip` for a bipartite one.
                 "asym" if is_banner_line => self.direction = Direction::Marked,

@@ -47,9 +47,11 @@ impl Layout {
         let rows = &sample.rows[..];
         let ambiguous =
             |row: usize, cause| ReadError::Ambiguous { offset: rows[row].offset, cause };
+
         let (titles, header) = preamble(rows, separator, options);
         let skipped = titles + usize::from(header.is_some());
         let body = &rows[skipped..];
+
         let names_from_comment = || commented_header(body, separator, options);
         let has_no_header_row = header.is_none();
         let mut names: Vec<String> = match header {
@@ -60,10 +62,12 @@ impl Layout {
         if header.is_some_and(|header| has_row_names(header, body)) {
             names.insert(0, String::new());
         }
+
         let is_arrow = |row: &Row<'_>| arrow_direction(row.cell(1)).is_some();
         let has_arrows = body.first().is_some_and(is_arrow)
             && body.iter().all(|row| is_arrow(row) || row.width() < 2);
         let arrow = (has_arrows || separator == Separator::Arrow).then_some(1);
+
         let named_ends = names::ends(names.iter().map(String::as_str));
         // Names such as `V1` and `V2` look like the ends of a link, but also head the columns of a
         // matrix. `source` is the name of the supposed source column.
@@ -74,6 +78,7 @@ impl Layout {
                     && !names::are_all_known(names.iter().map(String::as_str))
                     && lookalike::is_matrix(body, label_columns, sample.is_complete))
         };
+
         // In order of precedence: the options, the cells around an arrow, the names in the header,
         // and a guess from the values.
         let ends = match (&options.columns, named_ends) {
@@ -97,6 +102,7 @@ impl Layout {
                 })?
             }
         };
+
         Ok(Self { skipped, titles, names, ends, arrow })
     }
 
@@ -126,13 +132,16 @@ fn preamble<'r, 'a>(
     if let Some(index) = named {
         return (index, Some(&rows[index]));
     }
+
     // Otherwise skip the leading rows that are not links. The last of them may be the header.
     let is_preamble = |index: &usize| {
-        let (row, below) = (&rows[*index], &rows[index + 1..]);
+        let row = &rows[*index];
+        let below = &rows[index + 1..];
         (row.filled().count() < 2 && !resembles_link(row, below))
             || (options.header != Some(false) && is_heading(row, below))
     };
     let preamble_len = (0..candidates.min(rows.len() - 1)).take_while(is_preamble).count();
+
     let fits_as_header = |header: &Row<'_>| {
         // A header may be one cell short, because R omits the first column's name. A row with more
         // words than there are columns is a title.
@@ -140,6 +149,7 @@ fn preamble<'r, 'a>(
         let is_too_wide = header.width() > width && separator.delimiter().is_none();
         header.filled().count() >= 2 && header.width() + 1 >= width && !is_too_wide
     };
+
     match rows[..preamble_len].last().filter(|last| fits_as_header(last)) {
         Some(header) => (preamble_len - 1, Some(header)),
         // The options demand a header, so take the first row that is not a one-cell title.
@@ -162,9 +172,11 @@ fn is_named_header(
     if let Some(has_names) = has_requested_names(row, options) {
         return has_names;
     }
+
     let Some(ends) = names::ends(row.cells()) else { return false };
     let [source, target] = ends.map(|column| row.cell(column));
     let could_be_nodes = names::could_be_nodes(source);
+
     // Concatenated files repeat their header.
     let links = || below.iter().filter(|other| !other.cells().eq(row.cells()));
     let mut nodes = links().flat_map(|link| ends.map(|column| link.cell(column)));
@@ -173,12 +185,14 @@ fn is_named_header(
     let is_numbered_alike = |node: &str| {
         stem != source && node.strip_prefix(stem).is_some_and(|it| it.parse::<u64>().is_ok())
     };
+
     // A title such as `Links from A to B` contains well-known names too. Unlike a header, it does
     // not start with them, has unknown words, and is wider than every link.
     let is_sentence = separator.delimiter().is_none()
         && ends != [0, 1]
         && !names::are_all_known(row.cells())
         && below.iter().all(|link| link.width() < row.width());
+
     // Names that could be node ids are a header only if there are links below them.
     let may_be_only_link = could_be_nodes && links().next().is_none();
     let matches_name = |node: &str| node == source || node == target || is_numbered_alike(node);
@@ -221,10 +235,12 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
         let numbers = below.iter().filter(|row| starts_with_digit(row.cell(column)));
         2 * numbers.count() >= below.len()
     };
+
     // pandas and R leave the name of the index column empty.
     if row.cell(0).is_empty() && below.iter().all(|row| !row.cell(0).is_empty()) {
         return true;
     }
+
     let words = row.filled().filter(|cell| is_word(cell) && !has_attributes(cell));
     let is_text = words.count() >= 2 && row.filled().next().is_some_and(is_word);
     // Whether a cell reads as a column name: a word above numbers, or the name of a known attribute
@@ -233,6 +249,7 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
         (is_word(cell) && !has_attributes(cell) && is_numeric(column))
             || (column >= 2 && names::is_attribute(cell) && !values(below, column).contains(cell))
     };
+
     is_text
         && row.tail.is_none()
         && row.cells().take(HEADING_COLUMNS_MAX).enumerate().any(is_column_name)
@@ -320,6 +337,7 @@ fn unnamed_ends(
             _ => Ok([0, 1]),
         };
     }
+
     // A column beyond the header gets a placeholder, which `is_row_number` accepts.
     let name = |column: usize| names.get(column).map_or("?", String::as_str);
     // Rule out the columns that are named like attributes, and then those named like row numbers.
@@ -330,6 +348,7 @@ fn unnamed_ends(
             columns.retain(|column| !is_excluded(name(*column)));
         }
     }
+
     // Take the first two remaining columns. If there are further columns, the choice must be clear:
     // the two share values as the ends of links do, the first is not a row counter, and no further
     // column contains any of their values.

@@ -35,7 +35,10 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
     if !line.bytes().any(|byte| matches!(byte, b'#' | b'{' | b'[')) {
         return (line, None);
     }
-    let (mut is_quoted, mut cells, mut previous) = (false, 0, ' ');
+
+    let mut is_quoted = false;
+    let mut cells = 0;
+    let mut previous = ' ';
     let trimmed = line.trim_end().trim_end_matches(';');
     let last_equals = line.rfind('=');
     for (offset, c) in line.char_indices() {
@@ -52,6 +55,7 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
             if cells >= 2 && is_attributes {
                 return (&line[..offset - previous.len_utf8()], Some(&line[offset..]));
             }
+
             // A `#` before a number, as in `Room # 5`, is part of a name.
             let is_comment = c == '#'
                 && previous.is_whitespace()
@@ -59,8 +63,10 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
             if cells >= 2 && is_comment {
                 return (line[..offset].trim_end(), None);
             }
+
             cells += 1;
         }
+
         is_quoted ^= c == '"';
         previous = c;
     }
@@ -70,7 +76,8 @@ pub(super) fn split_tail(line: &str) -> (&str, Option<&str>) {
 /// Splits a line at runs of separators. Quotes and parentheses, as in the tuple `(0, 1)`, keep a
 /// word together, and a value keeps its unit.
 pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator<Item = &str> {
-    let (mut rest, mut word_count) = (line, 0);
+    let mut rest = line;
+    let mut word_count = 0;
     // Cleared after an unclosed bracket, so that later words do not repeat the search for its end.
     let mut may_group = true;
     std::iter::from_fn(move || {
@@ -80,9 +87,11 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
             return None;
         }
         word_count += 1;
+
         let word_end =
             |from: usize| rest[from..].find(is_separator).map_or(rest.len(), |it| from + it);
         let mut end = word_end(0);
+
         // A quote or parenthesis extends the word to its closing character. In the two node columns
         // it must start the word; later it may be inside, as in `latency="1 s"`.
         let opening = rest[..end].find('"').or(rest.starts_with('(').then_some(0));
@@ -94,6 +103,7 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
             may_group = length.is_some();
             end = length.map_or(end, |length| word_end(opening + 1 + length));
         }
+
         // After the two nodes, keep a value and its unit together, as in `4 ms`.
         if word_count > 2 {
             let next_at = rest.len() - rest[end..].trim_start_matches(' ').len();
@@ -105,6 +115,7 @@ pub(super) fn words(line: &str, is_separator: fn(char) -> bool) -> impl Iterator
                 end = next_at + next.len();
             }
         }
+
         let word;
         (word, rest) = rest.split_at(end);
         Some(unquote(word))
@@ -141,6 +152,7 @@ fn leading_arrow(text: &str) -> Option<&str> {
 /// spaces, such as `a-1->b`, a lone hyphen is part of a name.
 pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
     let line = line.trim().trim_end_matches(';');
+
     // Finds an arrow that is a word of its own, and its offset. `is_hyphen` selects whether to
     // look for a lone hyphen or for any other arrow.
     let spaced = |is_hyphen: bool| {
@@ -150,6 +162,7 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
         // `arrow` is a slice of `line`, so the difference of their addresses is its offset.
         Some((arrow.as_ptr().addr() - line.as_ptr().addr(), arrow))
     };
+
     // Finds the first arrow in a line without any spaces.
     let unspaced = || {
         // Starting again within a run of `=` would take quadratic time.
@@ -157,8 +170,10 @@ pub(super) fn split_at_arrow(line: &str) -> Option<[&str; 3]> {
         let mut found = starts.filter_map(|(at, _)| Some((at, leading_arrow(&line[at..])?)));
         found.find(|(_, arrow)| *arrow != "-").filter(|_| !line.contains(char::is_whitespace))
     };
+
     // A lone hyphen counts only if there is no other arrow between spaces.
-    let (spaced_arrow, spaced_hyphen) = (|| spaced(false), || spaced(true));
+    let spaced_arrow = || spaced(false);
+    let spaced_hyphen = || spaced(true);
     let (offset, arrow) = spaced_arrow().or_else(spaced_hyphen).or_else(unspaced)?;
     Some([line[..offset].trim(), arrow, line[offset + arrow.len()..].trim()])
 }
@@ -178,13 +193,18 @@ pub(super) fn has_attributes(cell: &str) -> bool {
 pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_list = cell.starts_with(['{', '[']);
     let is_dictionary = cell.starts_with('{');
-    let (mut quote, mut depth, mut is_escaped, mut previous) = (None, 0usize, false, ' ');
+
+    let mut quote = None;
+    let mut depth = 0usize;
+    let mut is_escaped = false;
+    let mut previous = ' ';
     // Entries end at separators outside quotes and nested brackets. Except in a dictionary, a space
     // is a separator too, unless it follows `=`.
     let is_boundary = move |c: char| {
         let is_outside = quote.is_none() && depth <= 1;
         let may_end_value = previous != '=';
         previous = if c == ' ' { previous } else { c };
+
         match c {
             _ if std::mem::take(&mut is_escaped) => {}
             '\\' => is_escaped = true,
@@ -195,9 +215,11 @@ pub(super) fn attributes(cell: &str) -> impl Iterator<Item = (&str, &str)> {
             '}' | ']' | ')' => depth = depth.saturating_sub(1),
             _ => {}
         }
+
         let is_space = c == ' ' && !is_dictionary && may_end_value;
         is_list && is_outside && (is_space || matches!(c, ',' | ';' | '}' | ']'))
     };
+
     cell.split(is_boundary).filter_map(move |entry| {
         let (name, value) = entry.split_once(if is_dictionary { ':' } else { '=' })?;
         let is_padding = |c: char| " '\"{[".contains(c);

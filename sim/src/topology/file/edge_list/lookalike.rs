@@ -26,12 +26,14 @@ const SIF_RELATIONS: [&str; 9] = ["pp", "pd", "pr", "rc", "cr", "gl", "pm", "mp"
 
 /// Names the format that the sample looks like. Its first `skipped` rows are titles or a header.
 pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str> {
-    let (all, body) = (&sample.rows[..], &sample.rows[skipped..]);
+    let all = &sample.rows[..];
+    let body = &sample.rows[skipped..];
     // A matrix may or may not have a column of row labels.
     let has_matrix = |rows: &[Row<'_>]| {
         let rows = without_notes(rows);
         (0..2).any(|label_columns| is_matrix(rows, label_columns, sample.is_complete))
     };
+
     let first_row: Vec<String> = all[0].cells().map(String::from).collect();
     Some(match () {
         () if is_lgl(all) => "LGL",
@@ -58,6 +60,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
     if width < 3 || rows.len() < 3 || !entries().all(|cell| entry_value(cell).is_some()) {
         return false;
     }
+
     let entry = |row: usize, column: usize| entry_value(rows[row].cell(label_columns + column));
     let size = rows.len().min(width);
     let is_binary = entries().all(|cell| matches!(entry_value(cell), Some(0.0 | 1.0)));
@@ -65,6 +68,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
     let is_symmetric = || (0..size).all(|a| (0..a).all(|b| entry(a, b) == entry(b, a)));
     let is_square = if is_complete { rows.len() == width } else { width >= MATRIX_WIDTH };
     let has_matrix_pattern = || has_zero_diagonal || (width > 3 && is_symmetric());
+
     // The clear cases: only zeros and ones, or a square with a zero diagonal or symmetry.
     if (is_binary && label_columns == 0) || (is_square && has_matrix_pattern()) {
         return true;
@@ -72,6 +76,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
     if !is_square || rows.len() > width {
         return false;
     }
+
     // Any other square is a matrix too, unless its first two columns are plausible as links.
     let id = |cell: &str| cell.parse().ok().or_else(|| float_as_integer(cell).map(u64::from));
     let link =
@@ -81,6 +86,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
     // A connected graph has at most one node more than it has links.
     let could_be_connected = nodes.len() <= rows.len() + 1;
     let is_simple = links.len() == rows.len() && links.iter().all(|[a, b]| a != b);
+
     // A short list of weighted links can be square by chance, even a list with duplicate links or
     // several components. Treat the rows as such a list if their ids are plausible and they lack
     // both marks of a distance matrix: symmetry, and the minimum of each row on the diagonal.
@@ -91,6 +97,7 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
         && (could_be_connected || has_small_ids)
         && !has_lowest_diagonal
         && !is_symmetric();
+
     let is_edge_list = (is_simple && could_be_connected) || is_small_list;
     !is_edge_list
 }
@@ -187,10 +194,12 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
     {
         return true;
     }
+
     let widths: BTreeSet<usize> = rows.iter().map(|row| plain_cells(row).count()).collect();
     if widths.iter().all(|width| *width <= 2) || rows.iter().any(|row| row.tail.is_some()) {
         return false;
     }
+
     let lists: BTreeMap<&str, BTreeSet<&str>> =
         rows.iter().map(|row| (row.cell(0), plain_cells(row).skip(1).collect())).collect();
     let nodes = &values(rows, 0) | &values(rows, 1);
@@ -198,6 +207,7 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
         let lists_node = |other| lists.get(other).is_some_and(|list| list.contains(node));
         !others.contains(node) && others.iter().all(lists_node)
     };
+
     let extras = || rows.iter().flat_map(|row| plain_cells(row).skip(2));
     let is_id = |cell: &str| nodes.contains(cell) || cell.parse::<u64>().is_ok();
     // Whether the cells after the second are all nodes, rather than weights. Rows of varying length
@@ -209,6 +219,7 @@ fn is_adjacency_list(rows: &[Row<'_>]) -> bool {
         2 => extras().all(|cell| nodes.contains(cell) && is_number(cell)),
         _ => extras().all(is_id),
     };
+
     let has_repeats =
         |row: &Row<'_>| plain_cells(row).collect::<BTreeSet<_>>().len() < plain_cells(row).count();
     // Each node must have only one row, and no row may name a node twice.
@@ -238,6 +249,7 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
     if rows.len() < 3 || !counts_rows(rows, index) {
         return false;
     }
+
     let number = |row: &Row<'_>, column| row.cell(column).parse::<u32>().ok().map(u64::from);
     // Whether column `to` is column `from` plus 1 in every row but the last.
     let is_one_more = |from: usize, to: usize| {
@@ -245,6 +257,7 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
             .iter()
             .all(|row| number(row, from).is_some_and(|from| Some(from + 1) == number(row, to)))
     };
+
     // Recognise a tree written as `index child parent`: the index starts at 0, the child is the
     // index plus 1, and each parent is lower than its child. The same rows could be a path written
     // as `source target weight`, but its weights would be unlikely to start at 0 and stay below the
@@ -258,25 +271,29 @@ pub(super) fn has_row_numbers(rows: &[Row<'_>], [index, source, target]: [usize;
     {
         return true;
     }
+
     // A weighted ring or path (`1 2 w`, `2 3 w`, …) also counts up in its first column, which then
     // holds nodes.
     let is_ring = rows[rows.len() - 1].cell(source) == rows[0].cell(index);
     if is_one_more(index, source) && (is_ring || !is_one_more(source, target)) {
         return false;
     }
+
     // Otherwise, decide whether the `target` column holds nodes rather than weights. It must have
     // many distinct values, and one of these must be true:
     //
     // - Both columns hold names instead of numbers.
     // - At least a third of its values also occur as sources.
     // - It holds integers, and reading `index` and `source` as the link would give self-loops.
-    let (sources, targets) = (values(rows, source), values(rows, target));
+    let sources = values(rows, source);
+    let targets = values(rows, target);
     let is_link =
         |row: &Row<'_>| !row.cell(target).is_empty() && row.cell(source) != row.cell(target);
     let is_named =
         !sources.iter().chain(&targets).any(|cell| is_number(cell) || has_attributes(cell));
     let shared = sources.intersection(&targets).count();
     let has_loops = rows.iter().any(|row| row.cell(index) == row.cell(source));
+
     rows.iter().all(is_link)
         && 2 * targets.len() >= sources.len()
         && targets.len() > 1
@@ -296,6 +313,7 @@ pub(super) fn name_with_spaces(rows: &[Row<'_>]) -> Option<usize> {
         && pairs.len() == values(rows, 0).len()
         && !share_values(rows, 0, 1)
         && rows.iter().all(|row| is_word(row.cell(1)));
+
     // A row with more than two cells is suspect in any of these cases:
     //
     // - It ends in a dictionary.

@@ -75,6 +75,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     let names: Vec<&str> = names.take(COLUMNS_MAX).collect();
     let normalised: Vec<String> = names.iter().copied().map(normalise).collect();
     let stems: Vec<&str> = normalised.iter().map(|name| strip_node_words(name)).collect();
+
     // Finds a column whose stem is in `wanted`. The shortest name wins, so `source` is preferred to
     // `source_label`.
     let find = |wanted: &[&str]| {
@@ -83,6 +84,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
     };
     let strong =
         STRONG_ENDS.iter().find_map(|(source, target)| Some([find(source)?, find(target)?]));
+
     // The first column that is not a row number.
     let first =
         normalised.iter().position(|name| !ROW_NUMBERS.contains(&name.as_str())).unwrap_or(0);
@@ -93,6 +95,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
             .map(|(index, it)| normalised[index].replacen(it, "", 1));
         (!affixes[0].is_empty() && affixes[0] == affixes[1]).then_some(ends)
     };
+
     // Finds a weak pair that has a node word, or that is in the first two columns.
     let weak = |pair @ [source, target]: &[&str; 2]| {
         let ends = [find(&[source])?, find(&[target])?];
@@ -104,6 +107,7 @@ pub(super) fn ends<'n>(names: impl Iterator<Item = &'n str>) -> Option<[usize; 2
         (with_node_word(pair).is_some() || (ends == [first, first + 1] && is_plausible))
             .then_some(ends)
     };
+
     // A weak pair with a node word in the first two columns beats even a strong pair. In
     // `node1,node2,from,to`, the first pair holds the nodes, and the second holds attributes.
     let leading =

@@ -105,10 +105,13 @@ impl<'a> Rows<'a> {
         if line.len() > ROW_BYTES_MAX {
             return Err(Limit::RowBytes.into());
         }
+
         // `head` is the line without its trailing attribute list or comment.
         let head;
         (head, row.tail) = split_tail(line);
-        (row.line, row.above) = (line, &self.text[start..row.offset]);
+        row.line = line;
+        row.above = &self.text[start..row.offset];
+
         row.text.clear();
         row.cells.clear();
         match self.separator {
@@ -118,6 +121,7 @@ impl<'a> Rows<'a> {
             Separator::Arrow => split_arrow_row(head, row),
             _ => self.split_csv_row(head, row)?,
         }
+
         while row.cells.last().is_some_and(Range::is_empty) {
             row.cells.pop();
         }
@@ -138,6 +142,7 @@ impl<'a> Rows<'a> {
             (line, after) = first_line(&self.text[self.position..]);
             self.position = self.text.len() - after.len();
         }
+
         let record = str::from_utf8(&self.record[..filled.bytes]).expect("only ASCII was removed");
         let delimiter = self.separator.delimiter().unwrap_or(',');
         // Each cell starts where the previous one ends.
@@ -145,6 +150,7 @@ impl<'a> Rows<'a> {
         let mut cells = self.ends[..filled.cells]
             .iter()
             .map(|end| &record[std::mem::replace(&mut start, *end)..*end]);
+
         // `may_join` is cleared once a closing character is missing, so that later cells do not
         // repeat the search for it.
         let mut may_join = true;
@@ -159,6 +165,7 @@ impl<'a> Rows<'a> {
                     continue;
                 }
             };
+
             may_join = may_join && head.trim_start().chars().skip(1).any(|it| it == closing);
             let mut joined = cell.to_owned();
             while may_join && let Some(next) = cells.next() {
@@ -186,6 +193,7 @@ impl<'a> Rows<'a> {
             input = &input[read..];
             filled.bytes += written;
             filled.cells += ended;
+
             match result {
                 ReadRecordResult::Record | ReadRecordResult::End => return Ok(true),
                 ReadRecordResult::InputEmpty => {}
@@ -206,6 +214,7 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     let Some([source, arrow, rest]) = line::split_at_arrow(head) else { return row.push(head) };
     row.push(unquote(source));
     row.push(arrow);
+
     let source_words = words(source, char::is_whitespace).count();
     let rest: Vec<&str> = words(rest, char::is_whitespace).collect();
     // The target's name may have several words. It ends at the first attribute, further arrow or
@@ -220,6 +229,7 @@ fn split_arrow_row(head: &str, row: &mut Row<'_>) {
     let extra = rest.iter().enumerate().skip(1).find(|word| is_extra(*word));
     let (target, extra) = rest.split_at(extra.map_or(rest.len(), |(index, _)| index));
     row.push(&target.join(" "));
+
     // Prepend two dummy nodes, because `words` joins a value to its unit only after the node
     // columns.
     words(&format!("_ _ {}", extra.join(" ")), char::is_whitespace)

@@ -29,7 +29,9 @@ pub(super) struct Sample<'a> {
 
 impl<'a> Sample<'a> {
     pub(super) fn take(mut source: Rows<'a>) -> Result<Self, ReadError> {
-        let (mut rows, mut row, mut bytes) = (Vec::new(), Row::default(), 0);
+        let mut rows = Vec::new();
+        let mut row = Row::default();
+        let mut bytes = 0;
         while source.next(&mut row)? {
             let is_large_enough = bytes > SAMPLE_BYTES && rows.len() >= SAMPLE_ROWS_MIN;
             if rows.len() == SAMPLE_ROWS || is_large_enough {

@@ -32,6 +32,7 @@ pub(super) fn declared(text: &str) -> Option<(Separator, usize)> {
 /// Detects the separator from the first lines of `text`.
 pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     let lines = masked_lines(text);
+
     // An arrow inside a cell of a delimited table does not count.
     let is_arrow_row = |line: &String| {
         let parts = line::split_at_arrow(line);
@@ -48,6 +49,7 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     {
         return Ok(Separator::Arrow);
     }
+
     let spaces = Split::new(&lines, Separator::Space);
     let mut candidates: Vec<Split<'_>> =
         CSV_SEPARATORS.iter().filter_map(|separator| Split::new(&lines, *separator)).collect();
@@ -55,11 +57,13 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
     if let Some(split) = candidates.iter().chain(&spaces).find(|split| split.has_header) {
         return Ok(split.separator);
     }
+
     candidates
         .retain(|split| !spaces.as_ref().is_some_and(|spaces| split.is_inside_values(spaces)));
     if candidates.is_empty() {
         return Ok(without_delimiter(&lines, spaces));
     }
+
     // Apply each tie-breaker in turn, skipping any that would eliminate all candidates.
     let tie_breakers: [fn(&Split<'_>) -> bool; 3] = [
         |split| split.ends_have_no_delimiter(),
@@ -71,6 +75,7 @@ pub(super) fn detect(text: &str) -> Result<Separator, Ambiguity> {
             candidates.retain(prefers);
         }
     }
+
     // The remaining delimiter is still ambiguous if spaces give a more plausible graph.
     let plausible_spaces =
         spaces.filter(|spaces| spaces.ends_have_no_delimiter() && spaces.has_shared_nodes());
@@ -122,6 +127,7 @@ impl<'l> Split<'l> {
             return None;
         }
         rows.drain(..titles);
+
         let names: BTreeSet<&str> = rows.iter().flatten().copied().collect();
         // A title looks like a link if, split at any separator, it starts with two numbers or names
         // a node of the table.
@@ -131,6 +137,7 @@ impl<'l> Split<'l> {
             [one, _, ..] => names.contains(one) && names::ends(rows[0].iter().copied()).is_none(),
             _ => false,
         };
+
         // Splitting at spaces also finds `from` and `to` in a title, so all words must be known
         // column names then.
         let is_header = |row: &Vec<&str>| match separator {
@@ -141,6 +148,7 @@ impl<'l> Split<'l> {
             _ => names::ends(row.iter().copied()).is_some(),
         };
         let has_header = rows.iter().take(PREAMBLE_ROWS_MAX).any(is_header);
+
         let fits = !lines[..titles].iter().any(is_link);
         fits.then(|| Self { separator, lines: &lines[titles..], rows, has_header })
     }
@@ -204,7 +212,9 @@ fn cells(line: &str, separator: Separator) -> Vec<&str> {
 /// The first rows of `text`, without their attribute lists, and with the separators inside quotes
 /// and parentheses replaced. A row that spans several lines is represented by its first.
 fn masked_lines(mut text: &str) -> Vec<String> {
-    let (mut lines, mut bytes, mut is_quoted) = (Vec::new(), 0, false);
+    let mut lines = Vec::new();
+    let mut bytes = 0;
+    let mut is_quoted = false;
     while !text.is_empty() && lines.len() < SAMPLE_ROWS && bytes < SAMPLE_BYTES {
         let line;
         (line, text) = first_line(text.trim_start_matches(['\r', '\n']));
@@ -232,7 +242,9 @@ fn masked_lines(mut text: &str) -> Vec<String> {
 fn mask(line: &str) -> (String, bool) {
     let last_parenthesis = line.rfind(')');
     // `closing` is the character that ends the open quote or parenthesis, if there is one.
-    let (mut closing, mut previous) = (None, ' ');
+    let mut closing = None;
+    let mut previous = ' ';
+
     let masked = line.char_indices().map(|(offset, c)| {
         let starts_cell = is_any_separator(previous) || previous == '"' || previous == '=';
         previous = c;

@@ -114,6 +114,7 @@ impl<'a> Parser<'a> {
             let event = self.reader.read_event();
             let event =
                 event.map_err(|error| invalid(self.reader.error_position() as usize, &error))?;
+
             match (event, &mut text) {
                 (Event::Start(_), _) if self.depth == DEPTH_MAX => return Err(Limit::Depth.into()),
                 (Event::Start(tag), _) => {
