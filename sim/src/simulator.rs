@@ -75,7 +75,7 @@ use event_queue::{EventQueue, SHORT_BYTES_MAX};
 use feed::Feed;
 pub use hosts::{Host, HostTraffic, Hosts, LinkTraffic, Shaper};
 use hosts::{Packet, Paths};
-use invariants::Checker;
+use invariants::{Accepted, Checker};
 pub use invariants::{Checks, Violation};
 pub use member::Life;
 use member::Member;
@@ -497,7 +497,7 @@ impl Simulation {
         member.note_incarnation();
         for event in &out.events {
             log_event(trace, *time, || format!("{} {event:?}", members[index].id));
-            checker.on_event(*time, (members, index), event);
+            checker.on_event(*time, members, index, event);
             self.detections.on_event(*time, members, &members[index], event);
             // Like a real process, the node exits if another node already uses its number.
             if matches!(event, protocol::Event::NumberTaken { .. }) {
@@ -607,12 +607,8 @@ impl Simulation {
         settled::lend(self.incarnations.as_ref(), index, node);
         let id = node.send_anyway_on(now, topic, payload, relays)?;
 
-        self.checker.accepted(
-            self.at,
-            &self.members[index],
-            (id, topic, payload, relays),
-            self.members.len(),
-        );
+        let message = Accepted { id, topic, payload, relays };
+        self.checker.accepted(self.at, &self.members[index], message, self.members.len());
         self.on_accepted(index, id);
 
         // Choose measured latencies for this message, if there are any, and flush its copies.

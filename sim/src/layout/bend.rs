@@ -36,12 +36,12 @@ pub(super) fn bends(
     if positions.len().saturating_mul(links.len()) > PAIRS_MAX {
         return vec![0.0; links.len()];
     }
-    links.iter().map(|link| bend(positions, diameters, *link)).collect()
+    links.iter().map(|&(a, b)| bend(positions, diameters, a, b)).collect()
 }
 
 /// Tries growing offsets on both sides, and returns the first that clears all nodes, or else the
 /// one with the most clearance.
-fn bend(positions: &[Position], diameters: &[f64], (a, b): (usize, usize)) -> f64 {
+fn bend(positions: &[Position], diameters: &[f64], a: usize, b: usize) -> f64 {
     let from = positions[a];
     let to = positions[b];
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);

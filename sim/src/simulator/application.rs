@@ -22,7 +22,7 @@ use super::holders::Holders;
 use super::invariants::Sent;
 use super::member::Member;
 use super::retained::Values;
-use super::subscriber::{Subscriber, describe};
+use super::subscriber::{Records, Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
@@ -420,7 +420,7 @@ impl Simulation {
                 let has_jump = checker.observed.restored_after_jump_at.is_some();
                 subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_jump);
             }
-            let Application { filter, keeps_items, .. } = &*behaviour;
+
             let mut gaps = Vec::new();
             let on_item = |item: &Item| {
                 if let Item::Gap(gap) = item {
@@ -430,9 +430,9 @@ impl Simulation {
                     format!("{} reads {}", member.id, describe(item))
                 });
             };
-            let now = (time, member.now(time));
-            let records = (&checker.sent, &self.allowances);
-            subscriber.read(node, now, filter.as_ref(), *keeps_items, records, on_item)?;
+            let records = Records { sent: &checker.sent, tally: &self.allowances };
+            subscriber.read(node, time, member.now(time), behaviour, records, on_item)?;
+
             gaps.iter()
                 .try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
             subscriber.gaps = gaps;

@@ -23,7 +23,8 @@ impl Simulation {
             format!("{} ➜ {} {shown} {}", from + 1, to + 1, &hash[..16])
         });
 
-        let ends = (NodeId(from + 1), NodeId(to + 1));
+        let sender = NodeId(from + 1);
+        let receiver = NodeId(to + 1);
         let member = &mut self.members[to as usize];
         match member.life {
             // `drain_after` is how long a node waits after an arrival before it reads its buffer.
@@ -39,9 +40,11 @@ impl Simulation {
                 member.buffer(at, from, bytes);
                 // The node may never resume and read its buffer. Record a drop now, so that a
                 // missed message has a cause in that case.
-                self.on_drop(ends, bytes, Cause::Down);
+                self.on_drop(sender, receiver, bytes, Cause::Down);
             }
-            Life::Waiting | Life::Crashed | Life::Left => self.on_drop(ends, bytes, Cause::Down),
+            Life::Waiting | Life::Crashed | Life::Left => {
+                self.on_drop(sender, receiver, bytes, Cause::Down)
+            }
         }
     }
 
@@ -86,7 +89,7 @@ impl Simulation {
         let member = &self.members[index];
         let rejected = |node: &Node| !node.last_datagram_was_in_session();
         if member.starts > 1 && member.node.as_deref().is_some_and(rejected) {
-            self.on_drop((sender, receiver), bytes, Cause::Down);
+            self.on_drop(sender, receiver, bytes, Cause::Down);
         }
     }
 

@@ -34,7 +34,7 @@ impl Simulation {
             if let Some(eavesdropper) = eavesdropper {
                 eavesdropper.record((from.0 - 1, to.0 - 1, bytes.into()));
             }
-            checker.on_send(*time, members, (index, to), bytes);
+            checker.on_send(*time, members, index, to, bytes);
 
             // The datagram's delay, number of copies and corrupted bytes (`changed`), or the cause
             // of its loss.
@@ -53,7 +53,7 @@ impl Simulation {
             // `paths` is set if each node has a simulated host of its own. The datagram is then
             // split into IP packets, any of which may still be dropped.
             let failure = match &mut self.paths {
-                Some(paths) => paths.send(*time, (from, to), bytes, &decision, queue),
+                Some(paths) => paths.send(*time, from, to, bytes, &decision, queue),
                 None => decision.as_ref().err().copied(),
             };
 
@@ -62,8 +62,9 @@ impl Simulation {
                 failed_datagrams.push((to, bytes.to_vec(), cause));
             }
             if let Some(capture) = &mut self.capture {
-                let ends = (self.addresses.of(from), self.addresses.of(to));
-                capture.add(member::wall(*time), ends, bytes, failure.is_some());
+                let source = self.addresses.of(from);
+                let destination = self.addresses.of(to);
+                capture.add(member::wall(*time), source, destination, bytes, failure.is_some());
             }
 
             // On hosts, `paths.send` has already scheduled the packets.
@@ -74,13 +75,13 @@ impl Simulation {
             let bytes = decision.changed.as_deref().unwrap_or(bytes);
             for _ in 0..decision.copies {
                 let at = *time + nanos(decision.delay);
-                queue.schedule_datagram(at, (from.0 - 1, to.0 - 1), bytes);
+                queue.schedule_datagram(at, from.0 - 1, to.0 - 1, bytes);
             }
         }
         out.clear();
 
         for (to, bytes, cause) in failed_datagrams {
-            self.on_drop((from, to), &bytes, cause);
+            self.on_drop(from, to, &bytes, cause);
         }
     }
 

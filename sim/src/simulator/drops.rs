@@ -10,7 +10,7 @@ use crate::analysis::misses::Cause;
 
 impl Simulation {
     /// Records that a datagram did not arrive intact at a running node.
-    pub(super) fn on_drop(&mut self, (from, to): (NodeId, NodeId), bytes: &[u8], cause: Cause) {
+    pub(super) fn on_drop(&mut self, from: NodeId, to: NodeId, bytes: &[u8], cause: Cause) {
         self.queue_drops += u64::from(cause == Cause::Queue);
         // A fault may begin and end between two audits.
         if self.checker.observed.linked_at(from, to).is_some() && !self.path_works(from, to) {

@@ -126,7 +126,7 @@ impl EventQueue {
     }
 
     /// Adds the arrival of a datagram. `from` and `to` are member indices.
-    pub(super) fn schedule_datagram(&mut self, at: u64, (from, to): (u32, u32), bytes: &[u8]) {
+    pub(super) fn schedule_datagram(&mut self, at: u64, from: u32, to: u32, bytes: &[u8]) {
         if at >> BUCKET_BITS <= self.bucket || bytes.len() > SHORT_BYTES_MAX {
             return self.schedule(at, Some(to), Event::Datagram { from, bytes: bytes.to_vec() });
         }
@@ -265,7 +265,7 @@ mod tests {
             let at = round << BUCKET_BITS;
             let sent = [1, SHORT_BYTES_MAX, SHORT_BYTES_MAX + 1, 0, 7]
                 .map(|length| vec![round as u8 + length as u8; length]);
-            sent.iter().for_each(|bytes| queue.schedule_datagram(at, (0, 1), bytes));
+            sent.iter().for_each(|bytes| queue.schedule_datagram(at, 0, 1, bytes));
             for expected in sent {
                 match queue.next(at).unwrap().2 {
                     Event::Short { start, end, .. } => {

@@ -230,7 +230,7 @@ impl Simulation {
             Some(at) => {
                 self.queue.schedule(at, Some(to), Event::Datagram { from: from.0 - 1, bytes });
             }
-            None => self.on_drop((from, NodeId(to + 1)), &bytes, Cause::Queue),
+            None => self.on_drop(from, NodeId(to + 1), &bytes, Cause::Queue),
         }
     }
 }
@@ -289,7 +289,8 @@ impl Paths {
     pub(super) fn send(
         &mut self,
         now: u64,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         bytes: &[u8],
         decision: &Result<Decision, Cause>,
         events: &mut EventQueue,
@@ -384,7 +385,7 @@ mod tests {
         let delay = Duration::from_millis(1);
         let decision = Ok(Decision { copies: 1, delay, changed: None, bandwidth: None });
         for from in senders {
-            paths.send(0, (NodeId(*from), NodeId(1)), &vec![0; bytes], &decision, &mut events);
+            paths.send(0, NodeId(*from), NodeId(1), &vec![0; bytes], &decision, &mut events);
         }
         let mut arrivals = Vec::new();
         while let Some((at, _, Event::Packet(packet))) = events.next(u64::MAX) {

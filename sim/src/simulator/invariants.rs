@@ -53,6 +53,15 @@ pub enum Checks {
 /// A message's order stamp: its time, and the message ID that breaks ties.
 pub(super) type Stamp = (u64, MessageId);
 
+/// A message that its origin has just accepted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Accepted<'a> {
+    pub(super) id: MessageId,
+    pub(super) topic: &'a Topic,
+    pub(super) payload: &'a [u8],
+    pub(super) relays: u8,
+}
+
 /// The record of a message that its origin accepted.
 #[derive(Debug)]
 pub(super) struct Sent {
@@ -276,9 +285,10 @@ impl Checker {
         &mut self,
         at: u64,
         member: &Member,
-        (id, topic, payload, relays): (MessageId, &Topic, &[u8], u8),
+        message: Accepted<'_>,
         members: usize,
     ) {
+        let Accepted { id, topic, payload, relays } = message;
         let receipts = vec![Receipt::default(); members];
         let bytes = payload.len();
         let payload = Payload::of(payload);
@@ -341,12 +351,7 @@ impl Checker {
     }
 
     /// Checks an event that the member at `index` emitted.
-    pub(super) fn on_event(
-        &mut self,
-        at: u64,
-        (members, index): (&[Member], usize),
-        event: &Event,
-    ) {
+    pub(super) fn on_event(&mut self, at: u64, members: &[Member], index: usize, event: &Event) {
         let member = &members[index];
         if let Event::OtherKey { addr } = event {
             self.other_keys.extend(node_at(*addr));
@@ -381,7 +386,7 @@ impl Checker {
             self.violated(at, member.id, format!("delivered {id} twice"));
         }
         if self.checks == Checks::All {
-            self.check_first_path(at, member, *id, (*from, *hops));
+            self.check_first_path(at, member, *id, *from, *hops);
         }
     }
 
@@ -392,7 +397,8 @@ impl Checker {
         at: u64,
         member: &Member,
         id: MessageId,
-        (sender, hops): (NodeId, u32),
+        sender: NodeId,
+        hops: u32,
     ) {
         // With very small limits, the message may already be evicted.
         let Some(info) = member.node.as_ref().and_then(|node| node.message(id)) else { return };
@@ -434,7 +440,8 @@ impl Checker {
         &mut self,
         at: u64,
         members: &mut [Member],
-        (from, to): (usize, NodeId),
+        from: usize,
+        to: NodeId,
         bytes: &[u8],
     ) {
         // A node whose fault injector delays datagrams ticks once more for each of them. That is
@@ -461,7 +468,7 @@ impl Checker {
         let from = &members[from];
         let encrypted = self.secrecy.as_ref().and_then(|secrecy| secrecy.contents(bytes));
         let requests = encrypted.map_or_else(|| inspect::requests(bytes), |it| it.requests.clone());
-        self.observed.on_requests(at, (from.id, to), members, &requests);
+        self.observed.on_requests(at, from.id, to, members, &requests);
 
         let encrypted = encrypted.map(|contents| contents.rumors.clone());
         let check = |rumor: inspect::RumorSeen| {

@@ -128,7 +128,8 @@ impl Observed {
     pub(super) fn on_requests(
         &mut self,
         at: u64,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         members: &[Member],
         requests: &Requests,
     ) {

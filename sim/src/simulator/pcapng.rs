@@ -54,7 +54,8 @@ impl Capture {
     pub(super) fn add(
         &mut self,
         at: u64,
-        (from, to): (SocketAddrV4, SocketAddrV4),
+        from: SocketAddrV4,
+        to: SocketAddrV4,
         datagram: &[u8],
         is_lost: bool,
     ) {

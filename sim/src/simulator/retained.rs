@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use gossip_protocol::{Item, MessageId, Node, Now, RetainError, StartAt, Subscription, Topic};
 
 use super::allowances::Allowance;
-use super::invariants::{Sent, Stamp, ValueEffect};
+use super::invariants::{Accepted, Sent, Stamp, ValueEffect};
 use super::{Life, Simulation};
 
 /// The number of topics over which an application spreads its values. It is small enough that a
@@ -123,9 +123,8 @@ impl Simulation {
             [] => (topic.as_str().as_bytes(), ValueEffect::Clears),
             _ => (payload, ValueEffect::Sets),
         };
-        let member = &self.members[index];
-        let members = self.members.len();
-        self.checker.accepted(self.at, member, (id, topic, bytes, relays), members);
+        let message = Accepted { id, topic, payload: bytes, relays };
+        self.checker.accepted(self.at, &self.members[index], message, self.members.len());
         self.checker.on_retained(id, effect);
         self.on_accepted(index, id);
 

@@ -19,6 +19,7 @@ use super::Simulation;
 use super::allowances::{
     self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
 };
+use super::application::Application;
 use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
@@ -30,6 +31,13 @@ const STAMP_SLACK_NS: i128 = 101_000_000;
 const STAMP_DECAY_DIVISOR: u64 = 1_024;
 
 type AllSent = BTreeMap<MessageId, Sent>;
+
+/// What a subscriber's reading is checked against.
+#[derive(Clone, Copy)]
+pub(super) struct Records<'a> {
+    pub(super) sent: &'a AllSent,
+    pub(super) tally: &'a Tally,
+}
 
 /// The consumer of one subscription. It outlives the node.
 #[derive(Debug, Default)]
@@ -242,13 +250,16 @@ impl Subscriber {
     pub(super) fn read(
         &mut self,
         node: &Node,
-        (at, now): (u64, Now),
-        filter: Option<&Topic>,
-        keeps_items: bool,
-        (sent, tally): (&AllSent, &Tally),
+        at: u64,
+        now: Now,
+        behaviour: &Application,
+        records: Records<'_>,
         mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
+        let Records { sent, tally } = records;
+        let filter = behaviour.filter.as_ref();
         self.reading_since.get_or_insert(at);
+
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
@@ -301,7 +312,7 @@ impl Subscriber {
                 self.advance(next, position, filter, sent, tally)?;
             }
 
-            if keeps_items {
+            if behaviour.keeps_items {
                 self.items.extend(batch.items);
             }
         }

@@ -277,24 +277,25 @@ impl Plan {
             Incident::Kill(chosen) => Incident::Kill(self.transition(
                 after,
                 &chosen,
-                (&[Up, Paused], Crashed),
+                &[Up, Paused],
+                Crashed,
                 Action::Crash,
             )),
             Incident::Start(chosen) => {
-                Incident::Start(self.transition(after, &chosen, (&[Crashed], Up), Action::Start))
+                Incident::Start(self.transition(after, &chosen, &[Crashed], Up, Action::Start))
             }
             Incident::Add(count) => {
                 self.add(after, count);
                 Incident::Add(count)
             }
             Incident::Pause(chosen) => {
-                Incident::Pause(self.transition(after, &chosen, (&[Up], Paused), Action::Pause))
+                Incident::Pause(self.transition(after, &chosen, &[Up], Paused, Action::Pause))
             }
             Incident::Resume(chosen) => {
-                Incident::Resume(self.transition(after, &chosen, (&[Paused], Up), Action::Resume))
+                Incident::Resume(self.transition(after, &chosen, &[Paused], Up, Action::Resume))
             }
             Incident::Remove(chosen) => {
-                Incident::Remove(self.transition(after, &chosen, (&[Up], Left), Action::Leave))
+                Incident::Remove(self.transition(after, &chosen, &[Up], Left, Action::Leave))
             }
             Incident::Rewire(bounds) => {
                 let seed = self.rng.next_u64();
@@ -343,7 +344,8 @@ impl Plan {
         &mut self,
         after: Duration,
         chosen: &Chosen,
-        (from, to): (&[Life], Life),
+        from: &[Life],
+        to: Life,
         action: fn(u32) -> Action,
     ) -> Chosen {
         let nodes = self.choose(chosen, from);
