@@ -386,20 +386,7 @@ impl Simulation {
         let Some(node) = member.node.as_deref() else { return Ok(()) };
         let Running { disk, behind_since, .. } = all.of(index);
         self.check_caught_up(member, disk.is_used(), behind_since)?;
-
-        // Check the replica counts and the handover that have ended since the last step.
-        for (id, count) in std::mem::take(&mut all.of(index).replica_counts) {
-            Holders::check_replicas(&checker.observed, member, id, count)?;
-        }
-        all.of(index).peers_seen.extend(out.events.iter().filter_map(|event| match event {
-            Event::PeerAlive { node } => Some(*node),
-            _ => None,
-        }));
-        if let Some(drain) = all.of(index).drain.take_if(|drain| drain.is_over())
-            && self.config.spreading.repair
-        {
-            drain.check(self, index, &all.running[index].peers_seen)?;
-        }
+        self.check_ended_waits(all.of(index), index)?;
 
         let Running { behaviour, subscriber, values, disk, .. } = all.of(index);
         if behaviour.save_interval.is_some_and(|interval| disk.saved_at + nanos(interval) <= time)
@@ -416,42 +403,81 @@ impl Simulation {
         let elapsed = Duration::from_nanos(time);
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
-            if behaviour.subscribes_at.is_some() {
-                let has_jump = checker.observed.restored_after_jump_at.is_some();
-                subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_jump);
-            }
-
-            let mut gaps = Vec::new();
-            let on_item = |item: &Item| {
-                if let Item::Gap(gap) = item {
-                    gaps.push(*gap);
-                }
-                log_event(&mut self.trace, time, || {
-                    format!("{} reads {}", member.id, describe(item))
-                });
-            };
-            let records = Records { sent: &checker.sent, tally: &self.allowances };
-            subscriber.read(node, time, member.now(time), behaviour, records, on_item)?;
-
-            gaps.iter()
-                .try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
-            subscriber.gaps = gaps;
-            if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
-                return Err("read an unnamed gap, although every sender can be named".into());
-            }
+            self.read_subscription(subscriber, behaviour, index)?;
             if is_audit {
-                subscriber.check_delay(self, member)?;
+                subscriber.check_delay(self, &self.members[index])?;
             }
         } else {
             subscriber.on_stalled();
         }
 
         if is_audit && self.config.spreading.repair {
-            all.holders.check_unshared(&checker.observed, members, index)?;
-            let evicted = all.holders.take_evicted(&checker.observed, member);
-            if let Some(id) = evicted.iter().find(|id| !self.may_evict_only_copy(member, **id)) {
-                return Err(format!("evicted the only copy of {id} for the messages of others"));
+            self.check_only_copies(&mut all.holders, index)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the replica counts and the handover that have ended since the last step.
+    fn check_ended_waits(&self, running: &mut Running, index: usize) -> Result<(), String> {
+        for (id, count) in std::mem::take(&mut running.replica_counts) {
+            Holders::check_replicas(&self.checker.observed, &self.members[index], id, count)?;
+        }
+
+        running.peers_seen.extend(self.out.events.iter().filter_map(|event| match event {
+            Event::PeerAlive { node } => Some(*node),
+            _ => None,
+        }));
+        if let Some(drain) = running.drain.take_if(|drain| drain.is_over())
+            && self.config.spreading.repair
+        {
+            drain.check(self, index, &running.peers_seen)?;
+        }
+        Ok(())
+    }
+
+    /// Lets a member's subscriber read all that is ready, and checks the gaps that it reads.
+    fn read_subscription(
+        &mut self,
+        subscriber: &mut Subscriber,
+        behaviour: &Application,
+        index: usize,
+    ) -> Result<(), String> {
+        let time = self.at;
+        let member = &self.members[index];
+        let Some(node) = member.node.as_deref() else { return Ok(()) };
+
+        if behaviour.subscribes_at.is_some() {
+            let has_jump = self.checker.observed.restored_after_jump_at.is_some();
+            subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_jump);
+        }
+
+        let mut gaps = Vec::new();
+        let on_item = |item: &Item| {
+            if let Item::Gap(gap) = item {
+                gaps.push(*gap);
             }
+            log_event(&mut self.trace, time, || format!("{} reads {}", member.id, describe(item)));
+        };
+        let records = Records { sent: &self.checker.sent, tally: &self.allowances };
+        subscriber.read(node, time, member.now(time), behaviour, records, on_item)?;
+
+        gaps.iter().try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
+        subscriber.gaps = gaps;
+        if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
+            return Err("read an unnamed gap, although every sender can be named".into());
+        }
+        Ok(())
+    }
+
+    /// Checks how a member treats the messages of which it has the only copy.
+    fn check_only_copies(&self, holders: &mut Holders, index: usize) -> Result<(), String> {
+        let member = &self.members[index];
+        let observed = &self.checker.observed;
+        holders.check_unshared(observed, &self.members, index)?;
+
+        let evicted = holders.take_evicted(observed, member);
+        if let Some(id) = evicted.iter().find(|id| !self.may_evict_only_copy(member, **id)) {
+            return Err(format!("evicted the only copy of {id} for the messages of others"));
         }
         Ok(())
     }

@@ -78,6 +78,28 @@ pub(super) struct Evictions {
     pub(super) limits: Limits,
 }
 
+impl Storage {
+    /// Records that the member, running as node `number`, has stored a message.
+    fn on_stored(&mut self, at: u64, id: MessageId, number: NodeId) -> Result<(), String> {
+        let has_any = |first, last| {
+            let [first, last] = [first, last].map(|sequence| MessageId { sequence, ..id });
+            self.since_start.range(first..=last).next().is_some()
+        };
+        let adjacent = [id.sequence - 1, id.sequence + 1].map(|it| usize::from(has_any(it, it)));
+        let holes = self.holes + usize::from(has_any(1, u64::MAX));
+        self.holes = holes.saturating_sub(adjacent.iter().sum());
+        self.holes_max = self.holes_max.max(self.holes);
+
+        self.held.push((id, at));
+        self.evicted.remove(&id);
+        self.ever.insert((id, number));
+        if self.since_start.insert(id, at).is_some() {
+            return Err(format!("stored {id} twice"));
+        }
+        Ok(())
+    }
+}
+
 impl Observed {
     /// Returns `None` if the member has never evicted, or its store has not changed.
     pub(super) fn take_evictions(&mut self, at: u64, member: &Member) -> Option<Evictions> {
@@ -288,24 +310,8 @@ impl Observed {
         }
 
         for id in ids {
-            let has_any = |first, last| {
-                let [first, last] = [first, last].map(|sequence| MessageId { sequence, ..id });
-                storage.since_start.range(first..=last).next().is_some()
-            };
-            let adjacent =
-                [id.sequence - 1, id.sequence + 1].map(|it| usize::from(has_any(it, it)));
-            let holes = storage.holes + usize::from(has_any(1, u64::MAX));
-            storage.holes = holes.saturating_sub(adjacent.iter().sum());
-            storage.holes_max = storage.holes_max.max(storage.holes);
-
-            storage.held.push((id, at));
-            storage.evicted.remove(&id);
-            storage.ever.insert((id, member.number));
-            if storage.since_start.insert(id, at).is_some() {
-                return Err(format!("stored {id} twice"));
-            }
+            storage.on_stored(at, id, member.number)?;
         }
-
         Ok(unobserved > 0)
     }
 
