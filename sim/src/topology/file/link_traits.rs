@@ -50,8 +50,7 @@ pub fn parse_bandwidth(text: &str) -> Option<NonZeroU64> {
 /// Parses a latency of up to one minute, such as `10 ms`. A bare number has `default_unit`.
 #[must_use]
 pub fn parse_latency(text: &str, default_unit: &str) -> Option<Duration> {
-    let (number, unit) = quantity(text)?;
-    duration((number, if unit.is_empty() { default_unit } else { unit }))
+    duration(quantity(text)?.or_unit(default_unit))
 }
 
 /// A link property that a file can set.
@@ -88,14 +87,14 @@ impl Property {
     pub(super) fn is_bare_time(self, text: &str, default_unit: &str) -> bool {
         matches!(self, Self::Latency | Self::Jitter)
             && default_unit.is_empty()
-            && quantity(text).is_some_and(|(_, unit)| unit.is_empty())
+            && quantity(text).is_some_and(|quantity| quantity.unit.is_empty())
     }
 
     /// Whether `text` is a time in `m`, by which its author may have meant minutes or metres.
     pub(super) fn is_ambiguous_time(self, text: &str, default_unit: &str) -> bool {
-        let unit = |(_, unit)| if str::is_empty(unit) { default_unit } else { unit };
         matches!(self, Self::Latency | Self::Jitter)
-            && quantity(text).map(unit).is_some_and(|unit| unit.eq_ignore_ascii_case("m"))
+            && quantity(text)
+                .is_some_and(|time| time.or_unit(default_unit).unit.eq_ignore_ascii_case("m"))
     }
 
     /// Describes the valid values, for the notice about an invalid one.
@@ -151,8 +150,7 @@ impl Properties {
     pub(super) fn set(&mut self, property: Property, text: &str, default_unit: &str) {
         let default_unit =
             if property.is_bare_time(text, default_unit) { "ms" } else { default_unit };
-        let quantity = quantity(text)
-            .map(|(number, unit)| (number, if unit.is_empty() { default_unit } else { unit }));
+        let quantity = quantity(text).map(|quantity| quantity.or_unit(default_unit));
         match property {
             Property::Latency => self.latency = Value::new(quantity.and_then(duration)),
             Property::Jitter => self.jitter = Value::new(quantity.and_then(duration)),
@@ -204,7 +202,7 @@ pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clon
 
 /// Whether `text` is a number with the unit of a link property, such as `10 ms`.
 pub(super) fn is_quantity(text: &str) -> bool {
-    quantity(text).is_some_and(|(_, unit)| is_unit(unit))
+    quantity(text).is_some_and(|quantity| is_unit(quantity.unit))
 }
 
 /// Whether `word` is a unit of time or bandwidth.
@@ -212,8 +210,22 @@ pub(super) fn is_unit(word: &str) -> bool {
     Property::Latency.has_unit(word) || Property::Bandwidth.has_unit(word)
 }
 
+/// A number and its unit, which is empty for a bare number.
+#[derive(Clone, Copy)]
+struct Quantity<'a> {
+    number: f64,
+    unit: &'a str,
+}
+
+impl<'a> Quantity<'a> {
+    /// Gives a bare number the unit `default`.
+    fn or_unit(self, default: &'a str) -> Self {
+        if self.unit.is_empty() { Self { unit: default, ..self } } else { self }
+    }
+}
+
 /// Splits `10 ms` into 10 and `ms`. A decimal comma is accepted unless it could separate thousands.
-fn quantity(text: &str) -> Option<(f64, &str)> {
+fn quantity(text: &str) -> Option<Quantity<'_>> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit() || c == '.')? + 1);
     let number = match number.split_once(',') {
@@ -221,7 +233,7 @@ fn quantity(text: &str) -> Option<(f64, &str)> {
         Some((whole, decimals)) => format!("{whole}.{decimals}").parse(),
         None => number.parse(),
     };
-    Some((number.ok()?, unit.trim()))
+    Some(Quantity { number: number.ok()?, unit: unit.trim() })
 }
 
 /// The length of a time unit in seconds. As in release 0.1.1, `m` means milliseconds.
@@ -254,16 +266,16 @@ fn bits_per(unit: &str) -> Option<f64> {
     })
 }
 
-fn duration((number, unit): (f64, &str)) -> Option<Duration> {
+fn duration(Quantity { number, unit }: Quantity<'_>) -> Option<Duration> {
     let duration = Duration::try_from_secs_f64(number * seconds_per(unit)?).ok()?;
     (duration <= LINK_TIME_MAX).then_some(duration)
 }
 
-fn bandwidth((number, unit): (f64, &str)) -> Option<NonZeroU64> {
+fn bandwidth(Quantity { number, unit }: Quantity<'_>) -> Option<NonZeroU64> {
     NonZeroU64::new((number * bits_per(unit)?) as u64).filter(|bits| bits.get() >= BANDWIDTH_MIN)
 }
 
-fn fraction((number, unit): (f64, &str)) -> Option<f64> {
+fn fraction(Quantity { number, unit }: Quantity<'_>) -> Option<f64> {
     let fraction = match unit {
         "" => number,
         _ if Property::Loss.has_unit(unit) => number / 100.0,
