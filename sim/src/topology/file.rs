@@ -42,7 +42,7 @@ mod options;
 mod spelling;
 mod xml;
 
-use builder::Builder;
+use builder::{Builder, Built};
 pub use error::{Ambiguity, ImportError, Unread};
 pub use format::{Dialect, FileFormat, Format, Table};
 pub use label::Labels;
@@ -139,12 +139,9 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         ignored: builder.ignored(),
     };
 
-    let built = builder.finish(options)?;
-    let particulars = Particulars { file: name.into(), labels: built.labels, links: built.links };
-    let graph = built.graph;
-    let changes = built.changes;
-    let warnings = built.warnings;
-    Ok(Imported { graph, particulars, hosts: built.hosts, dialect, changes, warnings })
+    let Built { graph, labels, links, hosts, changes, warnings } = builder.finish(options)?;
+    let particulars = Particulars { file: name.into(), labels, links };
+    Ok(Imported { graph, particulars, hosts, dialect, changes, warnings })
 }
 
 /// Reads a topology from text. Prefer [`import`], which has more options, more precise errors, and
