@@ -88,6 +88,7 @@ use cluster::Cluster;
 pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
 use command_queue::{CommandQueue, Commands};
+use debug_log::DebugLog;
 use event_log::EventLog;
 use members::MemberWaits;
 use readers::Readers;
@@ -239,6 +240,21 @@ enum State {
     Ended,
 }
 
+/// When the node relays a new message that it receives.
+enum Relay<'a> {
+    /// Before storing it, through this output buffer. A burst still waits for the flush.
+    AtOnce(&'a mut Outputs),
+    /// With the rest of the iteration's output, so that frames share datagrams.
+    AtFlush,
+}
+
+/// The result of one socket read.
+struct Received {
+    at: Now,
+    /// More than one for a burst.
+    datagrams: usize,
+}
+
 impl Runtime {
     /// Binds the UDP socket and, with the `control` feature, the control port.
     ///
@@ -251,78 +267,6 @@ impl Runtime {
         let mut runtime = Self::bind_with(&options, Clock::default(), new)?;
         runtime.open_default_ports(&options.config)?;
         Ok(runtime)
-    }
-
-    /// Opens the control port, if the `control` feature is on.
-    #[cfg_attr(not(feature = "control"), expect(unused_variables, reason = "it has none"))]
-    fn open_default_ports(&mut self, config: &Config) -> Result<(), Error> {
-        #[cfg(feature = "control")]
-        self.open_control_port(config)?;
-        Ok(())
-    }
-
-    /// Binds the UDP socket, and creates the node by calling `node` with the current time.
-    fn bind_with(
-        options: &Options,
-        clock: Clock,
-        node: impl FnOnce(Now) -> Node,
-    ) -> Result<Self, Error> {
-        let socket = Socket::bind(options.listen, options.config.timing.suspect_after)
-            .map_err(|error| bind_error(error, options.listen))?;
-        let wake = socket.try_clone().map_err(|error| Error::Io("clone the socket", error))?;
-        let (queue, commands) =
-            CommandQueue::new(wake, reachable(socket.local_addr()), &options.config.limits);
-
-        let now = clock.now();
-        let mut faults = Faults::new(&options.config);
-        faults.set(&options.faults);
-        let mut node = node(now);
-        if options.listen.port() == 0 {
-            node.set_ephemeral_port();
-        }
-
-        Ok(Self {
-            socket,
-            number: options.config.node,
-            node,
-            faults,
-            queue,
-            commands,
-            subscribers: Subscribers::default(),
-            admission: Admission::new(&options.config.limits),
-            streak: coalescing::Streak::default(),
-            after_flush: Vec::new(),
-            clock,
-            sleep: SleepDetector::new(now, options.config.timing.suspect_after),
-            readers: Readers::default(),
-            replica_waits: ReplicaWaits::default(),
-            member_waits: MemberWaits::default(),
-            catch_up_waits: CatchUpWaits::default(),
-            surveys: Vec::new(),
-            cluster: None,
-            log: EventLog::default(),
-            confirm_by: options.confirm_within.map(|within| now.monotonic + within),
-            read_timeout: Duration::MAX,
-            timed_out: false,
-            blocking_receives: 0,
-            fanned_out: false,
-            yields: options.confirm_within.is_some(),
-            state: State::Running,
-            security_state: security::SecurityState::default(),
-            handover_timeout: HANDOVER_TIMEOUT,
-            unshared: shutdown::Unshared::default(),
-            names_unserved_peers: false,
-            #[cfg(feature = "control")]
-            control: None,
-            #[cfg(feature = "control")]
-            recorder: None,
-            #[cfg(feature = "metrics")]
-            exporters: exporter::Exporters::default(),
-            #[cfg(feature = "storage")]
-            journal: None,
-            #[cfg(feature = "async")]
-            calls: tasks::Calls::default(),
-        })
     }
 
     /// Returns the size of the receive buffer that the system granted, in bytes.
@@ -436,6 +380,7 @@ impl Runtime {
         let ended = self.start_discovery().and_then(|()| self.run_loop(on_event, on_notice));
         let finished = self.finish().map_err(|error| Error::Io("stop cleanly", error));
         let now = self.clock.now();
+
         // Publish the stopped node before dropping the readers' requests, because the readers then
         // continue from its store.
         self.commands.close(self.node);
@@ -445,9 +390,13 @@ impl Runtime {
         if let Some(port) = self.control {
             port.close();
         }
+
         ended.and(finished)
     }
+}
 
+// The loop and its steps.
+impl Runtime {
     fn run_loop(
         &mut self,
         on_event: &mut dyn FnMut(Wall, &Event),
@@ -457,7 +406,7 @@ impl Runtime {
         let mut out = Outputs::default();
         let mut now = self.clock.now();
         let mut ended = Ok(());
-        let mut debug_log = debug_log::DebugLog::default();
+        let mut debug_log = DebugLog::default();
         self.node.start_running(now);
 
         while self.state != State::Ended {
@@ -467,49 +416,17 @@ impl Runtime {
             if self.serve_commands() {
                 now = self.clock.now();
             }
+            now = self.admit_messages(now);
+            self.run_due_work(now);
 
-            self.queue.sends().take_turn(now, &mut self.node, &mut self.admission);
-            self.admission.admit_waiting(now, &mut self.node);
-            now = self.coalesce_sends(now);
-            self.queue.sends().serve(now, &mut self.node, &mut self.admission);
-
-            self.replica_waits.serve(now, &mut self.node);
-            self.check_handover(now);
-            self.expire_former_peers(now);
-            if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
-                self.node.tick(now);
-            }
-
-            self.flush(now, &mut out);
             // Reply after flushing: waking a client first would delay the outgoing datagrams.
+            self.flush(now, &mut out);
             self.reply(now, &out.events);
-            self.finish_surveys();
-            #[cfg(feature = "async")]
-            self.calls.serve(now.monotonic);
 
-            // The address of an older node that has the same number, if one was found.
-            let mut duplicate_addr = None;
-            for event in &out.events {
-                on_event(now.wall, event);
-                if let Event::NumberTaken { addr } = event {
-                    duplicate_addr = Some(*addr);
-                }
-            }
-
-            self.log.on_events(&self.node, &out.events);
-            let has_waiting_sends =
-                self.admission.is_blocked || self.admission.deadline().is_some();
-            debug_log.poll(now.monotonic, &self.node, has_waiting_sends);
-            while let Some(notice) = self.node.next_notice() {
-                tracing::warn!("the node {notice}");
-                on_notice(now.wall, notice);
-            }
-            while let Some(gap) = self.node.next_gap() {
-                tracing::warn!("missed {gap}");
-                self.subscribers.notify_gap(now.wall, gap);
-            }
-
-            if let Some(addr) = duplicate_addr
+            let collision = self.report_events(now, &out.events, on_event);
+            debug_log.poll(now.monotonic, &self.node, self.has_waiting_sends());
+            self.report_warnings(now, on_notice);
+            if let Some(addr) = collision
                 && !self.redraw_number(now)
             {
                 self.state = State::Ended;
@@ -525,79 +442,11 @@ impl Runtime {
             if self.confirm_by.is_some_and(|by| by <= now.monotonic) {
                 return Err(Error::NotConfirmed);
             }
-            // Wait for datagrams that a fault rule delays, but not beyond the leave timeout.
-            let is_leave_overdue = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
-            let has_left =
-                self.node.has_left(now) && (is_leave_overdue || !self.faults.holds_any());
-            if self.state == State::Leaving && has_left {
+            if self.state == State::Leaving && self.has_left(now) {
                 self.state = State::Ended;
             }
         }
         ended
-    }
-
-    /// Answers the threads that wait for the node, and passes new messages to the storage.
-    #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
-    fn reply(&mut self, now: Now, events: &[Event]) {
-        self.readers.serve(now, &mut self.node);
-        self.catch_up_waits.serve(now.monotonic, &self.node, self.admission.is_leaving);
-        self.member_waits.serve(now, &self.node);
-        #[cfg(feature = "storage")]
-        if let Some(journal) = &mut self.journal {
-            // Save a raised incarnation at once. The journal checks for new neighbours
-            // periodically, because not all of them cause an event.
-            if events.iter().any(|event| matches!(event, Event::IncarnationRaised { .. })) {
-                journal.update_identity(&self.node);
-            }
-            journal.serve(now.monotonic, &mut self.node, &mut self.admission);
-        }
-        self.reply_to_senders();
-        self.after_flush.drain(..).for_each(|reply| reply());
-    }
-
-    /// Replaces the fault rules. If that changes a delay, the node measures its RTTs again.
-    pub(crate) fn set_faults(&mut self, rules: &[FaultRule]) {
-        let delays = |faults: &Faults| -> Vec<Duration> {
-            faults.rules().iter().map(|rule| rule.effect.delay).filter(|it| !it.is_zero()).collect()
-        };
-        let before = delays(&self.faults);
-        self.faults.set(rules);
-        if delays(&self.faults) != before {
-            self.node.on_paths_changed(self.clock.now());
-        }
-    }
-
-    /// Saves everything and releases the data directory. Returns `None` if there is none.
-    fn close_storage(&mut self) -> Option<Result<(), String>> {
-        #[cfg(feature = "storage")]
-        if let Some(journal) = self.journal.take() {
-            return Some(journal.close(&self.node));
-        }
-        None
-    }
-
-    /// Returns the earliest deadline of the runtime itself, apart from the node's timers and
-    /// delayed datagrams.
-    fn runtime_deadline(&self) -> Option<Monotonic> {
-        let handover = match self.state {
-            State::HandingOver { until } => Some(until),
-            _ => None,
-        };
-        let admission = self.admission.deadline();
-        let replicas = self.replica_waits.deadline();
-        let waits = Monotonic::earliest([
-            self.member_waits.deadline(),
-            self.catch_up_waits.deadline(),
-            self.queue.sends().deadline(),
-        ]);
-        let due = Monotonic::earliest([self.confirm_by, admission, replicas, waits, handover]);
-        #[cfg(feature = "async")]
-        let due = Monotonic::earliest([due, self.calls.deadline()]);
-        #[cfg(feature = "storage")]
-        if let Some(journal) = &self.journal {
-            return Monotonic::earliest([due, journal.deadline(&self.node)]);
-        }
-        due
     }
 
     /// Drains pending datagrams, or waits for one until the next deadline. `before` is the caller's
@@ -609,103 +458,71 @@ impl Runtime {
     /// Checking an empty socket for a backlog wastes a system call. After finding none, the loop
     /// therefore skips the check for up to [`BLOCKING_RECEIVES_MAX`] receives.
     fn receive(&mut self, before: Now, buffer: &mut [u8], out: &mut Outputs) -> Now {
-        if self.blocking_receives == 0 {
-            let mut drained = 0;
-            let mut last = None;
-            while drained < DRAIN_MAX
-                && let Some((now, count)) = self.recv_one(RecvFlags::DONTWAIT, buffer, None)
-            {
-                drained += count;
-                last = Some(now);
-            }
-            if let Some(now) = last {
-                return now;
-            }
+        if self.blocking_receives == 0
+            && let Some(now) = self.drain_backlog(buffer)
+        {
+            return now;
         }
 
         // Relay at once only if the loop was idle. Otherwise more work is due, so batch the output
         // with the rest of this iteration.
-        let (flags, early_out) = match self.prepare_wait(before.monotonic) {
-            Some(flags) => (flags, Some(out)),
-            None => (RecvFlags::DONTWAIT, None),
+        let (flags, relay) = match self.prepare_wait(before.monotonic) {
+            Some(flags) => (flags, Relay::AtOnce(out)),
+            None => (RecvFlags::DONTWAIT, Relay::AtFlush),
         };
-        let arrived_at = self.recv_one(flags, buffer, early_out).map(|(now, _)| now);
+        let received = self.recv_one(flags, buffer, relay);
 
         let was_blocking = flags.is_empty();
-        self.timed_out = was_blocking && arrived_at.is_none();
-        self.blocking_receives = if arrived_at.is_none() {
-            0
-        } else {
-            (self.blocking_receives + 1) % BLOCKING_RECEIVES_MAX
-        };
-        arrived_at.unwrap_or_else(|| self.now_after_wait())
+        self.timed_out = was_blocking && received.is_none();
+        match received {
+            Some(received) => {
+                self.blocking_receives = (self.blocking_receives + 1) % BLOCKING_RECEIVES_MAX;
+                received.at
+            }
+            None => {
+                self.blocking_receives = 0;
+                self.now_after_wait()
+            }
+        }
     }
 
-    /// Reads the clocks, and tells the node if the host has been suspended.
-    fn now_after_wait(&mut self) -> Now {
-        let now = self.clock.now();
-        if let Some(slept) = self.sleep.check(now) {
-            self.node.on_host_resumed(now, slept);
+    /// Serves a bounded number of commands, so that the socket is not starved. Returns whether any
+    /// were pending.
+    fn serve_commands(&mut self) -> bool {
+        if !self.queue.take_waiting() {
+            return false;
         }
+
+        #[cfg(feature = "async")]
+        self.begin_calls();
+        for _ in 0..COMMANDS_PER_TURN {
+            let Some(command) = self.commands.take() else { return true };
+            command(self);
+        }
+
+        // More may be pending; continue after reading the socket.
+        self.queue.note_waiting();
+        true
+    }
+
+    /// Passes waiting messages to the node, as far as the send window allows. Returns the current
+    /// time, because coalescing may wait for further messages.
+    fn admit_messages(&mut self, now: Now) -> Now {
+        self.queue.sends().take_turn(now, &mut self.node, &mut self.admission);
+        self.admission.admit_waiting(now, &mut self.node);
+        let now = self.coalesce_sends(now);
+        self.queue.sends().serve(now, &mut self.node, &mut self.admission);
         now
     }
 
-    /// Receives one datagram or burst, and returns the time and the number of datagrams. The caller
-    /// passes `early_out` if there is no backlog. A lone new message is then relayed at once, through
-    /// that output buffer.
-    fn recv_one(
-        &mut self,
-        flags: RecvFlags,
-        buffer: &mut [u8],
-        early_out: Option<&mut Outputs>,
-    ) -> Option<(Now, usize)> {
-        match self.socket.receive(buffer, flags) {
-            Ok(Arrival { length, segment, at, from, local }) => {
-                let now = self.now_after_wait();
-                // An empty datagram from this socket itself is only a wake-up.
-                if let Some(from) = from.filter(|from| length > 0 || !self.queue.is_self(*from)) {
-                    let bytes = &buffer[..length];
-                    self.node
-                        .set_socket_wait(at.map_or(Duration::ZERO, |at| self.clock.since(now, at)));
-                    match (segment, early_out) {
-                        (Some(size), _) => {
-                            self.node.receive_burst(now, from, &Vec::from_iter(bytes.chunks(size)));
-                        }
-                        (None, Some(out)) => self.on_single_datagram(now, from, bytes, out),
-                        (None, None) => self.node.receive(now, from, bytes),
-                    }
-                    // On a wildcard socket, note the local address, so that replies come from it.
-                    if let (Some(local), Some(sources)) = (local, self.socket.sources()) {
-                        let in_session = self.node.last_datagram_was_in_session();
-                        sources.on_datagram(now.monotonic, from, local, in_session);
-                    }
-                }
-                Some((now, segment.map_or(1, |size| length.div_ceil(size))))
-            }
-            Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
-            Err(_) => {
-                let send_errors = 0;
-                let receive_errors = 1;
-                self.node.count_socket_errors(send_errors, receive_errors);
-                thread::park_timeout(ERROR_BACKOFF);
-                None
-            }
+    /// Advances the waits that act on the node, and then runs the node's timers.
+    fn run_due_work(&mut self, now: Now) {
+        self.replica_waits.serve(now, &mut self.node);
+        self.check_handover(now);
+        self.expire_former_peers(now);
+        if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
+            self.node.tick(now);
         }
-    }
-
-    /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
-    /// stored.
-    fn on_single_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
-        let mut fault_counts = FaultCounts::default();
-        let mut send_errors = 0;
-        let Self { node, socket, faults, fanned_out, .. } = self;
-        node.receive_alone(now, from, bytes, out, &mut |out| {
-            fault_counts = faults.treat(now.monotonic, out);
-            *fanned_out = out.datagrams().count() > 1;
-            send_errors = socket.send(now.monotonic, out);
-        });
-        node.count_faults(fault_counts);
-        node.count_socket_errors(send_errors, /* receiving */ 0);
     }
 
     /// Flushes the node, applies injected faults and sends the result.
@@ -722,11 +539,160 @@ impl Runtime {
         }
 
         #[cfg(feature = "control")]
-        if self.recorder.as_mut().is_some_and(|it| !it.on_flush(now, &self.node, out)) {
+        if self.recorder.as_mut().is_some_and(|recorder| !recorder.on_flush(now, &self.node, out)) {
             // No client has asked for a while, so stop recording.
             self.recorder = None;
             out.observer = None;
         }
+    }
+
+    /// Answers the threads that wait for the node, and passes new messages to the storage.
+    #[cfg_attr(not(feature = "storage"), expect(unused_variables, reason = "only it needs events"))]
+    fn reply(&mut self, now: Now, events: &[Event]) {
+        self.readers.serve(now, &mut self.node);
+        self.catch_up_waits.serve(now.monotonic, &self.node, self.admission.is_leaving);
+        self.member_waits.serve(now, &self.node);
+
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            // Save a raised incarnation at once. The journal checks for new neighbours
+            // periodically, because not all of them cause an event.
+            if events.iter().any(|event| matches!(event, Event::IncarnationRaised { .. })) {
+                journal.update_identity(&self.node);
+            }
+            journal.serve(now.monotonic, &mut self.node, &mut self.admission);
+        }
+
+        self.reply_to_senders();
+        self.after_flush.drain(..).for_each(|reply| reply());
+        self.finish_surveys();
+        #[cfg(feature = "async")]
+        self.calls.serve(now.monotonic);
+    }
+
+    /// Passes the events to `on_event` and the log. Returns the address of an older node that has
+    /// the same number, if an event names one.
+    fn report_events(
+        &mut self,
+        now: Now,
+        events: &[Event],
+        on_event: &mut dyn FnMut(Wall, &Event),
+    ) -> Option<SocketAddr> {
+        let mut collision = None;
+        for event in events {
+            on_event(now.wall, event);
+            if let Event::NumberTaken { addr } = event {
+                collision = Some(*addr);
+            }
+        }
+        self.log.on_events(&self.node, events);
+        collision
+    }
+
+    /// Logs the node's notices and gaps. Notices also go to `on_notice`, and gaps to subscribers.
+    fn report_warnings(&mut self, now: Now, on_notice: &mut dyn FnMut(Wall, Notice)) {
+        while let Some(notice) = self.node.next_notice() {
+            tracing::warn!("the node {notice}");
+            on_notice(now.wall, notice);
+        }
+        while let Some(gap) = self.node.next_gap() {
+            tracing::warn!("missed {gap}");
+            self.subscribers.notify_gap(now.wall, gap);
+        }
+    }
+
+    fn has_waiting_sends(&self) -> bool {
+        self.admission.is_blocked || self.admission.deadline().is_some()
+    }
+
+    /// Whether the graceful leave is complete.
+    fn has_left(&self, now: Now) -> bool {
+        // Wait for datagrams that a fault rule delays, but not beyond the leave timeout.
+        let is_overdue = self.node.leaves_by().is_some_and(|by| by <= now.monotonic);
+        self.node.has_left(now) && (is_overdue || !self.faults.holds_any())
+    }
+}
+
+// Reading the socket.
+impl Runtime {
+    /// Receives up to about [`DRAIN_MAX`] datagrams without waiting. Returns the time of the last
+    /// read, or `None` if there was no backlog.
+    fn drain_backlog(&mut self, buffer: &mut [u8]) -> Option<Now> {
+        let mut drained = 0;
+        let mut last_read_at = None;
+        while drained < DRAIN_MAX
+            && let Some(received) = self.recv_one(RecvFlags::DONTWAIT, buffer, Relay::AtFlush)
+        {
+            drained += received.datagrams;
+            last_read_at = Some(received.at);
+        }
+        last_read_at
+    }
+
+    /// Reads one datagram or burst, and passes it to the node.
+    fn recv_one(
+        &mut self,
+        flags: RecvFlags,
+        buffer: &mut [u8],
+        relay: Relay<'_>,
+    ) -> Option<Received> {
+        match self.socket.receive(buffer, flags) {
+            Ok(arrival) => {
+                let now = self.now_after_wait();
+                self.on_arrival(now, &arrival, buffer, relay);
+                let datagrams = arrival.segment.map_or(1, |size| arrival.length.div_ceil(size));
+                Some(Received { at: now, datagrams })
+            }
+            Err(Errno::AGAIN | Errno::TIMEDOUT | Errno::INTR) => None,
+            Err(_) => {
+                self.node.count_socket_errors(/* sending */ 0, /* receiving */ 1);
+                thread::park_timeout(ERROR_BACKOFF);
+                None
+            }
+        }
+    }
+
+    /// Handles the datagram or burst at the start of `buffer`.
+    fn on_arrival(&mut self, now: Now, arrival: &Arrival, buffer: &[u8], relay: Relay<'_>) {
+        let Some(from) = arrival.from else { return };
+        // An empty datagram from this socket itself is only a wake-up.
+        if arrival.length == 0 && self.queue.is_self(from) {
+            return;
+        }
+
+        let waited = arrival.at.map_or(Duration::ZERO, |at| self.clock.since(now, at));
+        self.node.set_socket_wait(waited);
+
+        let bytes = &buffer[..arrival.length];
+        match (arrival.segment, relay) {
+            (Some(size), _) => {
+                self.node.receive_burst(now, from, &Vec::from_iter(bytes.chunks(size)));
+            }
+            (None, Relay::AtOnce(out)) => self.on_single_datagram(now, from, bytes, out),
+            (None, Relay::AtFlush) => self.node.receive(now, from, bytes),
+        }
+
+        // On a wildcard socket, note the local address, so that replies come from it.
+        if let (Some(local), Some(sources)) = (arrival.local, self.socket.sources()) {
+            let in_session = self.node.last_datagram_was_in_session();
+            sources.on_datagram(now.monotonic, from, local, in_session);
+        }
+    }
+
+    /// Handles a datagram that has no backlog behind it. A new message is relayed before it is
+    /// stored.
+    fn on_single_datagram(&mut self, now: Now, from: SocketAddr, bytes: &[u8], out: &mut Outputs) {
+        let mut fault_counts = FaultCounts::default();
+        let mut send_errors = 0;
+        let Self { node, socket, faults, fanned_out, .. } = self;
+        node.receive_alone(now, from, bytes, out, &mut |out| {
+            fault_counts = faults.treat(now.monotonic, out);
+            *fanned_out = out.datagrams().count() > 1;
+            send_errors = socket.send(now.monotonic, out);
+        });
+
+        node.count_faults(fault_counts);
+        node.count_socket_errors(send_errors, /* receiving */ 0);
     }
 
     /// Prepares to wait until the next deadline. Returns the receive flags, or `None` if work is
@@ -762,21 +728,134 @@ impl Runtime {
         Some(RecvFlags::empty())
     }
 
-    /// Serves a bounded number of commands, so that the socket is not starved. Returns whether any
-    /// were pending.
-    fn serve_commands(&mut self) -> bool {
-        if !self.queue.take_waiting() {
-            return false;
+    /// Returns the earliest deadline of the runtime itself, apart from the node's timers and
+    /// delayed datagrams.
+    fn runtime_deadline(&self) -> Option<Monotonic> {
+        let handover = match self.state {
+            State::HandingOver { until } => Some(until),
+            _ => None,
+        };
+        let queued_sends = self.queue.sends().deadline();
+
+        Monotonic::earliest([
+            self.confirm_by,
+            handover,
+            self.admission.deadline(),
+            self.replica_waits.deadline(),
+            self.member_waits.deadline(),
+            self.catch_up_waits.deadline(),
+            queued_sends,
+            #[cfg(feature = "async")]
+            self.calls.deadline(),
+            #[cfg(feature = "storage")]
+            self.journal.as_ref().and_then(|journal| journal.deadline(&self.node)),
+        ])
+    }
+
+    /// Reads the clocks, and tells the node if the host has been suspended.
+    fn now_after_wait(&mut self) -> Now {
+        let now = self.clock.now();
+        if let Some(slept) = self.sleep.check(now) {
+            self.node.on_host_resumed(now, slept);
         }
-        #[cfg(feature = "async")]
-        self.begin_calls();
-        for _ in 0..COMMANDS_PER_TURN {
-            let Some(command) = self.commands.take() else { return true };
-            command(self);
+        now
+    }
+}
+
+// Setup and teardown.
+impl Runtime {
+    /// Binds the UDP socket, and creates the node by calling `node` with the current time.
+    fn bind_with(
+        options: &Options,
+        clock: Clock,
+        node: impl FnOnce(Now) -> Node,
+    ) -> Result<Self, Error> {
+        let socket = Socket::bind(options.listen, options.config.timing.suspect_after)
+            .map_err(|error| bind_error(error, options.listen))?;
+        let wake = socket.try_clone().map_err(|error| Error::Io("clone the socket", error))?;
+        let (queue, commands) =
+            CommandQueue::new(wake, reachable(socket.local_addr()), &options.config.limits);
+
+        let now = clock.now();
+        let mut faults = Faults::new(&options.config);
+        faults.set(&options.faults);
+        let mut node = node(now);
+        if options.listen.port() == 0 {
+            node.set_ephemeral_port();
         }
-        // More may be pending; continue after reading the socket.
-        self.queue.note_waiting();
-        true
+
+        Ok(Self {
+            socket,
+            number: options.config.node,
+            node,
+            faults,
+            queue,
+            commands,
+            subscribers: Subscribers::default(),
+            admission: Admission::new(&options.config.limits),
+            streak: coalescing::Streak::default(),
+            after_flush: Vec::new(),
+            clock,
+            sleep: SleepDetector::new(now, options.config.timing.suspect_after),
+            readers: Readers::default(),
+            replica_waits: ReplicaWaits::default(),
+            member_waits: MemberWaits::default(),
+            catch_up_waits: CatchUpWaits::default(),
+            surveys: Vec::new(),
+            cluster: None,
+            log: EventLog::default(),
+            confirm_by: options.confirm_within.map(|within| now.monotonic + within),
+            read_timeout: Duration::MAX,
+            timed_out: false,
+            blocking_receives: 0,
+            fanned_out: false,
+            yields: options.confirm_within.is_some(),
+            state: State::Running,
+            security_state: security::SecurityState::default(),
+            handover_timeout: HANDOVER_TIMEOUT,
+            unshared: shutdown::Unshared::default(),
+            names_unserved_peers: false,
+            #[cfg(feature = "control")]
+            control: None,
+            #[cfg(feature = "control")]
+            recorder: None,
+            #[cfg(feature = "metrics")]
+            exporters: exporter::Exporters::default(),
+            #[cfg(feature = "storage")]
+            journal: None,
+            #[cfg(feature = "async")]
+            calls: tasks::Calls::default(),
+        })
+    }
+
+    /// Opens the control port, if the `control` feature is on.
+    #[cfg_attr(not(feature = "control"), expect(unused_variables, reason = "it has none"))]
+    fn open_default_ports(&mut self, config: &Config) -> Result<(), Error> {
+        #[cfg(feature = "control")]
+        self.open_control_port(config)?;
+        Ok(())
+    }
+
+    /// Replaces the fault rules. If that changes a delay, the node measures its RTTs again.
+    pub(crate) fn set_faults(&mut self, rules: &[FaultRule]) {
+        let delays = |faults: &Faults| -> Vec<Duration> {
+            let delays = faults.rules().iter().map(|rule| rule.effect.delay);
+            delays.filter(|delay| !delay.is_zero()).collect()
+        };
+        let before = delays(&self.faults);
+        self.faults.set(rules);
+        if delays(&self.faults) != before {
+            self.node.on_paths_changed(self.clock.now());
+        }
+    }
+
+    /// Saves everything and releases the data directory. Returns `None` if there is none.
+    fn close_storage(&mut self) -> Option<Result<(), String>> {
+        #[cfg(feature = "storage")]
+        if let Some(journal) = self.journal.take() {
+            return Some(journal.close(&self.node));
+        }
+        None
     }
 }
 
