@@ -197,11 +197,34 @@ impl QueuedRequest {
             WaitPolicy::RefuseIfHeld => Some(Refused::Full),
             #[cfg(any(test, feature = "control"))]
             WaitPolicy::OldClient => {
-                let is_large = self.submission.first().is_some_and(|it| it.len() > SHORT_BYTES_MAX);
+                let is_large =
+                    self.submission.first().is_some_and(|payload| payload.len() > SHORT_BYTES_MAX);
                 if is_large { None } else { self.accept(now, node, 1) }
             }
         }
     }
+
+    /// Counts this request as delayed in the node's statistics, at most once.
+    fn count_delay(&mut self, node: &mut Node) {
+        if !self.is_counted_as_delayed {
+            self.is_counted_as_delayed = true;
+            node.count_held_up();
+        }
+    }
+
+    fn has_timed_out(&self, now: Now) -> bool {
+        self.until <= now.monotonic
+    }
+}
+
+/// What becomes of a request after its turn.
+enum Turn {
+    /// It keeps its place, and waits for the send window.
+    Waits,
+    /// It was partly accepted, and stays queued with its remaining messages; see [`LINGER_TIME`].
+    Lingers,
+    /// It gets its reply, with the reason why its next message was refused, if it was.
+    Done(Option<Refused>),
 }
 
 /// The waiting requests, and the replies to those that are done.
@@ -287,76 +310,93 @@ impl Admission {
 
     /// Admits as many requests as the send window allows, and moves their replies to `done`.
     pub(super) fn admit_waiting(&mut self, now: Now, node: &mut Node) {
-        // Once a request has to wait, `is_blocked` makes all later requests wait too, except those
-        // that have timed out. A large message that waits does not block short ones.
+        self.is_blocked = false;
+
         let mut index = 0;
-        let mut is_blocked = false;
-        while let Some(request) = self.waiting.get_mut(index) {
-            let has_timed_out = request.until <= now.monotonic;
-            let refused = if self.is_leaving || node.is_leaving() {
-                Some(Refused::Leaving)
-            } else if self.storage_error.is_some() {
-                // The reply below carries the error.
-                None
-            } else if is_blocked && !has_timed_out {
-                index += 1;
-                continue;
-            } else {
-                let window =
-                    node.send_window_for(now, request.submission.first().map_or(0, <[u8]>::len));
-                // Wait until the whole request fits or a quarter of the window is free, because
-                // fewer, larger replies are cheaper.
-                let window_needed =
-                    request.submission.payloads.len().min(node.send_window_size() / 4).max(1);
-                if window < window_needed && !has_timed_out {
-                    if !request.is_counted_as_delayed {
-                        request.is_counted_as_delayed = true;
-                        node.count_held_up();
-                    }
-                    // Later requests may overtake only if this message waits because of its size:
-                    // the window is closed for it, but open for a message of one byte.
-                    let may_overtake = window == 0 && node.send_window_for(now, 1) > 0;
-                    is_blocked = !may_overtake;
-                    index += 1;
-                    continue;
-                }
-
-                let accepted_before = request.ids.len();
-                let refused = if window == 0 {
-                    request.expire(now, node)
-                } else {
-                    request.accept(now, node, window)
-                };
-                let credit = self.queue_credit + request.ids.len() - accepted_before;
-                self.queue_credit = credit.min(node.send_window_size().div_ceil(4));
-
-                // If all links are slow, the window stays open for thousands of messages, and such
-                // a burst would only fill their queues. Reply instead, unless that costs a sync.
-                let lingers = request.submission.first().is_some_and(|next| {
-                    self.is_durable || node.send_window_for(now, next.len()) == 0
-                });
-                if lingers && refused.is_none() && !has_timed_out {
-                    if accepted_before == 0 {
-                        request.until = request.until.min(now.monotonic + LINGER_TIME);
-                    }
-                    // Let the other requests go first, so that a stream does not delay them.
-                    self.waiting.make_contiguous()[index..].rotate_left(1);
-                    continue;
-                }
-                refused
-            };
-
-            if let Some(QueuedRequest { reply, ids, .. }) = self.waiting.remove(index) {
-                let admitted = match &self.storage_error {
-                    Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
-                    None => Ok((ids, refused)),
-                };
-                self.done.push((reply, admitted));
+        while index < self.waiting.len() {
+            match self.take_turn(now, node, index) {
+                Turn::Waits => index += 1,
+                // Let the other requests go first, so that a stream does not delay them.
+                Turn::Lingers => self.waiting.make_contiguous()[index..].rotate_left(1),
+                Turn::Done(refused) => self.finish(index, refused),
             }
         }
 
-        self.is_blocked = is_blocked;
-        self.waiting.iter_mut().for_each(|request| request.has_waited = true);
+        for request in &mut self.waiting {
+            request.has_waited = true;
+        }
+    }
+
+    /// Admits the request at `index`, unless it has to fail or wait.
+    fn take_turn(&mut self, now: Now, node: &mut Node, index: usize) -> Turn {
+        if self.is_leaving || node.is_leaving() {
+            return Turn::Done(Some(Refused::Leaving));
+        }
+        if self.storage_error.is_some() {
+            // `finish` puts the error in the reply.
+            return Turn::Done(None);
+        }
+
+        // Once a request has to wait, all later ones wait too, except those that have timed out.
+        let request = &mut self.waiting[index];
+        let may_wait = !request.has_timed_out(now);
+        if self.is_blocked && may_wait {
+            return Turn::Waits;
+        }
+
+        // Wait until the whole request fits or a quarter of the window is free, because fewer,
+        // larger replies are cheaper.
+        let next_bytes = request.submission.first().map_or(0, <[u8]>::len);
+        let window = node.send_window_for(now, next_bytes);
+        let needed = request.submission.payloads.len().min(node.send_window_size() / 4).max(1);
+        if window < needed && may_wait {
+            request.count_delay(node);
+            // Later requests may overtake only if this message waits because of its size: the
+            // window is closed for it, but open for a message of one byte.
+            let may_overtake = window == 0 && node.send_window_for(now, 1) > 0;
+            self.is_blocked = !may_overtake;
+            return Turn::Waits;
+        }
+
+        self.admit(now, node, index, window)
+    }
+
+    /// Passes up to `window` messages of the request at `index` to the node. If the window is
+    /// closed, the request's [`WaitPolicy`] decides.
+    fn admit(&mut self, now: Now, node: &mut Node, index: usize, window: usize) -> Turn {
+        let request = &mut self.waiting[index];
+        debug_assert!(window > 0 || request.has_timed_out(now), "the request should still wait");
+
+        let accepted_before = request.ids.len();
+        let refused = match window {
+            0 => request.expire(now, node),
+            _ => request.accept(now, node, window),
+        };
+        let credit = self.queue_credit + request.ids.len() - accepted_before;
+        self.queue_credit = credit.min(node.send_window_size().div_ceil(4));
+
+        // If all links are slow, the window stays open for thousands of messages, and such a burst
+        // would only fill their queues. Reply instead, unless that costs a sync.
+        let Some(next) = request.submission.first() else { return Turn::Done(refused) };
+        let lingers = self.is_durable || node.send_window_for(now, next.len()) == 0;
+        if !lingers || refused.is_some() || request.has_timed_out(now) {
+            return Turn::Done(refused);
+        }
+
+        if accepted_before == 0 {
+            request.until = request.until.min(now.monotonic + LINGER_TIME);
+        }
+        Turn::Lingers
+    }
+
+    /// Removes the request at `index`, and adds its reply to `done`.
+    fn finish(&mut self, index: usize, refused: Option<Refused>) {
+        let Some(QueuedRequest { reply, ids, .. }) = self.waiting.remove(index) else { return };
+        let admitted = match &self.storage_error {
+            Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
+            None => Ok((ids, refused)),
+        };
+        self.done.push((reply, admitted));
     }
 }
 
