@@ -40,7 +40,9 @@ pub(crate) struct CommandQueue {
     receiver: Receiver<Command>,
     /// The same for async tasks, which must not block. Each of their futures has at most one entry.
     #[cfg(feature = "async")]
-    calls: (Sender<Command>, Receiver<Command>),
+    calls: Sender<Command>,
+    #[cfg(feature = "async")]
+    call_receiver: Receiver<Command>,
     sends: Mutex<SendQueue>,
     /// A clone of the node's socket, until the loop stops.
     socket: Weak<UdpSocket>,
@@ -79,12 +81,17 @@ impl CommandQueue {
         limits: &Limits,
     ) -> (Arc<Self>, Commands) {
         let (commands, receiver) = bounded(COMMANDS_MAX);
+        #[cfg(feature = "async")]
+        let (calls, call_receiver) = crossbeam_channel::unbounded();
         let socket = Arc::new(socket);
+
         let queue = Arc::new(Self {
             commands,
             receiver,
             #[cfg(feature = "async")]
-            calls: crossbeam_channel::unbounded(),
+            calls,
+            #[cfg(feature = "async")]
+            call_receiver,
             sends: Mutex::new(SendQueue::new(limits)),
             socket: Arc::downgrade(&socket),
             addr,
@@ -93,6 +100,104 @@ impl CommandQueue {
             stopped_node: Mutex::new(None),
         });
         (Arc::clone(&queue), Commands { queue, _socket: socket })
+    }
+
+    /// Queues a command and wakes the loop. If the loop has stopped, the command is dropped.
+    pub(crate) fn submit(
+        &self,
+        command: impl FnOnce(&mut Runtime) + Send + 'static,
+    ) -> Result<(), Unanswered> {
+        let queued = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
+        if self.is_stopped() {
+            // Return no error: the loop may have run this command before it stopped, and its reply
+            // is then valid.
+            self.discard_commands();
+        }
+        self.wake();
+        queued.map_err(|_| Unanswered::Busy)
+    }
+
+    /// Like [`CommandQueue::submit`], but never blocks.
+    #[cfg(feature = "async")]
+    pub(super) fn submit_call(&self, command: Command) {
+        // This cannot fail, because `self` holds the receiver.
+        let _ = self.calls.send(command);
+        if self.is_stopped() {
+            self.discard_commands();
+        }
+        self.wake();
+    }
+
+    /// Queues a command that replies later, and returns the channel of its reply.
+    pub(crate) fn request<T: Send + 'static>(
+        &self,
+        command: impl FnOnce(&mut Runtime, Sender<T>) + Send + 'static,
+    ) -> Result<Receiver<T>, Unanswered> {
+        let (reply, answer) = bounded(1);
+        self.submit(move |runtime| command(runtime, reply))?;
+        Ok(answer)
+    }
+
+    /// Runs a command on the loop and returns its result.
+    pub(crate) fn call<T: Send + 'static>(
+        &self,
+        command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
+    ) -> Result<T, Unanswered> {
+        self.block(|caller| caller.call(command))
+    }
+
+    /// Starts a survey, which puts `query` to every member. The reply is `None` if the node is
+    /// busy.
+    pub(crate) fn start_survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+    ) -> Result<Receiver<Option<Survey>>, Unanswered> {
+        self.request(move |runtime, reply| runtime.on_survey(query, timeout, reply))
+    }
+
+    /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
+    pub(crate) fn wait<T>(
+        &self,
+        answer: &Receiver<T>,
+        mut timeout: Duration,
+    ) -> Result<T, Unanswered> {
+        // Wait in short steps and count each as its nominal length, so that a suspension uses up
+        // only one step.
+        loop {
+            let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
+            let was_stopped = self.is_stopped();
+            // A stopped loop sends nothing more, but it may have replied before it stopped.
+            let wait = if was_stopped { Duration::ZERO } else { step.min(timeout) };
+            match answer.recv_timeout(wait) {
+                Ok(reply) => return Ok(reply),
+                Err(RecvTimeoutError::Disconnected) => return Err(Unanswered::Closed),
+                Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
+                // The wake-up datagram may have been lost.
+                Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.send_wake_up(),
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+
+            timeout = timeout.saturating_sub(step);
+            if timeout.is_zero() {
+                return Err(Unanswered::Busy);
+            }
+        }
+    }
+
+    /// Makes the loop run one iteration.
+    pub(crate) fn wake(&self) {
+        if !self.waiting.swap(true, Ordering::AcqRel) {
+            self.send_wake_up();
+        }
+    }
+
+    /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
+    /// the loop wakes at its next deadline anyway.
+    fn send_wake_up(&self) {
+        if let Some(socket) = self.socket.upgrade() {
+            let _ = sendto(&*socket, &[], SEND_FLAGS, &self.addr);
+        }
     }
 
     pub(crate) fn sends(&self) -> MutexGuard<'_, SendQueue> {
@@ -120,39 +225,6 @@ impl CommandQueue {
         self.waiting.store(true, Ordering::Release);
     }
 
-    /// Makes the loop run one iteration.
-    pub(crate) fn wake(&self) {
-        if !self.waiting.swap(true, Ordering::AcqRel) {
-            self.send_wake_up();
-        }
-    }
-
-    /// Queues a command and wakes the loop. If the loop has stopped, the command is dropped.
-    pub(crate) fn submit(
-        &self,
-        command: impl FnOnce(&mut Runtime) + Send + 'static,
-    ) -> Result<(), Unanswered> {
-        let queued = self.commands.send_timeout(Box::new(command), ANSWER_TIMEOUT);
-        if self.is_stopped() {
-            // Return no error: the loop may have run this command before it stopped, and its reply
-            // is then valid.
-            self.discard_commands();
-        }
-        self.wake();
-        queued.map_err(|_| Unanswered::Busy)
-    }
-
-    /// Like [`CommandQueue::submit`], but never blocks.
-    #[cfg(feature = "async")]
-    pub(super) fn submit_call(&self, command: Command) {
-        // This cannot fail, because `self` holds the receiver.
-        let _ = self.calls.0.send(command);
-        if self.is_stopped() {
-            self.discard_commands();
-        }
-        self.wake();
-    }
-
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::SeqCst)
     }
@@ -161,75 +233,12 @@ impl CommandQueue {
     fn discard_commands(&self) {
         self.receiver.try_iter().for_each(drop);
         #[cfg(feature = "async")]
-        self.calls.1.try_iter().for_each(drop);
-    }
-
-    /// Queues a command that replies later, and returns the channel of its reply.
-    pub(crate) fn request<T: Send + 'static>(
-        &self,
-        command: impl FnOnce(&mut Runtime, Sender<T>) + Send + 'static,
-    ) -> Result<Receiver<T>, Unanswered> {
-        let (reply, answer) = bounded(1);
-        self.submit(move |runtime| command(runtime, reply)).map(|()| answer)
-    }
-
-    /// Runs a command on the loop and returns its result.
-    pub(crate) fn call<T: Send + 'static>(
-        &self,
-        command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
-    ) -> Result<T, Unanswered> {
-        self.block(|caller| caller.call(command))
-    }
-
-    /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
-    pub(crate) fn wait<T>(
-        &self,
-        answer: &Receiver<T>,
-        mut timeout: Duration,
-    ) -> Result<T, Unanswered> {
-        // Wait in short steps and count each as its nominal length, so that a suspension uses up
-        // only one step.
-        loop {
-            let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
-            let was_stopped = self.is_stopped();
-            // A stopped loop sends nothing more, but it may have replied before it stopped.
-            let wait = if was_stopped { Duration::ZERO } else { step.min(timeout) };
-            match answer.recv_timeout(wait) {
-                Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
-                // The wake-up datagram may have been lost.
-                Err(RecvTimeoutError::Timeout) if self.has_waiting() => self.send_wake_up(),
-                Err(RecvTimeoutError::Timeout) => {}
-                result => return result.map_err(|_| Unanswered::Closed),
-            }
-
-            timeout = timeout.saturating_sub(step);
-            if timeout.is_zero() {
-                return Err(Unanswered::Busy);
-            }
-        }
-    }
-
-    /// Starts a survey, which puts `query` to every member. The reply is `None` if the node is
-    /// busy.
-    pub(crate) fn start_survey(
-        &self,
-        query: Query,
-        timeout: Duration,
-    ) -> Result<Receiver<Option<Survey>>, Unanswered> {
-        self.request(move |runtime, reply| runtime.on_survey(query, timeout, reply))
+        self.call_receiver.try_iter().for_each(drop);
     }
 
     /// Calls `read` with the node once the loop has stopped. Returns `None` if the loop panicked.
     pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
         lock(&self.stopped_node).as_deref().map(read)
-    }
-
-    /// Wakes the loop without blocking. If the send buffer is full, [`Self::wait`] tries again, and
-    /// the loop wakes at its next deadline anyway.
-    fn send_wake_up(&self) {
-        if let Some(socket) = self.socket.upgrade() {
-            let _ = sendto(&*socket, &[], SEND_FLAGS, &self.addr);
-        }
     }
 }
 
@@ -240,7 +249,7 @@ impl Commands {
 
     #[cfg(feature = "async")]
     pub(super) fn take_call(&self) -> Option<Command> {
-        self.queue.calls.1.try_recv().ok()
+        self.queue.call_receiver.try_recv().ok()
     }
 
     /// Waits for the command of a thread or a task.
@@ -248,7 +257,7 @@ impl Commands {
         #[cfg(feature = "async")]
         crossbeam_channel::select! {
             recv(self.queue.receiver) -> command => command.ok(),
-            recv(self.queue.calls.1) -> command => command.ok(),
+            recv(self.queue.call_receiver) -> command => command.ok(),
             default(timeout) => None,
         }
         #[cfg(not(feature = "async"))]

@@ -21,10 +21,10 @@ use gossip_protocol::{
 };
 
 use super::activity::Recorder;
-use super::admission::{Submission, WaitPolicy};
+use super::admission::{Admitted, Submission, WaitPolicy};
 use super::catch_up;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
-use super::readers::Reader;
+use super::readers::{ItemFormat, Reader};
 use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, members, replicas};
 use crate::catch_up_goal::{Goal, Outcome};
@@ -131,6 +131,338 @@ impl Runtime {
         self.control = Some(OpenPort { accepting, token_sender, exit_guard, released });
         Ok(())
     }
+}
+
+impl PayloadService for ControlPort {
+    fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered> {
+        let SendOptions { topic, relays, retains } = options;
+        let submission = Submission::new(texts, topic, relays, WaitPolicy::RefuseIfHeld);
+        self.admit(submission, retains)
+    }
+
+    fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {
+        let SendOptions { topic, relays, retains } = options;
+        let no_payloads =
+            Submission::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
+        let submission = Submission { shared: Some(upload), ..no_payloads };
+        self.admit(submission, retains)
+    }
+
+    fn uploads(&self) -> &Permits {
+        &self.uploads
+    }
+
+    fn downloads(&self) -> &Permits {
+        &self.downloads
+    }
+
+    fn check(&self, bytes: u64) -> Result<(), Refused> {
+        let bytes = bytes.try_into().unwrap_or(usize::MAX);
+        let bytes_max = self.message_bytes_max;
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+
+        // Submit an oversized dummy payload so that the node counts the refusal. The dummy is never
+        // read, so its zeroed pages use no memory.
+        let _ = self.queue.submit(move |runtime| {
+            let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
+        });
+        Err(Refused::TooLong { bytes, bytes_max })
+    }
+
+    fn exit_guard(&self) -> Option<Arc<Sender<()>>> {
+        self.exit_guard.upgrade()
+    }
+
+    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<Outcome, Unanswered> {
+        self.queue.block(|caller| catch_up::wait(caller, goal, timeout))
+    }
+
+    fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
+        let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
+        let ids = [id];
+        let mut progress = replicas::Progress::default();
+        self.queue.block(|caller| replicas::wait(caller, &ids, wanted, timeout, &mut progress))?;
+        Ok(progress.confirmed.replicas as u64)
+    }
+
+    fn follow(
+        &self,
+        topic: Option<Topic>,
+        start: StartAt,
+        options: &FollowOptions,
+    ) -> Result<ReadBatch<'_>, Unanswered> {
+        let subscribe = |caller| Reader::new(caller, &self.queue, topic, start, options.since);
+        let mut reader = self.queue.block(subscribe)?;
+        reader.reports_unknown = options.reports_unknown;
+        if options.is_prefix {
+            reader.match_prefix();
+        }
+        if options.reports_connectivity {
+            reader.report_connectivity();
+        }
+
+        // Return the first batch without waiting, because the client needs it to save its position.
+        let read = move || match reader.take_start() {
+            Some(first) => Ok(first.into()),
+            None => reader.read_raw(READ_WAIT, ItemFormat::Encoded).ok_or(Unanswered::Closed),
+        };
+        Ok(Box::new(read))
+    }
+
+    fn inspect(&self, read: fn(&Node) -> PayloadResponse) -> Result<PayloadResponse, Unanswered> {
+        self.queue.call(move |runtime| read(&runtime.node))
+    }
+
+    fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+        // Requests that wait do so on this thread, because the loop must not block.
+        match name.as_str() {
+            #[cfg(feature = "storage")]
+            crate::control::members::PERSIST_TAGS => {
+                let Some((set, remove)) = fields.decode() else { return Ok(None) };
+                let persisted = self.queue.persist_tags(set, remove)?;
+                Ok(Some(Fields::of(&Some(persisted))))
+            }
+            CONFIRM => {
+                let request = fields.decode().filter(ConfirmRequest::is_within_limits);
+                let Some(request) = request else { return Ok(None) };
+                let confirmed =
+                    self.queue.block(|caller| replicas::wait_for_any(caller, request))?;
+                Ok(Some(Fields::of(&confirmed)))
+            }
+            MEMBER_CHANGES => {
+                let Some(cursor) = fields.decode() else { return Ok(None) };
+                let changes = self.queue.block(|caller| members::changes(caller, cursor))?;
+                Ok(Some(Fields::of(&Some(changes))))
+            }
+            _ => {
+                let refused = self.refused.swap(0, Ordering::Relaxed);
+                self.queue.call(move |runtime| {
+                    runtime.node.count_refused_connections(refused);
+                    runtime.answer_named(&name, &fields)
+                })
+            }
+        }
+    }
+
+    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
+        self.ask_with_policy(request, WaitPolicy::RefuseIfHeld, Excerpt::of)
+    }
+
+    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
+        let (subscriber, events) = Subscriber::of_excerpts();
+        let added = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
+        // The first `Done` confirms the subscription to the client.
+        if added.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
+            return;
+        }
+
+        lower_priority();
+        loop {
+            // If there is no event in time, send `Done` as a keep-alive.
+            let mut batch = match events.wait_queued(KEEP_ALIVE) {
+                Ok(queued) => vec![to_excerpt(queued)],
+                Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
+
+            let mut bytes = 0;
+            while bytes < BATCH_BYTES_MAX
+                && let Some(queued) = events.take_queued()
+            {
+                bytes += queued.notification.payload_bytes() + EVENT_BYTES;
+                batch.push(to_excerpt(queued));
+            }
+
+            if send(batch).is_err() {
+                return;
+            }
+            // Pausing makes batches larger and saves the socket loop a wake-up per event.
+            if bytes < BATCH_BYTES_MAX {
+                events.pause(BATCH_PAUSE);
+            }
+        }
+    }
+}
+
+impl Service for ControlPort {
+    fn connections_max(&self) -> usize {
+        self.connections_max
+    }
+
+    fn refused(&self) {
+        // The next request passes this count to the loop.
+        self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn answer(&self, request: Request) -> Option<Response> {
+        match self.ask_with_policy(request, WaitPolicy::OldClient, |response| response) {
+            Ok(response) => Some(response),
+            Err(Unanswered::Busy) => Some(Response::Busy),
+            Err(Unanswered::Closed) => None,
+        }
+    }
+
+    fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
+        self.subscribe_to_excerpts(&mut |batch| {
+            let mut responses = Vec::with_capacity(batch.len());
+            for excerpt in batch {
+                if !excerpt.is_cut() {
+                    responses.push(excerpt.response);
+                    continue;
+                }
+
+                let permit = self.downloads.take(ANSWER_TIMEOUT);
+                responses.push(self.with_whole_payload(excerpt.response, permit.as_ref()));
+                // Send the large payload while the permit is held.
+                send(&std::mem::take(&mut responses))?;
+            }
+            send(&responses)
+        });
+    }
+}
+
+impl ClusterService for ControlPort {
+    fn member(&self) -> Result<MemberInfo, Unanswered> {
+        self.queue.call(|runtime| runtime.node.member_info())
+    }
+
+    fn survey(
+        &self,
+        query: Query,
+        timeout: Duration,
+        keep_alive: &mut dyn FnMut() -> io::Result<()>,
+    ) -> Result<Survey, Unanswered> {
+        let answer = self.queue.start_survey(query, timeout)?;
+        let deadline = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
+        loop {
+            match self.queue.wait(&answer, PENDING_INTERVAL) {
+                // Here `Busy` means only that the interval passed without a result.
+                Err(Unanswered::Busy) if deadline.try_recv().is_err() => {
+                    keep_alive().map_err(|_| Unanswered::Closed)?;
+                }
+                result => return result?.ok_or(Unanswered::Busy),
+            }
+        }
+    }
+}
+
+impl ControlPort {
+    /// Submits messages. If the loop stops before it takes them, they are refused, so that the
+    /// client knows that it can send them again.
+    fn admit(&self, submission: Submission, retains: bool) -> Result<Sent, Unanswered> {
+        let is_taken = Arc::clone(&submission.is_taken);
+        match self.queue.block(|caller| caller.admit_as(submission, retains)) {
+            Err(Unanswered::Closed) if !is_taken.load(Ordering::SeqCst) => {
+                let refusal: Admitted = Ok((Vec::new(), Some(Refused::Leaving)));
+                Ok(Ok(refusal))
+            }
+            result => result,
+        }
+    }
+
+    /// Handles a request on the socket loop. `convert` runs there too, so that it can truncate
+    /// large payloads before they leave the loop.
+    fn ask<T: Send + 'static>(
+        &self,
+        request: Request,
+        convert: fn(Response) -> T,
+    ) -> Result<T, Unanswered> {
+        let refused = self.refused.swap(0, Ordering::Relaxed);
+        let answer = self.queue.request(move |runtime, reply| {
+            runtime.node.count_refused_connections(refused);
+            let response = convert(runtime.answer(request));
+            // The client may have hung up.
+            runtime.after_flush.push(Box::new(move || drop(reply.try_send(response))));
+        })?;
+        self.queue.wait(&answer, ANSWER_TIMEOUT)
+    }
+
+    /// Like [`ControlPort::ask`], but passes a [`Request::Send`] to the admission queue with
+    /// `policy`.
+    fn ask_with_policy<T: Send + 'static>(
+        &self,
+        request: Request,
+        policy: WaitPolicy,
+        convert: fn(Response) -> T,
+    ) -> Result<T, Unanswered> {
+        let Request::Send { mut texts, relays } = request else {
+            return self.ask(request, convert);
+        };
+
+        texts.truncate(SEND_REQUEST_TEXTS_MAX);
+        let submission = Submission::new(texts, Topic::default(), relays, policy);
+        let admitted = self.queue.block(|caller| caller.admit(submission))?;
+
+        // `Response` has no variant for a storage failure, so it is reported as `Busy`.
+        let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
+        Ok(convert(Response::Sent { ids, refused }))
+    }
+
+    /// Replaces an event's truncated payload with the whole one from the store. The event counts as
+    /// lost if its message has been evicted or there is no download permit.
+    fn with_whole_payload(&self, mut response: Response, permit: Option<&Permit>) -> Response {
+        if let Response::Event { event, lost, .. } = &mut response
+            && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
+        {
+            match permit.and_then(|_| self.answer(Request::Message(*id))) {
+                Some(Response::Message(Holding::Held(message, _))) => *payload = message.payload,
+                _ => return Response::Lost(*lost + 1),
+            }
+        }
+        response
+    }
+}
+
+// These run on the socket loop.
+impl Runtime {
+    /// Handles one control request.
+    fn answer(&mut self, request: Request) -> Response {
+        let now = self.clock.now();
+        match request {
+            Request::Confirm => {
+                self.confirm_by = None;
+                return Response::Ready { node: self.number, pid: std::process::id() };
+            }
+            Request::Messages(query) => return Response::Messages(self.node.messages(&query)),
+            Request::Message(id) => return Response::Message(self.node.holding(id)),
+            Request::Numbered { node, sequence } => {
+                return Response::Ids(self.node.numbered(node, sequence));
+            }
+            Request::Peers => return Response::Peers(self.node.peers()),
+            Request::Status => return Response::Status(Box::new(self.node.status())),
+            Request::Faults => return Response::Faults(self.faults.rules().to_vec()),
+            Request::Aggregate(task) => {
+                return Response::Aggregating(self.node.aggregate(now, task));
+            }
+            Request::Aggregation { id, end } => {
+                if end {
+                    self.node.end_aggregation(id);
+                }
+                return Response::Aggregation(self.node.aggregation(id));
+            }
+
+            // The remaining requests are answered with `Done`.
+            Request::SetValue(value) => self.node.set_value(value),
+            Request::MarkShown(ids) => self.mark_shown(&ids),
+            Request::Leave => self.begin_shutdown(),
+            Request::Stop => self.state = State::Ended,
+            Request::Link(peers) => self.node.link(now, &peers),
+            Request::Rewire(peers) => self.node.rewire(now, &peers),
+            Request::SetStrategy(strategy) => {
+                self.node.set_strategy(now, strategy);
+                // Keep the strategy in case the node is rebuilt after a number collision.
+                if let Some(cluster) = &mut self.cluster {
+                    Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
+                }
+            }
+            Request::SetFaults(rules) => self.set_faults(&rules),
+            // The connection's thread handles `Subscribe`, and the admission queue handles `Send`.
+            Request::Subscribe | Request::Send { .. } => {}
+        }
+        Response::Done
+    }
 
     /// Handles a named request, whose arguments are in `fields`. Returns `None` if it is unknown.
     fn answer_named(&mut self, name: &str, fields: &Fields) -> Option<Fields> {
@@ -168,339 +500,21 @@ impl Runtime {
         })
     }
 
-    /// Handles one control request.
-    fn answer(&mut self, request: Request) -> Response {
-        let now = self.clock.now();
-        match request {
-            Request::Confirm => {
-                self.confirm_by = None;
-                return Response::Ready { node: self.number, pid: std::process::id() };
-            }
-            Request::Messages(query) => return Response::Messages(self.node.messages(&query)),
-            Request::Message(id) => return Response::Message(self.node.holding(id)),
-            Request::Numbered { node, sequence } => {
-                return Response::Ids(self.node.numbered(node, sequence));
-            }
-            Request::Peers => return Response::Peers(self.node.peers()),
-            Request::Status => return Response::Status(Box::new(self.node.status())),
-            Request::Faults => return Response::Faults(self.faults.rules().to_vec()),
-            Request::Aggregate(task) => {
-                return Response::Aggregating(self.node.aggregate(now, task));
-            }
-            Request::Aggregation { id, end } => {
-                if end {
-                    self.node.end_aggregation(id);
-                }
-                return Response::Aggregation(self.node.aggregation(id));
-            }
-            Request::SetValue(value) => self.node.set_value(value),
-            Request::MarkShown(ids) => {
-                self.node.mark_shown(&ids);
-                #[cfg(feature = "storage")]
-                if let Some(journal) = &mut self.journal {
-                    journal.mark_read(ids.iter().filter_map(|id| self.node.index_of(*id)));
-                }
-            }
-            Request::Leave => self.begin_shutdown(),
-            Request::Stop => self.state = State::Ended,
-            Request::Link(peers) => self.node.link(now, &peers),
-            Request::Rewire(peers) => self.node.rewire(now, &peers),
-            Request::SetStrategy(strategy) => {
-                self.node.set_strategy(now, strategy);
-                // Keep the strategy in case the node is rebuilt after a number collision.
-                if let Some(cluster) = &mut self.cluster {
-                    Arc::make_mut(&mut cluster.config.spreading).strategy = strategy;
-                }
-            }
-            Request::SetFaults(rules) => self.set_faults(&rules),
-            // The connection's thread handles `Subscribe`, and the admission queue handles `Send`.
-            Request::Subscribe | Request::Send { .. } => {}
-        }
-        Response::Done
-    }
-}
-
-impl ControlPort {
-    /// Submits messages. If the loop stops before it takes them, they are refused, so that the
-    /// client knows that it can send them again.
-    fn admit(&self, submission: Submission, retains: bool) -> Result<Sent, Unanswered> {
-        let is_taken = Arc::clone(&submission.is_taken);
-        match self.queue.block(|it| it.admit_as(submission, retains)) {
-            Err(Unanswered::Closed) if !is_taken.load(Ordering::SeqCst) => {
-                Ok(Ok(Ok((Vec::new(), Some(Refused::Leaving)))))
-            }
-            result => result,
-        }
-    }
-
-    /// Handles a request on the socket loop. `convert` runs there too, so that it can truncate
-    /// large payloads before they leave the loop.
-    fn ask<T: Send + 'static>(
-        &self,
-        request: Request,
-        convert: fn(Response) -> T,
-    ) -> Result<T, Unanswered> {
-        let refused = self.refused.swap(0, Ordering::Relaxed);
-        let answer = self.queue.request(move |runtime, reply| {
-            runtime.node.count_refused_connections(refused);
-            let response = convert(runtime.answer(request));
-            // The client may have hung up.
-            runtime.after_flush.push(Box::new(move || drop(reply.try_send(response))));
-        })?;
-        self.queue.wait(&answer, ANSWER_TIMEOUT)
-    }
-
-    /// Like [`ControlPort::ask`], but passes a [`Request::Send`] to the admission queue with
-    /// `policy`.
-    fn ask_with_policy<T: Send + 'static>(
-        &self,
-        request: Request,
-        policy: WaitPolicy,
-        convert: fn(Response) -> T,
-    ) -> Result<T, Unanswered> {
-        let Request::Send { mut texts, relays } = request else {
-            return self.ask(request, convert);
-        };
-        texts.truncate(SEND_REQUEST_TEXTS_MAX);
-        // `Response` has no variant for a storage failure, so it is reported as `Busy`.
-        let admitted = self
-            .queue
-            .block(|it| it.admit(Submission::new(texts, Topic::default(), relays, policy)))?;
-        let (ids, refused) = admitted.map_err(|_| Unanswered::Busy)?;
-        Ok(convert(Response::Sent { ids, refused }))
-    }
-
-    /// Replaces an event's truncated payload with the whole one from the store. The event counts as
-    /// lost if its message has been evicted or there is no download permit.
-    fn with_whole_payload(&self, mut response: Response, permit: Option<&Permit>) -> Response {
-        if let Response::Event { event, lost, .. } = &mut response
-            && let Event::Accepted { id, payload } | Event::Delivered { id, payload, .. } = event
-        {
-            match permit.and_then(|_| self.answer(Request::Message(*id))) {
-                Some(Response::Message(Holding::Held(message, _))) => *payload = message.payload,
-                _ => return Response::Lost(*lost + 1),
-            }
-        }
-        response
-    }
-}
-
-impl Service for ControlPort {
-    fn connections_max(&self) -> usize {
-        self.connections_max
-    }
-
-    fn refused(&self) {
-        // The next request passes this count to the loop.
-        self.refused.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn answer(&self, request: Request) -> Option<Response> {
-        match self.ask_with_policy(request, WaitPolicy::OldClient, |response| response) {
-            Ok(response) => Some(response),
-            Err(Unanswered::Busy) => Some(Response::Busy),
-            Err(Unanswered::Closed) => None,
-        }
-    }
-
-    fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
-        self.subscribe_to_excerpts(&mut |batch| {
-            let mut responses = Vec::with_capacity(batch.len());
-            for excerpt in batch {
-                if !excerpt.is_cut() {
-                    responses.push(excerpt.response);
-                    continue;
-                }
-                let permit = self.downloads.take(ANSWER_TIMEOUT);
-                responses.push(self.with_whole_payload(excerpt.response, permit.as_ref()));
-                // Send the large payload while the permit is held.
-                send(&std::mem::take(&mut responses))?;
-            }
-            send(&responses)
-        });
-    }
-}
-
-impl PayloadService for ControlPort {
-    fn uploads(&self) -> &Permits {
-        &self.uploads
-    }
-
-    fn downloads(&self) -> &Permits {
-        &self.downloads
-    }
-
-    fn check(&self, bytes: u64) -> Result<(), Refused> {
-        let bytes = bytes.try_into().unwrap_or(usize::MAX);
-        let bytes_max = self.message_bytes_max;
-        if bytes <= bytes_max {
-            return Ok(());
-        }
-        // Submit an oversized dummy payload so that the node counts the refusal. The dummy is never
-        // read, so its zeroed pages use no memory.
-        let _ = self.queue.submit(move |runtime| {
-            let _ = runtime.node.send_anyway(runtime.clock.now(), &vec![0; bytes_max + 1], 1);
-        });
-        Err(Refused::TooLong { bytes, bytes_max })
-    }
-
-    fn exit_guard(&self) -> Option<Arc<Sender<()>>> {
-        self.exit_guard.upgrade()
-    }
-
-    fn wait_for(&self, goal: Goal, timeout: Duration) -> Result<Outcome, Unanswered> {
-        self.queue.block(|caller| catch_up::wait(caller, goal, timeout))
-    }
-
-    fn send(&self, upload: Arc<Upload>, options: SendOptions) -> Result<Sent, Unanswered> {
-        let SendOptions { topic, relays, retains } = options;
-        let no_payloads =
-            Submission::new(Vec::<Vec<u8>>::new(), topic, relays, WaitPolicy::RefuseIfHeld);
-        let submission = Submission { shared: Some(upload), ..no_payloads };
-        self.admit(submission, retains)
-    }
-
-    fn send_texts(&self, texts: Vec<String>, options: SendOptions) -> Result<Sent, Unanswered> {
-        let SendOptions { topic, relays, retains } = options;
-        let submission = Submission::new(texts, topic, relays, WaitPolicy::RefuseIfHeld);
-        self.admit(submission, retains)
-    }
-
-    fn replicas(&self, id: MessageId, wanted: u64, timeout: Duration) -> Result<u64, Unanswered> {
-        let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-        let ids = [id];
-        let mut progress = replicas::Progress::default();
-        self.queue.block(|it| replicas::wait(it, &ids, wanted, timeout, &mut progress))?;
-        Ok(progress.confirmed.replicas as u64)
-    }
-
-    fn follow(
-        &self,
-        topic: Option<Topic>,
-        start: StartAt,
-        options: &FollowOptions,
-    ) -> Result<ReadBatch<'_>, Unanswered> {
-        let mut reader =
-            self.queue.block(|it| Reader::new(it, &self.queue, topic, start, options.since))?;
-        reader.reports_unknown = options.reports_unknown;
-        if options.is_prefix {
-            reader.match_prefix();
-        }
-        if options.reports_connectivity {
-            reader.report_connectivity();
-        }
-
-        // Return the first batch without waiting, because the client needs it to save its position.
-        let read = move || {
-            let start = reader.take_start().map(Into::into);
-            let encodes = true;
-            start.or_else(|| reader.read_raw(READ_WAIT, encodes)).ok_or(Unanswered::Closed)
-        };
-        Ok(Box::new(read))
-    }
-
-    fn inspect(&self, read: fn(&Node) -> PayloadResponse) -> Result<PayloadResponse, Unanswered> {
-        self.queue.call(move |runtime| read(&runtime.node))
-    }
-
-    fn named(&self, name: String, fields: Fields) -> Result<Option<Fields>, Unanswered> {
+    /// Marks messages as read, in the data directory too.
+    fn mark_shown(&mut self, ids: &[MessageId]) {
+        self.node.mark_shown(ids);
         #[cfg(feature = "storage")]
-        if name == crate::control::members::PERSIST_TAGS {
-            let Some((set, remove)) = fields.decode() else { return Ok(None) };
-            return Ok(Some(Fields::of(&Some(self.queue.persist_tags(set, remove)?))));
-        }
-
-        if name == CONFIRM {
-            let request = fields.decode().filter(ConfirmRequest::is_within_limits);
-            let Some(request) = request else { return Ok(None) };
-            let confirmed = self.queue.block(|it| replicas::wait_for_any(it, request))?;
-            return Ok(Some(Fields::of(&confirmed)));
-        }
-
-        // This request waits for a change, which must not block the loop.
-        if name == MEMBER_CHANGES {
-            let Some(cursor) = fields.decode() else { return Ok(None) };
-            return self
-                .queue
-                .block(|it| members::changes(it, cursor))
-                .map(|changes| Some(Fields::of(&Some(changes))));
-        }
-
-        let refused = self.refused.swap(0, Ordering::Relaxed);
-        self.queue.call(move |runtime| {
-            runtime.node.count_refused_connections(refused);
-            runtime.answer_named(&name, &fields)
-        })
-    }
-
-    fn excerpt(&self, request: Request) -> Result<Excerpt, Unanswered> {
-        self.ask_with_policy(request, WaitPolicy::RefuseIfHeld, Excerpt::of)
-    }
-
-    fn subscribe_to_excerpts(&self, send: &mut dyn FnMut(Vec<Excerpt>) -> io::Result<()>) {
-        let (subscriber, events) = Subscriber::of_excerpts();
-        let added = self.queue.call(|runtime| runtime.add_subscriber(subscriber));
-        // The first `Done` confirms the subscription to the client.
-        if added.is_err() || send(vec![Excerpt::of(Response::Done)]).is_err() {
-            return;
-        }
-
-        lower_priority();
-        loop {
-            // If there is no event in time, send `Done` as a keep-alive.
-            let mut batch = match events.wait_queued(KEEP_ALIVE) {
-                Ok(queued) => vec![to_excerpt(queued)],
-                Err(RecvTimeoutError::Timeout) => vec![Excerpt::of(Response::Done)],
-                Err(RecvTimeoutError::Disconnected) => return,
-            };
-            let mut bytes = 0;
-            while bytes < BATCH_BYTES_MAX
-                && let Some(queued) = events.take_queued()
-            {
-                bytes += queued.notification.payload_bytes() + EVENT_BYTES;
-                batch.push(to_excerpt(queued));
-            }
-
-            if send(batch).is_err() {
-                return;
-            }
-            // Pausing makes batches larger and saves the socket loop a wake-up per event.
-            if bytes < BATCH_BYTES_MAX {
-                events.pause(BATCH_PAUSE);
-            }
-        }
-    }
-}
-
-impl ClusterService for ControlPort {
-    fn member(&self) -> Result<MemberInfo, Unanswered> {
-        self.queue.call(|runtime| runtime.node.member_info())
-    }
-
-    fn survey(
-        &self,
-        query: Query,
-        timeout: Duration,
-        keep_alive: &mut dyn FnMut() -> io::Result<()>,
-    ) -> Result<Survey, Unanswered> {
-        let answer = self.queue.start_survey(query, timeout)?;
-        let deadline = after(timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT);
-        loop {
-            match self.queue.wait(&answer, PENDING_INTERVAL) {
-                // Here `Busy` means only that the interval passed without a result.
-                Err(Unanswered::Busy) if deadline.try_recv().is_err() => {
-                    keep_alive().map_err(|_| Unanswered::Closed)?;
-                }
-                result => return result?.ok_or(Unanswered::Busy),
-            }
+        if let Some(journal) = &mut self.journal {
+            journal.mark_read(ids.iter().filter_map(|id| self.node.index_of(*id)));
         }
     }
 }
 
 /// Converts a notification to its control protocol form.
-fn to_excerpt(
-    Queued { notification: Notification { at, event, lost }, full_bytes, gap }: Queued,
-) -> Excerpt {
+fn to_excerpt(queued: Queued) -> Excerpt {
+    let Queued { notification, full_bytes, gap } = queued;
+    let Notification { at, event, lost } = notification;
+
     let response = match event {
         Some(event) => Response::Event { at: at.0, event, lost },
         None if lost == 0 => Response::Done,

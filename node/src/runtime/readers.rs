@@ -40,30 +40,46 @@ pub struct Reader {
     /// Where long payloads go, if they are shared.
     pub(crate) pool: Option<Arc<PayloadPool>>,
     /// With `returned`, the channel on which the loop returns the subscription and its batch.
-    return_to: Sender<(Subscription, RawBatch)>,
-    returned: Receiver<(Subscription, RawBatch)>,
+    return_to: Sender<Returned>,
+    returned: Receiver<Returned>,
     /// The loop holds a weak reference to this, to detect that the reader has been dropped.
     alive: Arc<()>,
+}
+
+/// How the loop returns the items of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ItemFormat {
+    Plain,
+    /// Already encoded for the control port.
+    Encoded,
+}
+
+/// A subscription on its way back to its reader, with what the loop has read.
+struct Returned {
+    subscription: Subscription,
+    raw: RawBatch,
 }
 
 /// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.
 #[derive(Debug)]
 struct Loan {
     subscription: Subscription,
-    /// Whether the loop returns the items already encoded.
-    encodes: bool,
+    format: ItemFormat,
     pool: Option<Arc<PayloadPool>>,
     reports_unknown: bool,
     /// The batch that is returned with the subscription.
     raw: RawBatch,
-    return_to: Sender<(Subscription, RawBatch)>,
+    return_to: Sender<Returned>,
     /// Refers to `Reader::alive`.
     reader: Weak<()>,
 }
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        let returned = (std::mem::take(&mut self.subscription), std::mem::take(&mut self.raw));
+        let returned = Returned {
+            subscription: std::mem::take(&mut self.subscription),
+            raw: std::mem::take(&mut self.raw),
+        };
         // The reader may have been dropped.
         let _ = self.return_to.try_send(returned);
     }
@@ -132,15 +148,13 @@ impl Reader {
     /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
     /// the node has stopped and everything that it stored has been read.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        let encodes = false;
-        self.read_raw(timeout, encodes).map(|raw| self.filtered(raw.batch))
+        self.read_raw(timeout, ItemFormat::Plain).map(|raw| self.filtered(raw.batch))
     }
 
     /// Like [`Reader::read`], for a reader with a pool. Not a stable API.
     #[doc(hidden)]
     pub fn read_shared(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
-        let encodes = false;
-        self.read_raw(timeout, encodes).map(|raw| (self.filtered(raw.batch), raw.shared))
+        self.read_raw(timeout, ItemFormat::Plain).map(|raw| (self.filtered(raw.batch), raw.shared))
     }
 
     /// Like [`Reader::read`], for a task. The reader is unusable if the future is dropped.
@@ -149,7 +163,7 @@ impl Reader {
         if let Some(batch) = self.take_start() {
             return Some(batch);
         }
-        let loan = self.lend(false)?;
+        let loan = self.lend(ItemFormat::Plain)?;
         let caller = Caller::Task(&self.queue);
         let returned =
             caller.run(|it| it.readers.0.push(loan), &self.returned, Duration::MAX).await;
@@ -162,7 +176,7 @@ impl Reader {
     }
 
     /// Takes the subscription, unless it is lent already.
-    fn lend(&mut self, encodes: bool) -> Option<Loan> {
+    fn lend(&mut self, format: ItemFormat) -> Option<Loan> {
         let mut subscription = self.subscription.take()?;
         if self.reports_connectivity {
             subscription.report_connectivity();
@@ -172,16 +186,15 @@ impl Reader {
         let reports_unknown = self.reports_unknown;
         let raw = RawBatch::default();
         let pool = self.pool.clone();
-        Some(Loan { subscription, encodes, pool, reports_unknown, raw, return_to, reader })
+        Some(Loan { subscription, format, pool, reports_unknown, raw, return_to, reader })
     }
 
-    /// Like [`Reader::read`]. If `encodes` is set, the loop returns the items already encoded. The
-    /// flag must not change between calls.
-    pub(crate) fn read_raw(&mut self, timeout: Duration, encodes: bool) -> Option<RawBatch> {
+    /// Like [`Reader::read`], with the items in `format`, which must not change between calls.
+    pub(crate) fn read_raw(&mut self, timeout: Duration, format: ItemFormat) -> Option<RawBatch> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
-        if let Some(loan) = self.lend(encodes) {
+        if let Some(loan) = self.lend(format) {
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
         }
@@ -195,7 +208,8 @@ impl Reader {
         self.on_returned(returned)
     }
 
-    fn on_returned(&mut self, (subscription, raw): (Subscription, RawBatch)) -> Option<RawBatch> {
+    fn on_returned(&mut self, returned: Returned) -> Option<RawBatch> {
+        let Returned { subscription, raw } = returned;
         let subscription = self.subscription.insert(subscription);
         if !raw.is_empty() || !self.queue.is_stopped() {
             return Some(raw);
@@ -215,7 +229,7 @@ impl Readers {
     /// Answers the readers that have something to read.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
         self.0.retain_mut(|loan| {
-            loan.raw = if loan.encodes {
+            loan.raw = if loan.format == ItemFormat::Encoded {
                 let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
                 RawBatch { encoded_items, ..batch.into() }
             } else {

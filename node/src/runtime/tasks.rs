@@ -23,6 +23,13 @@ struct Call {
     task: oneshot::Sender<()>,
 }
 
+/// A call that has not begun. If it is discarded, the order of the fields ensures that the command
+/// is dropped before its task wakes.
+struct QueuedCall {
+    command: Command,
+    call: Call,
+}
+
 /// The calls that have begun, with their deadlines.
 #[derive(Default)]
 pub(super) struct Calls(Vec<(Monotonic, Call)>);
@@ -36,10 +43,10 @@ pub(super) async fn run<T: Send + 'static>(
 ) -> Result<T, Unanswered> {
     let (task, dropped) = oneshot::channel();
     let watched = answer.clone();
-    // As one value, so that a discarded command is dropped before its task wakes.
-    let both =
-        (command, Call { is_answered: Box::new(move || !watched.is_empty()), timeout, task });
-    queue.submit_call(Box::new(|runtime| runtime.begin_call(both)));
+    let call = Call { is_answered: Box::new(move || !watched.is_empty()), timeout, task };
+    let queued = QueuedCall { command, call };
+    queue.submit_call(Box::new(|runtime| runtime.begin_call(queued)));
+
     let _ = dropped.await;
     answer
         .try_recv()
@@ -56,7 +63,8 @@ impl Runtime {
         self.queue.note_waiting();
     }
 
-    fn begin_call(&mut self, (command, call): (Command, Call)) {
+    fn begin_call(&mut self, queued: QueuedCall) {
+        let QueuedCall { command, call } = queued;
         if !call.task.is_canceled() {
             command(self);
             self.calls.0.push((clock::monotonic() + call.timeout, call));
