@@ -303,13 +303,7 @@ impl Journal {
         let mut saved = self.saved.clone();
         let mut batch = Batch::default();
 
-        let evicted = stored.start - saved.start;
-        // Without pruning, messages that were evicted unsaved would leave a hole in the log.
-        let has_evicted_unsaved = stored.start > saved.end;
-        let has_many_evicted = evicted > (stored.end - stored.start) / PRUNE_DIVISOR;
-        let is_prune_due = || self.needs_pruning(node) && self.pruned_at + SLOW_INTERVAL <= now;
-        // Prune after an error too, because the failed transaction may have deleted messages.
-        if self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_prune_due() {
+        if self.should_prune(now, node) {
             batch.prune = Some((stored.start, node.save_evicted()));
             self.pruned_revision = node.store_revision();
             saved = stored.start..saved.end.max(stored.start);
@@ -348,6 +342,19 @@ impl Journal {
         if self.batches.try_send(batch).is_err() {
             self.on_written(Err("the storage thread has stopped".into()));
         }
+    }
+
+    /// Whether the next transaction deletes the messages that the node has evicted.
+    fn should_prune(&self, now: Monotonic, node: &Node) -> bool {
+        let stored = node.stored();
+        let evicted = stored.start - self.saved.start;
+        // Without pruning, messages that were evicted unsaved would leave a hole in the log.
+        let has_evicted_unsaved = stored.start > self.saved.end;
+        let has_many_evicted = evicted > (stored.end - stored.start) / PRUNE_DIVISOR;
+        let is_due = || self.needs_pruning(node) && self.pruned_at + SLOW_INTERVAL <= now;
+
+        // Prune after an error too, because the failed transaction may have deleted messages.
+        self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_due()
     }
 
     /// Ends the transaction in progress. If it failed, its changes count as unsaved again.
