@@ -231,8 +231,11 @@ impl Policy {
                 }
             }
 
-            let Some(next) = reused.try_recv().ok().zip(self.keep_alive) else { return Ok(()) };
-            (connection, timeout) = next;
+            let (Ok(kept), Some(keep_alive)) = (reused.try_recv(), self.keep_alive) else {
+                return Ok(());
+            };
+            connection = kept;
+            timeout = keep_alive;
             grace = IDLE_GRACE;
         }
 
@@ -252,7 +255,7 @@ impl Policy {
 
 impl Request {
     fn new(
-        (head, body): Head,
+        Head { request: head, body }: Head,
         connection: Connection,
         slot: &Slot,
         timeout: Duration,

@@ -190,8 +190,9 @@ impl Client {
             return Err(Error::Rubbish(addr));
         };
 
-        let challenge = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
-        let responded = transcript.respond(&mut self.stream, addr.port(), challenge, hello.version);
+        let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
+        let responded =
+            transcript.respond(&mut self.stream, addr.port(), nonce, proof, hello.version);
         responded.map(|()| true).map_err(classify(addr, self.timeout))
     }
 

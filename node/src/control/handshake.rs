@@ -95,7 +95,8 @@ impl Transcript {
         self,
         stream: &mut Channel,
         port: u16,
-        (nonce, proof): (Nonce, [u8; 32]),
+        nonce: Nonce,
+        proof: [u8; 32],
         version: u32,
     ) -> io::Result<()> {
         let fits = |it: &Self| constant_time_eq_32(&proof, &it.node_proof(&nonce));

@@ -164,7 +164,10 @@ fn spawn_connection(
         let keep = || !is_decided.swap(true, Ordering::AcqRel);
         let answered = match Opening::read(&mut stream, &tokens) {
             // This may be a replay, so the client remains a stranger until its proof.
-            Ok(it @ Opening::Forwarded(_)) => Some(it.answer(&mut stream)).filter(|_| keep()),
+            Ok(opening @ Opening::Forwarded(_)) => {
+                let answered = opening.answer(&mut stream);
+                keep().then_some(answered)
+            }
             opening => keep().then(|| opening?.answer(&mut stream)),
         };
 

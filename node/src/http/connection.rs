@@ -31,7 +31,10 @@ pub(super) struct Connection {
 }
 
 /// A request's head, and the state from which its body is read.
-pub(super) type Head = (http::Request<()>, RecvRequestResult);
+pub(super) struct Head {
+    pub(super) request: http::Request<()>,
+    pub(super) body: RecvRequestResult,
+}
 
 impl Connection {
     pub(super) fn new(
@@ -158,7 +161,10 @@ pub(super) fn parse(head: &[u8]) -> io::Result<Head> {
         }
         error => invalid(error),
     })?;
-    request.zip(reply.proceed()).ok_or_else(|| invalid("the request line is missing"))
+    match (request, reply.proceed()) {
+        (Some(request), Some(body)) => Ok(Head { request, body }),
+        _ => Err(invalid("the request line is missing")),
+    }
 }
 
 /// Takes only the first two words of a head, as its method and target.

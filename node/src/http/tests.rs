@@ -134,7 +134,7 @@ fn mutated_requests_are_read_or_rejected() {
         TcpStream::connect(listener.local_addr().unwrap()).unwrap().write_all(&bytes).unwrap();
         let mut connection = Connection::new(listener.accept().unwrap().0, timeout, false).unwrap();
         if let Ok(Some(head)) = connection.read_head(1_000, timeout)
-            && let Ok((_, state)) = connection::parse(&head)
+            && let Ok(Head { body: state, .. }) = connection::parse(&head)
             && let Ok(Some(body)) = connection.read_body(state, &Budget::new(3), 3, timeout)
         {
             assert!(body.as_ref().len() <= 3);

@@ -176,9 +176,9 @@ fn forwarder_cannot_issue_requests() {
                 frame::read::<Request>(&mut stream)
             });
             assert_eq!(frame::read::<Response>(&mut client).unwrap(), Response::Done);
-            let challenge = frame::read::<Challenge>(&mut client).unwrap().unwrap();
+            let (nonce, proof) = frame::read::<Challenge>(&mut client).unwrap().unwrap();
             let port = listener.local_addr().unwrap().port();
-            transcript.respond(&mut client, port, challenge, 11).unwrap();
+            transcript.respond(&mut client, port, nonce, proof, 11).unwrap();
             if reflects {
                 io::copy(&mut &client.socket, &mut &client.socket).unwrap();
             } else {
