@@ -9,10 +9,10 @@
 //! | [`catch_up`] | Decides whether the node has caught up |
 //! | [`holders`] | Knows which peers hold a message, for replicas and the handover |
 //! | [`anti_entropy`] | Compares ids and retained values with peers to find what is missing |
-//! | [`receive_window`] | Bounds what [`recovery`] and [`downloads`] request together; both consult it |
 //! | [`recovery`] | Acknowledges copies, probes for lost ones, and repairs them |
 //! | [`flow_control`] | Limits new messages with a send window and back-pressure |
 //! | [`downloads`] | Fetches the chunks of large messages |
+//! | [`receive_window`] | Bounds what [`recovery`] and [`downloads`] request together |
 //! | [`transport`] | Paces copies, repairs and chunks with one congestion controller per peer |
 //! | [`links`] | Tracks each neighbour's health and the messages in flight to it |
 //! | [`strategy`] | Chooses the links that get a copy of a message |

@@ -187,7 +187,7 @@ impl Broadcast {
         self.tick_gaps(fx);
 
         if membership_ticked {
-            // The head of a window may have been given up.
+            // The front of a window may have been given up.
             self.recovery.repair.may_request = true;
             self.tick_overdue(fx);
             if self.catch_up.is_done() {

@@ -442,7 +442,7 @@ impl Downloads {
             let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
             let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
 
-            // No head precedes the first hole, so its bound is the tighter one.
+            // The front never precedes the first hole, so the hole's bound is the tighter one.
             match hole {
                 Some(hole) => window.room_behind(hole.first_id(), id, bytes) > 0,
                 None => window.room(id, bytes) > 0,

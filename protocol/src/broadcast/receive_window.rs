@@ -1,11 +1,11 @@
 //! The receive window: how much a node requests at a time.
 //!
 //! It has two bounds, like TCP's. The *store* keeps only a sixteenth of its retention for messages
-//! that wait behind a missing one, so no more is requested beyond a sender's *head*: the first message
+//! that wait behind a missing one, so no more is requested beyond a sender's *front*: the first message
 //! that is being fetched. The *link* gets twice what it has delivered in a round trip; see [`Pace`].
 //!
 //! Say that 8.3 to 8.9 are on offer, with 1.5 MiB each, and the sixteenth is 4 MiB. The node fetches
-//! 8.3, the head, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The head is always allowed,
+//! 8.3, the front, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The front is always allowed,
 //! however large. Nobody offers 8.1 and 8.2, so they close it only for the [`offer_wait`].
 
 use std::time::Duration;
@@ -60,16 +60,16 @@ pub(super) struct ReceiveWindow<'a, T> {
 impl<T: Transfers> ReceiveWindow<'_, T> {
     /// Returns how many messages of `bytes` each may be requested, from `id` on.
     pub(super) fn room(&self, id: MessageId, bytes: usize) -> u64 {
-        match self.head_before(id) {
-            Some(head) => self.room_behind(head, id, bytes),
+        match self.front_before(id) {
+            Some(front) => self.room_behind(front, id, bytes),
             None => 1 + self.part().holds(bytes),
         }
     }
 
-    /// Like [`ReceiveWindow::room`], for an earlier message of the same sender as the `head`.
-    pub(super) fn room_behind(&self, head: MessageId, id: MessageId, bytes: usize) -> u64 {
+    /// Like [`ReceiveWindow::room`], for an earlier message of the same sender as the `front`.
+    pub(super) fn room_behind(&self, front: MessageId, id: MessageId, bytes: usize) -> u64 {
         let part = self.part();
-        let Some(between) = IdRange::between(head.sequence, id) else { return part.holds(bytes) };
+        let Some(between) = IdRange::between(front.sequence, id) else { return part.holds(bytes) };
         // A stream asks this for each download, so looking up every id would be too slow.
         let entry = self.store.ledger.entry(id.origin);
         let mut slots = entry.map(|entry| entry.slots_from(between.first).peekable());
@@ -97,9 +97,9 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
         (part - used - expected).holds(bytes)
     }
 
-    /// Returns the head of `id`'s sender, if it precedes `id`. No subscription waits for a message
+    /// Returns the front of `id`'s sender, if it precedes `id`. No subscription waits for a message
     /// that was given up.
-    fn head_before(&self, id: MessageId) -> Option<MessageId> {
+    fn front_before(&self, id: MessageId) -> Option<MessageId> {
         let given_up = self.store.ledger.entry(id.origin).map_or(0, |entry| entry.given_up);
         let earlier = IdRange::between(given_up, id)?;
         let started = self.first_started(earlier.first_id()).filter(|first| *first < id);

@@ -16,10 +16,10 @@
 use std::ops::Range;
 
 use acks::{Acks, Settled};
-use passed_over::PassedOver;
 use probes::Probes;
 use repair::Repair;
 use replies::{Failure, Propagation, Replies};
+use unreached::Unreached;
 
 use super::copies::LinkCopies;
 use super::flow_control::FlowControl;
@@ -36,10 +36,10 @@ use crate::report::Event;
 use crate::time::Monotonic;
 
 pub(super) mod acks;
-mod passed_over;
 mod probes;
 pub(super) mod repair;
 pub(super) mod replies;
+mod unreached;
 
 /// The most ids that one frame carries or causes to be examined.
 pub(super) const IDS_PER_FRAME_MAX: usize = 1_024;
@@ -51,7 +51,7 @@ pub(crate) struct Recovery {
     pub(super) probes: Probes,
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
-    passed_over: PassedOver,
+    unreached: Unreached,
     /// A peer whose release cannot receive a message, and whether the cause is the message's topic
     /// rather than its size.
     pub(crate) too_old: Option<(NodeId, bool)>,
@@ -69,7 +69,7 @@ impl Recovery {
         slots: Range<u64>,
         is_backlog: bool,
     ) {
-        let Self { acks, probes, passed_over, .. } = self;
+        let Self { acks, probes, unreached, .. } = self;
         let awaits_ack =
             probes.on_copies_sent(fx, store, links, slots.clone(), LinkCopies::is_in_flight);
         if !fx.config.spreading.repair {
@@ -83,18 +83,18 @@ impl Recovery {
         }
 
         // A flood among neighbours skips no link. Any other strategy may, and so may a flood to the
-        // nodes of a directory. `passed_over` probes the neighbours that were skipped.
+        // nodes of a directory. `unreached` probes the neighbours that were skipped.
         let floods_neighbours = acks.are_implicit && fx.config.directory.is_empty();
         if floods_neighbours && !is_backlog {
-            passed_over.offer_all(fx, store, links, probes, flow, Slot(slots.start));
+            unreached.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
-            passed_over.offer_if_many(fx, store, links, probes, flow);
+            unreached.offer_if_many(fx, store, links, probes, flow);
         }
     }
 
     /// Leaves the messages that were restored from disk to anti-entropy.
     pub(super) fn on_restored(&mut self, store: &Store) {
-        self.passed_over.skip_stored(store);
+        self.unreached.skip_stored(store);
     }
 
     /// Handles a probe: the peer has these messages and asks whether this node does.

@@ -36,7 +36,7 @@ impl Broadcast {
         })
     }
 
-    /// Handles a request. A peer that asks for late messages is catching up, and has no room for new ones.
+    /// Handles a request. A peer that asks for late messages is far behind, and has no room for new ones.
     pub(super) fn on_needed(&mut self, fx: &Effects, peer: NodeId, ranges: &[IdRange]) {
         let Some(duplicates) = self.transport.duplicates(peer) else { return };
         let rtt = fx.sessions.rtt(peer).latest().unwrap_or_default();

@@ -81,8 +81,8 @@ impl Broadcast {
             run.push(next);
         }
         // Copies go into the outbox first; the records then note the links that they took.
-        let (from, catching_up) = (None, false);
-        let (copies, stats) = self.relay_first(fx, self.new_prefix(&run), from, catching_up);
+        let (from, backfilling) = (None, false);
+        let (copies, stats) = self.relay_first(fx, self.new_prefix(&run), from, backfilling);
         let run = &run[..stats.messages()];
         // `next_id` has counted the first message.
         self.sequence += run.len() as u64 - 1;
@@ -185,7 +185,7 @@ impl Broadcast {
             Lookup::Held(slot) => {
                 // During a catch-up, the flood's late copies relay nothing that the first did not.
                 let is_withheld = self.recovery.acks.are_implicit
-                    && self.recovery.repair.is_catching_up()
+                    && self.recovery.repair.is_backfilling()
                     && self.store.at(slot).is_some_and(|it| {
                         it.copies_sent == 0 && it.first_copy().age() > LATE_AFTER
                     });
@@ -245,14 +245,14 @@ impl Broadcast {
         // If repair had requested the message, complete that request.
         let request = self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
         // Children count on their parent for all but the history from before its start.
-        let catching_up = request == Some(true)
+        let backfilling = request == Some(true)
             && !(self.strategy.handlers.has_one_parent() && rumor.age() < fx.running_time());
         self.cancel_download(rumor.id);
         if self.store.accepts_again(rumor.id) {
             // Only the value is needed. The message has been delivered, or reported as a gap.
             if self.store.is_new_value(rumor) {
-                let is_catching_up = true;
-                let (copies, stats) = self.relay_first(fx, &run[..1], Some(link), is_catching_up);
+                let is_backfilling = true;
+                let (copies, stats) = self.relay_first(fx, &run[..1], Some(link), is_backfilling);
                 self.record(fx, &run[..1], copies, &stats);
                 self.evict(fx);
             }
@@ -268,14 +268,14 @@ impl Broadcast {
             let run = self.new_prefix(run);
             let followers = run[1..].iter().take_while(continues_run).count();
             let run = &run[..=followers];
-            let (copies, stats) = self.relay_first(fx, run, Some(link), catching_up);
+            let (copies, stats) = self.relay_first(fx, run, Some(link), backfilling);
             if let Some(send_now) = send_now {
                 send_now(fx);
             }
             count = stats.messages();
             run[1..count].iter().for_each(|next| self.cancel_download(next.id));
             self.record(fx, &run[..count], copies, &stats);
-            self.deliver(fx, from.node, &run[..count], catching_up);
+            self.deliver(fx, from.node, &run[..count], backfilling);
         }
         count
     }
@@ -340,7 +340,7 @@ impl Broadcast {
     }
 
     /// Delivers messages that have just been recorded, and enforces the retention limits.
-    fn deliver(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>], catching_up: bool) {
+    fn deliver(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>], backfilling: bool) {
         self.stamps.observe(fx.now, run.iter().map(Rumor::stamp).max().unwrap_or(0));
         fx.counters.delivered += run.len() as u64;
         if self.emits_messages {
@@ -353,7 +353,7 @@ impl Broadcast {
             }));
         }
         // A message that is not relayed is not in transit to the neighbours.
-        if !catching_up {
+        if !backfilling {
             self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
         }
         self.evict(fx);
@@ -384,7 +384,7 @@ impl Broadcast {
         // A node that has fallen behind must still hold senders for the nodes behind it. That does
         // not apply to the history from before its start.
         let is_backlog = stats.sent == 0
-            && self.recovery.repair.is_catching_up()
+            && self.recovery.repair.is_backfilling()
             && run[0].age() < fx.running_time();
         let Self { store, links, flow, recovery, .. } = self;
         recovery.on_stored(fx, store, links, flow, slots, is_backlog);
@@ -398,7 +398,7 @@ impl Broadcast {
         fx: &mut Effects,
         run: &[Rumor<'_>],
         from: Option<LinkId>,
-        catching_up: bool,
+        backfilling: bool,
     ) -> (Copies, SendStats) {
         let Self { store, links, strategy, signals, transport, recovery, .. } = self;
         let (rumor, mut copies, mut output) = (&run[0], Copies::default(), Output::default());
@@ -408,7 +408,7 @@ impl Broadcast {
             copies.on(from).on_received(rumor.relays);
         }
         // A node that is catching up relays nothing. Its neighbours rely on summaries instead.
-        if catching_up || !fx.may_forward(rumor.id) {
+        if backfilling || !fx.may_forward(rumor.id) {
             return (copies, SendStats::none(run.len()));
         }
         let content = (rumor.id, rumor.payload.len(), rumor.relays);

@@ -350,7 +350,7 @@ impl Broadcast {
 
         let is_needless = manifest.length as usize <= WHOLE_BYTES_MAX
             && (strategy.handlers.has_one_parent() || downloads.used.messages > STREAM_ABOVE);
-        if is_needless || recovery.repair.is_catching_up() || !fx.is_relaying {
+        if is_needless || recovery.repair.is_backfilling() || !fx.is_relaying {
             return;
         }
 

@@ -23,7 +23,7 @@ use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
 
-/// A copy that has been queued for this long is *late*, which means that the peer is catching up.
+/// A copy that has been queued for this long is *late*, which means that the peer is far behind.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
 /// the payload, and the peer requests each message from only one of them. With one parent per sender,
 /// a copy is late only once its link is pruned, or the peer has the message.

@@ -5,7 +5,7 @@
 //! flush requests the oldest that fit the [`ReceiveWindow`].
 //!
 //! A *source* is a peer that holds missing messages. Its *offers* are the ids that it holds and
-//! that have not been requested yet. In *catch-up mode*, a node that is far behind does not relay
+//! that have not been requested yet. During a *backfill*, a node that is far behind does not relay
 //! what it fetches.
 
 use std::collections::BTreeMap;
@@ -53,10 +53,10 @@ const SCANNED_PER_LACKS_MAX: usize = 65_536;
 const NO_SOURCE: NodeId = NodeId(0);
 /// The resolution of request timers, which keeps a busy node from ticking too often.
 const GRANULARITY: Duration = Duration::from_millis(1);
-/// With this many messages missing, a node enters catch-up mode and does not relay what it
+/// With this many messages missing, a node begins a backfill and does not relay what it
 /// receives. Under heavy loss, a hundred or more messages in transit may be missing, so a lower
 /// threshold would make every hop wait for a summary.
-const CATCHING_UP_FROM: usize = 256;
+const BACKFILL_FROM: usize = 256;
 
 /// The outstanding requests of a node, and the peers that can serve them.
 #[derive(Debug, Default)]
@@ -78,8 +78,8 @@ pub(crate) struct Repair {
     pub(in crate::broadcast) may_request: bool,
     /// The largest payload of the recent replies that came whole; 0 before the first.
     reply_bytes: u32,
-    /// Whether the node is in catch-up mode, which lasts until nothing is missing.
-    catching_up: bool,
+    /// Whether the node is in a backfill, which lasts until nothing is missing.
+    backfilling: bool,
 }
 
 /// The result of [`Repair::add_offers`].
@@ -320,7 +320,7 @@ impl Repair {
 
         for &node in &busy {
             let count = match self.room_at(&fx.config.limits, downloads, node, busy.len()) {
-                0 => self.make_room_for_head(store, node).map_or(0, |()| 1),
+                0 => self.make_room_for_front(store, node).map_or(0, |()| 1),
                 count => count,
             };
             let ids = self.take_requests(fx, (store, links, downloads), node, count);
@@ -332,15 +332,15 @@ impl Repair {
                 fx.send(node, &Frame::Got(Vec::new()));
             }
 
-            // Catch-up mode lasts until nothing is missing, so that the last messages that a new node
+            // A backfill lasts until nothing is missing, so that the last messages that a new node
             // fetches are not relayed either.
-            self.catching_up |= !ids.is_empty()
-                && peer.offers_at_least(CATCHING_UP_FROM.saturating_sub(self.wanted.len()));
+            self.backfilling |= !ids.is_empty()
+                && peer.offers_at_least(BACKFILL_FROM.saturating_sub(self.wanted.len()));
             send_request(fx, node, ids);
         }
 
         // Everything on offer may already have arrived by other paths.
-        self.catching_up &= !self.wanted.is_empty();
+        self.backfilling &= !self.wanted.is_empty();
     }
 
     /// Returns how many more requests a peer may get, as one of `sources` that share the link.
@@ -366,15 +366,15 @@ impl Repair {
 
     /// A peer's requests may all have become downloads, which wait for an older message that it has
     /// offered since. One of them then goes on without its request.
-    fn make_room_for_head(&mut self, store: &Store, node: NodeId) -> Option<()> {
+    fn make_room_for_front(&mut self, store: &Store, node: NodeId) -> Option<()> {
         let peer = self.sources.get_mut(&node).filter(|peer| peer.asked == peer.downloading)?;
         let offers = peer.offers.ids().iter().flat_map(|ids| store.known().missing_in(ids));
-        let head = offers.take(SKIPPED_MAX).map(|ids| ids.first_id()).find(|id| {
+        let front = offers.take(SKIPPED_MAX).map(|ids| ids.first_id()).find(|id| {
             let first = self.wanted.range(MessageId { sequence: 0, ..*id }..).next();
             first.is_some_and(|(first, _)| first.origin == id.origin && first > id)
                 && !store.is_arriving(*id)
         })?;
-        peer.begin_turn(head.origin);
+        peer.begin_turn(front.origin);
         let (&last, _) = self.wanted.iter().rfind(|(_, wanted)| wanted.asked == node)?;
         self.cancel(last);
         Some(())
@@ -515,7 +515,7 @@ impl Repair {
 
     /// Completes the request for a message that has arrived, if there was one.
     ///
-    /// Returns whether the message is part of a catch-up, or `None` if it was not requested.
+    /// Returns whether the message is part of a backfill, or `None` if it was not requested.
     pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
@@ -524,7 +524,7 @@ impl Repair {
         Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
     ) -> Option<bool> {
-        // Any message may be the head of a window.
+        // Any message may be the front of a window.
         self.may_request = true;
         let mut wanted = self.wanted.remove(&rumor.id)?;
         fx.counters.repairs_received += u64::from(rumor.repaired);
@@ -567,7 +567,7 @@ impl Repair {
             }
         }
 
-        Some(self.catching_up)
+        Some(self.backfilling)
     }
 
     /// Drops the request for a message that this node refuses.
@@ -590,8 +590,8 @@ impl Repair {
         self.add_offer(limits, from, IdRange::one(reply.id));
     }
 
-    pub(in crate::broadcast) fn is_catching_up(&self) -> bool {
-        self.catching_up
+    pub(in crate::broadcast) fn is_backfilling(&self) -> bool {
+        self.backfilling
     }
 
     /// Retries the requests that have timed out, with another source if there is one.
@@ -856,7 +856,7 @@ mod tests {
 
     /// Node 2 learns of the first message only when all its requests have become downloads.
     #[test]
-    fn late_offer_of_the_head_finds_room() {
+    fn late_offer_of_the_front_finds_room() {
         let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
             config.limits_mut().wanted_per_peer_max = 16;
         });
@@ -867,11 +867,11 @@ mod tests {
         network.flush_all();
         let node = network.node(2);
         ids.ids().for_each(|id| node.broadcast.recovery.repair.on_download(&node.fx, id));
-        let head = MessageId::new(9, 1, 1);
-        network.feed(2, 1, &[Frame::Have(vec![IdRange::one(head)])]);
+        let front = MessageId::new(9, 1, 1);
+        network.feed(2, 1, &[Frame::Have(vec![IdRange::one(front)])]);
         network.flush_all();
         let wanted = &network.node(2).broadcast.recovery.repair.wanted;
-        assert!(wanted.contains_key(&head) && wanted.len() == 16);
+        assert!(wanted.contains_key(&front) && wanted.len() == 16);
     }
 
     #[test]
@@ -952,11 +952,11 @@ mod tests {
             config.limits_mut().messages_max = 64;
         });
         network.run(SECOND);
-        let head = IdRange::one(MessageId::new(9, 1, 1));
-        let later = IdRange { first: 2, more: 19, ..head };
+        let front = IdRange::one(MessageId::new(9, 1, 1));
+        let later = IdRange { first: 2, more: 19, ..front };
         network.preload(3, later);
         network.filter = Box::new(|from, to, _| from != 2 && to != 2);
-        network.feed(1, 2, &[Frame::Have(vec![head])]);
+        network.feed(1, 2, &[Frame::Have(vec![front])]);
         network.feed(1, 3, &[Frame::Have(vec![later])]);
         network.run(SECOND / 100);
         network.feed(1, 2, &[Frame::Leave]);

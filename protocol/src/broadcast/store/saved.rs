@@ -34,8 +34,8 @@ pub enum RestoreError {
 
 /// The first copy without its payload, the annotation, the arrival time, and the payload's length.
 /// The payload comes last, after any later fields.
-type MessageHead<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
-/// Since release 0.1.5, one byte with these flags follows the head of a message that was passed over.
+type MessageHeader<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
+/// Since release 0.1.5, one byte with these flags follows the header of a message that was passed over.
 const PASSED_OVER: u8 = 1;
 const READ: u8 = 2;
 /// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
@@ -57,15 +57,15 @@ type GivenUp = Vec<IdRange>;
 type SavedSender = (u64, u64, Wall, u64);
 
 impl Store {
-    /// Encodes a stored message as a [`MessageHead`] followed by the payload.
+    /// Encodes a stored message as a [`MessageHeader`] followed by the payload.
     pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
         let record = self.at(slot)?;
         let rumor = record.first_copy();
         let fields = Rumor { payload: &[], ..rumor.plain() };
         let length = u32::try_from(rumor.payload.len()).ok()?;
-        let head: MessageHead<'_> = (fields, rumor.annotation, record.received_at, length);
+        let header: MessageHeader<'_> = (fields, rumor.annotation, record.received_at, length);
         let mut bytes = Vec::with_capacity(rumor.payload.len() + 64);
-        codec::encode_into(&head, &mut bytes);
+        codec::encode_into(&header, &mut bytes);
         if slot.0 < self.messages.first && !self.outlasts_eviction(record.id) {
             bytes.push(if record.read { PASSED_OVER | READ } else { PASSED_OVER });
         }
@@ -256,7 +256,7 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenU
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'_>, u8)> {
-    let ((fields, annotation, received_at, length), used): (MessageHead<'_>, _) =
+    let ((fields, annotation, received_at, length), used): (MessageHeader<'_>, _) =
         codec::decode_prefix(bytes).ok()?;
     let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
     let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;

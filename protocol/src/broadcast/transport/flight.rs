@@ -193,7 +193,7 @@ impl Flight {
         self.lasting_loss.on_sent(bytes);
     }
 
-    /// Notes a repair. The first of a message may serve a peer that is catching up, but another
+    /// Notes a repair. The first of a message may serve a peer that is far behind, but another
     /// shows that the one before was lost.
     pub(super) fn on_repair(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
         if !self.repaired.insert(id) {

@@ -17,18 +17,18 @@ use crate::ids::link::Link;
 /// The newest 1/128 of the retention limit is left to the strategy. Each sender can send that much
 /// before anything slows it down. With 1/64, twelve senders lost messages in simulations.
 const NOT_OFFERED_DIVISOR: u64 = 128;
-/// The most messages in one offer: few enough not to put a neighbour into catch-up mode, in which
+/// The most messages in one offer: few enough not to put a neighbour into a backfill, in which
 /// it would not relay them.
 const OFFERED_MAX: usize = 64;
 
 /// Tracks which stored messages have been offered.
 #[derive(Debug, Default)]
-pub(super) struct PassedOver {
+pub(super) struct Unreached {
     /// The first message that has not been offered.
     not_offered: Mark,
 }
 
-impl PassedOver {
+impl Unreached {
     /// Excludes the messages that are stored now from all later offers.
     pub(super) fn skip_stored(&mut self, store: &Store) {
         self.not_offered = store.next();
