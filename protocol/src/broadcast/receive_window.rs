@@ -68,33 +68,49 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
 
     /// Like [`ReceiveWindow::room`], for an earlier message of the same sender as the `front`.
     pub(super) fn room_behind(&self, front: MessageId, id: MessageId, bytes: usize) -> u64 {
+        debug_assert!(front.origin == id.origin && front < id);
         let part = self.part();
         let Some(between) = IdRange::between(front.sequence, id) else { return part.holds(bytes) };
-        // A stream asks this for each download, so looking up every id would be too slow.
-        let entry = self.store.ledger.entry(id.origin);
-        let mut slots = entry.map(|entry| entry.slots_from(between.first).peekable());
-        let usage = |id: MessageId| {
-            let slot = slots.as_mut().and_then(|it| it.next_if(|(next, _)| *next == id.sequence));
-            let record = slot.map_or_else(|| self.store.get(id), |(_, slot)| self.store.at(slot));
-            // Evicted messages count too, or the window would open just when the store overflows.
-            record.map_or(Usage::estimate(1, bytes), Usage::of)
-        };
-        let stored = self.store.known().known_in(between).map(usage);
-        let downloads =
-            self.downloads.into_iter().flat_map(|all| all.iter_from(between.first_id()));
-        let downloads = downloads.take_while(|(other, _)| *other < id);
-        let mut known = stored.chain(downloads.map(|(_, bytes)| Usage::estimate(1, bytes)));
+
         let mut used = Usage::default();
-        let overflows = known.any(|usage| {
+        for usage in self.received(between, bytes).chain(self.downloading(between)) {
             used = used + usage;
-            used.exceeds(part)
-        });
-        if overflows {
-            return 0;
+            if used.exceeds(part) {
+                return 0;
+            }
         }
+
         let others = (between.more + 1).saturating_sub(used.messages);
         let expected = self.repair.expected(self.limits, between, others.min(part.messages));
         (part - used - expected).holds(bytes)
+    }
+
+    /// Iterates over the room that each received message in `range` takes. Evicted ones count too, with
+    /// a payload of `presumed_bytes`, or the window would open just when the store overflows.
+    fn received(&self, range: IdRange, presumed_bytes: usize) -> impl Iterator<Item = Usage> {
+        let store = self.store;
+        // A stream asks this for each download, so looking up every id would be too slow.
+        let entry = store.ledger.entry(range.origin);
+        let mut slots = entry.map(|entry| entry.slots_from(range.first).peekable());
+
+        store.known().known_in(range).map(move |id| {
+            let is_this = |(sequence, _): &(u64, _)| *sequence == id.sequence;
+            let record = match slots.as_mut().and_then(|slots| slots.next_if(is_this)) {
+                Some((_, slot)) => store.at(slot),
+                None => store.get(id),
+            };
+            record.map_or(Usage::estimate(1, presumed_bytes), Usage::of)
+        })
+    }
+
+    /// Iterates over the room that each download in `range` will take.
+    fn downloading(&self, range: IdRange) -> impl Iterator<Item = Usage> {
+        let last = range.last_id();
+        self.downloads
+            .into_iter()
+            .flat_map(move |downloads| downloads.iter_from(range.first_id()))
+            .take_while(move |(id, _)| Some(*id) <= last)
+            .map(|(_, bytes)| Usage::estimate(1, bytes))
     }
 
     /// Returns the front of `id`'s sender, if it precedes `id`. No subscription waits for a message
@@ -102,8 +118,10 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
     fn front_before(&self, id: MessageId) -> Option<MessageId> {
         let given_up = self.store.ledger.entry(id.origin).map_or(0, |entry| entry.given_up);
         let earlier = IdRange::between(given_up, id)?;
+
         let started = self.first_started(earlier.first_id()).filter(|first| *first < id);
-        self.repair.first_unrequested(self.store, earlier).into_iter().chain(started).min()
+        let offered = self.repair.first_unrequested(self.store, earlier);
+        offered.into_iter().chain(started).min()
     }
 
     /// Returns the first message from `first` on that has a request, or a download that is under way.
@@ -114,9 +132,12 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
 
     /// Returns one sender's part of the sixteenth.
     fn part(&self) -> Usage {
-        let next = |id: &MessageId| self.first_started(MessageId { sequence: u64::MAX, ..*id });
-        let senders = std::iter::successors(self.first_started(MessageId::new(0, 0, 0)), next);
-        held_back_share(self.limits) / senders.take(SENDERS_MAX).count().max(1) as u64
+        let first_sender = self.first_started(MessageId::new(0, 0, 0));
+        let next_sender =
+            |id: &MessageId| self.first_started(MessageId { sequence: u64::MAX, ..*id });
+        let senders = std::iter::successors(first_sender, next_sender).take(SENDERS_MAX).count();
+
+        held_back_share(self.limits) / senders.max(1) as u64
     }
 }
 

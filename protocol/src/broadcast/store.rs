@@ -74,7 +74,8 @@ pub(crate) struct Store {
     /// The messages before this index have expired.
     expired_before: u64,
     /// The index after the last message that was restored from disk, and the time of the restore.
-    pub(crate) restored: (u64, Wall),
+    pub(crate) restored_end: u64,
+    pub(crate) restored_at: Wall,
     log_bytes: usize,
     /// The bytes of all messages that have left the log.
     left_log_bytes: u64,

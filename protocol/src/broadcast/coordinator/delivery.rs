@@ -87,7 +87,8 @@ impl Broadcast {
                 self.store.restore_message(fx.config.node, fx.now, bytes.as_ref(), is_read)?;
             self.stamps.observe(fx.now, stamp);
         }
-        self.store.restored = (self.store.messages.end, fx.wall);
+        self.store.restored_end = self.store.messages.end;
+        self.store.restored_at = fx.wall;
 
         // If all messages have expired, the last stamp still says when the node was there.
         let oldest = self.store.records_from(0).next().map(|(_, record)| record.received_at);
@@ -112,7 +113,7 @@ impl Broadcast {
             self.stamps.observe(fx.now, stamp.time);
         }
         // Values may have been appended to the log, so move the end of its restored part.
-        self.store.restored.0 = self.store.messages.end;
+        self.store.restored_end = self.store.messages.end;
         self.store.finish_restore();
         self.recovery.on_restored(&self.store);
         self.evict(fx);

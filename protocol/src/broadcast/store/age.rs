@@ -19,11 +19,13 @@ impl Store {
     /// Returns the age of a stored message.
     pub(crate) fn age(&self, slot: Slot, now: Monotonic) -> Option<Duration> {
         let record = self.at(slot)?;
+        let mut held = now.since(record.arrived);
+
         // For a message restored from disk, `arrived` is the time of the restore. The time before
         // that comes from the wall clock, because only that clock spans a restart.
-        let (restored_end, restored_at) = self.restored;
-        let before_restart = (slot.0 < restored_end).then(|| restored_at.since(record.received_at));
-        let held = now.since(record.arrived) + before_restart.unwrap_or_default();
+        if slot.0 < self.restored_end {
+            held += self.restored_at.since(record.received_at);
+        }
         Some(record.first_copy().age().saturating_add(held))
     }
 
@@ -43,33 +45,46 @@ impl Store {
 
     /// Returns the date of a stored message, or else that of its sender's last evicted one.
     pub(crate) fn date_near(&self, id: MessageId) -> Option<Date> {
-        let evicted = || Some(self.ledger.entry(id.origin)?.date).filter(|date| date.sequence > 0);
-        self.slot(id).map_or_else(evicted, |slot| self.date_at(slot))
+        if let Some(slot) = self.slot(id) {
+            return self.date_at(slot);
+        }
+
+        let last_evicted = self.ledger.entry(id.origin)?.date;
+        (last_evicted.sequence > 0).then_some(last_evicted)
     }
 
     /// Returns the last sequence number of `id`'s sender that is known to have been sent before
     /// `moment`, or `None` if that would be below `id`.
     pub(crate) fn last_sent_before(&self, moment: Moment, now: Now, id: MessageId) -> Option<u64> {
         let stored = self.held().common_with(IdRange::starting_at(id)).next();
+        let next_stored = stored.and_then(|range| self.date_near(range.first_id()));
+        let last_evicted = self.ledger.entry(id.origin).map(|entry| entry.date);
+
         // A sender's messages are sent in order, so any one that is dated before the moment shows
         // that all earlier ones are too.
-        let dates = [
-            stored.and_then(|range| self.date_near(range.first_id())),
-            self.ledger.entry(id.origin).map(|entry| entry.date),
-        ];
-        let old = dates.into_iter().flatten().filter(|date| date.is_before(moment, now));
-        old.map(|date| date.sequence).filter(|last| *last >= id.sequence).max()
+        [next_stored, last_evicted]
+            .into_iter()
+            .flatten()
+            .filter(|date| date.sequence >= id.sequence && date.is_before(moment, now))
+            .map(|date| date.sequence)
+            .max()
     }
 
     /// Marks the messages that are next in line and older than `age_max` for eviction.
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
-        self.release_while(|store, slot| store.age(slot, now) > Some(age_max));
+        let is_expired = |store: &Self, slot| store.age(slot, now) > Some(age_max);
+
+        // Being spared or protected does not extend a message's life.
+        self.release_while(is_expired);
         self.unprotect_all();
-        let is_kept = |index: &u64| self.age(Slot(*index), now).is_none_or(|age| age <= age_max);
+
+        // The log and the passed-over messages each expire from their oldest end.
+        let mut log = self.messages.first..self.messages.end;
+        let first_young = log.find(|index| !is_expired(self, Slot(*index)));
+        self.expired_before = self.expired_before.max(first_young.unwrap_or(self.messages.end));
+
         let passed_over = self.kept.iter().flat_map(|kept| &kept.passed_over);
-        let expired = passed_over.take_while(|(_, index)| !is_kept(index)).count();
-        let (first, end) = (self.messages.first, self.messages.end);
-        self.expired_before = (first..end).find(is_kept).unwrap_or(end).max(self.expired_before);
+        let expired = passed_over.take_while(|(_, index)| is_expired(self, Slot(*index))).count();
         if let Some(kept) = &mut self.kept {
             kept.expired = expired;
         }
