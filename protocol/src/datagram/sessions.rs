@@ -384,10 +384,9 @@ impl Sessions {
         incarnation: Incarnation,
         now: Monotonic,
     ) {
-        let ends = (config.node, peer.node);
         let configured = self.keys(config).find(|(serial, _)| *serial == KeySerial::default());
         let key = configured.map_or(&config.key, |(_, key)| key);
-        let secret = handshake::launched(key, launch, ends, incarnation);
+        let secret = handshake::launched(key, launch, config.node, peer.node, incarnation);
         let session = Session::new(secret, incarnation, peer.addr, None, now);
         self.add_without_handshake(peer.node, session);
     }
@@ -483,7 +482,7 @@ impl Sessions {
             }
             Header::Encrypted { sender, session, key, counter } => {
                 let index = arrival.sessions.index_of(sender).map_err(|_| Dropped::Session)?;
-                arrival.encrypted(index, session, (key, counter), plaintext)
+                arrival.encrypted(index, session, key, counter, plaintext)
             }
             Header::Opening { sender, nonces, counter } => {
                 let (session, datagram) = arrival.on_opening(sender, nonces, counter)?;
@@ -597,24 +596,38 @@ impl Sessions {
 
         let handshake_state = entry.handshake_state();
         if handshake_state.hello_sent_at.is_none_or(|sent_at| now.since(sent_at) >= interval) {
-            let previous = handshake_state.hello_sent_at.replace(now);
-            let is_only_recent_hello =
-                previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
-            handshake_state.timed_hello = is_only_recent_hello.then_some(now);
-
-            // Also try the original address: the new one may belong to an attacker that forwarded
-            // the handshake and has since left.
-            let original_addr = handshake_state
-                .original_addr
-                .filter(|original_addr| !same_addr(*original_addr, to.addr));
-            let known = entry.incarnation();
-            for addr in [Some(to.addr), original_addr].into_iter().flatten() {
-                let target = PeerAddr { node: to.node, addr };
-                self.queue_hello(config, now, target, known, None, counters);
-            }
+            self.start_handshake(config, now, index, to, counters);
         }
 
         (!must_wait && self.poll_encryption(config.node, index, now)).then_some(index)
+    }
+
+    /// Queues a hello for `to`, the peer at `index`, and notes when it was sent.
+    fn start_handshake(
+        &mut self,
+        config: &Config,
+        now: Monotonic,
+        index: usize,
+        to: PeerAddr,
+        counters: &mut Recorded,
+    ) {
+        let entry = &mut self.peers[index];
+        let handshake_state = entry.handshake_state();
+        let previous = handshake_state.hello_sent_at.replace(now);
+        let is_only_recent_hello =
+            previous.is_none_or(|at| now.since(at) >= handshake::NONCE_LIFE_MAX);
+        handshake_state.timed_hello = is_only_recent_hello.then_some(now);
+
+        // Also try the original address: the new one may belong to an attacker that forwarded
+        // the handshake and has since left.
+        let original_addr = handshake_state
+            .original_addr
+            .filter(|original_addr| !same_addr(*original_addr, to.addr));
+        let known = entry.incarnation();
+        for addr in [Some(to.addr), original_addr].into_iter().flatten() {
+            let target = PeerAddr { node: to.node, addr };
+            self.queue_hello(config, now, target, known, None, counters);
+        }
     }
 
     /// Notes a peer's incarnation that was proved outside a session. If the session is with an

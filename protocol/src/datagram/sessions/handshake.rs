@@ -129,7 +129,8 @@ pub(super) fn session_secret(
 pub(super) fn launched(
     key: &Key,
     launch: &[u8; 16],
-    (a, b): (NodeId, NodeId),
+    a: NodeId,
+    b: NodeId,
     incarnation: Incarnation,
 ) -> Secret {
     let mut hasher = blake3::Hasher::new_keyed(&key.0);
@@ -257,7 +258,7 @@ mod tests {
         assert_eq!((&secret.key.0.0[..], &secret.id.0[..]), bytes.split_at(32));
 
         // Nodes launched together get the same secret, whichever of them derives it.
-        let launch = |a, b| launched(&key, &[5; 16], (NodeId(a), NodeId(b)), 1);
+        let launch = |a, b| launched(&key, &[5; 16], NodeId(a), NodeId(b), 1);
         let mut input = b"gossip-network 2026 launch v2".to_vec();
         input.extend([5; 16]);
         // The lower number, the higher number, and the incarnation.

@@ -49,14 +49,15 @@ impl<'a> Incoming<'a, '_> {
         &mut self,
         index: usize,
         id: SessionId,
-        key_and_counter: (KeyId, u64),
+        key: KeyId,
+        counter: u64,
         plaintext: &'a mut Vec<u8>,
     ) -> Result<Option<Datagram<'a>>, Dropped> {
         let Self { now, from, datagram, .. } = *self;
         let could_encrypt = self.sessions.can_encrypt(index);
 
         let authenticate = |session: &mut Session| {
-            session.authenticate_encrypted(now, from, key_and_counter, &datagram, plaintext)
+            session.authenticate_encrypted(now, from, key, counter, &datagram, plaintext)
         };
         let (sender, (receipt, completes_exchange)) =
             self.validate_in_session(index, id, authenticate)?;

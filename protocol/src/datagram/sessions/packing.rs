@@ -48,20 +48,7 @@ impl Packing<'_> {
     fn pack_for(&mut self, to: PeerAddr, items: &[Item], buffer: &[u8]) {
         let Self { config, now, sessions, out, counters, traffic } = self;
         let Some(peer_index) = sessions.ready(config, *now, to, counters) else {
-            for item in items {
-                if item.frame.summary {
-                    // A summary of the known ids would go stale in the queue, so a new one is made
-                    // once the session exists.
-                    sessions.schedule_summary(to.node);
-                } else {
-                    // Queue the copies of a run (several frames encoded together) one by one,
-                    // because only some of them may fit.
-                    let mut rest = item.frame;
-                    while let Some(frame) = rest.take_first(buffer) {
-                        sessions.wait(config, *now, to.node, frame, buffer, counters);
-                    }
-                }
-            }
+            self.queue_until_session(to.node, items, buffer);
             return;
         };
 
@@ -127,6 +114,25 @@ impl Packing<'_> {
 
             count(has_rumors, length, counters);
             traffic.count(purpose, length);
+        }
+    }
+
+    /// Keeps the frames for a receiver that has no usable session yet.
+    fn queue_until_session(&mut self, to: NodeId, items: &[Item], buffer: &[u8]) {
+        let Self { config, now, sessions, counters, .. } = self;
+        for item in items {
+            if item.frame.summary {
+                // A summary of the known ids would go stale in the queue, so a new one is made
+                // once the session exists.
+                sessions.schedule_summary(to);
+            } else {
+                // Queue the copies of a run (several frames encoded together) one by one,
+                // because only some of them may fit.
+                let mut rest = item.frame;
+                while let Some(frame) = rest.take_first(buffer) {
+                    sessions.wait(config, *now, to, frame, buffer, counters);
+                }
+            }
         }
     }
 }

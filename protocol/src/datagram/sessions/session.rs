@@ -112,7 +112,8 @@ impl Session {
         &mut self,
         now: Monotonic,
         from: SocketAddr,
-        (key, counter): (KeyId, u64),
+        key: KeyId,
+        counter: u64,
         datagram: &Sealed<'_>,
         plaintext: &mut Vec<u8>,
     ) -> Result<(Receipt, bool), Dropped> {

@@ -41,7 +41,7 @@ impl Sessions {
             None => {
                 // The sum is the same at both ends, and changes when either restarts.
                 let both = theirs.wrapping_add(config.start.incarnation);
-                let secret = handshake::launched(&config.key, &[0; 16], (config.node, node), both);
+                let secret = handshake::launched(&config.key, &[0; 16], config.node, node, both);
                 let addr = config.directory[position].addr;
                 self.add_without_handshake(node, Session::new(secret, theirs, addr, None, now));
             }
