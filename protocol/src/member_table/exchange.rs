@@ -334,12 +334,8 @@ impl MemberTable {
             }
 
             peer.incoming.flush(fx, node);
-            peer.outgoing.flush(
-                fx,
-                node,
-                (&self.records, self.table_time.millis()),
-                &mut self.batches_sent,
-            );
+            let table_time = self.table_time.millis();
+            peer.outgoing.flush(fx, node, &self.records, table_time, &mut self.batches_sent);
             peer.outgoing.deadline().inspect(|at| self.due.at(*at));
 
             let needs_comparison =

@@ -145,7 +145,8 @@ impl MemberTable {
     pub(crate) fn on_neighbour_departed(
         &mut self,
         fx: &mut Effects,
-        (node, incarnation): (NodeId, Incarnation),
+        node: NodeId,
+        incarnation: Incarnation,
         has_left: bool,
     ) {
         self.advance_clock(fx);

@@ -150,7 +150,7 @@ fn member_departs_before_another_takes_its_name_or_address() {
         let mut fixture = with_db();
         fixture.feed(named(8, name, host));
         assert_eq!(fixture.events(), []);
-        fixture.table.on_neighbour_departed(&mut fixture.fx, (NodeId(7), 1), false);
+        fixture.table.on_neighbour_departed(&mut fixture.fx, NodeId(7), 1, false);
         fixture.advance(Duration::from_secs(5));
         assert_eq!(fixture.events(), [(7, EventKind::Failed), (8, EventKind::Joined)]);
     }

@@ -68,7 +68,8 @@ impl Outgoing {
         &mut self,
         fx: &mut Effects,
         to: NodeId,
-        (records, table_time): (&Records, u64),
+        records: &Records,
+        table_time: u64,
         batches_sent: &mut u32,
     ) {
         if self.in_flight.is_some() || self.queued.is_empty() {

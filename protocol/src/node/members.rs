@@ -122,7 +122,7 @@ impl Node {
             && (has_died(peer) || peer.status == PeerStatus::Removed)
         {
             let has_left = !is_dead(peer);
-            table.on_neighbour_departed(&mut self.fx, (node, peer.incarnation), has_left);
+            table.on_neighbour_departed(&mut self.fx, node, peer.incarnation, has_left);
         }
     }
 

@@ -84,9 +84,15 @@ struct Transfer {
     received: Vec<u8>,
     /// The byte offset at which the requested burst of pages ends.
     burst_end: usize,
-    /// The lowest RTT so far, and the member's clock offset in nanoseconds as measured in that
-    /// round trip.
-    timing: Option<(Duration, i64)>,
+    /// The sample with the lowest RTT so far.
+    best_sample: Option<ClockSample>,
+}
+
+/// An RTT, and the member's clock offset as measured in that round trip. Ordered by RTT first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ClockSample {
+    rtt: Duration,
+    offset_ns: i64,
 }
 
 impl Crawl {
@@ -111,9 +117,7 @@ impl Crawl {
             truncated: false,
         };
 
-        let rtt = Duration::ZERO;
-        let clock_offset_ns = 0;
-        crawl.on_answer(&[me], own, (rtt, clock_offset_ns));
+        crawl.on_answer(&[me], own, ClockSample { rtt: Duration::ZERO, offset_ns: 0 });
         crawl
     }
 
@@ -270,9 +274,10 @@ impl Crawl {
         let rtt = fx.now.since(envelope.sent_at);
         // As in NTP, assume that the member read its clock halfway through the round trip.
         let midpoint = i128::from(fx.wall.0) - rtt.as_nanos() as i128 / 2;
-        let offset = i64::try_from(i128::from(page.wall.0) - midpoint).unwrap_or(i64::MAX);
-        let timing = transfer.timing.map_or((rtt, offset), |best| best.min((rtt, offset)));
-        transfer.timing = Some(timing);
+        let offset_ns = i64::try_from(i128::from(page.wall.0) - midpoint).unwrap_or(i64::MAX);
+        let sample = ClockSample { rtt, offset_ns };
+        let best_sample = transfer.best_sample.map_or(sample, |best| best.min(sample));
+        transfer.best_sample = Some(best_sample);
 
         if transfer.received.len() < length {
             // Request the next burst as soon as this one is complete.
@@ -285,19 +290,15 @@ impl Crawl {
         match codec::decode_prefix::<Body>(&transfer.received) {
             Ok((body, _)) if body.0.node == transfer.target.node => {
                 self.in_flight.swap_remove(index);
-                self.on_answer(&envelope.route, body, timing);
+                self.on_answer(&envelope.route, body, best_sample);
             }
             _ => self.give_up(index, MemberState::Unsupported),
         }
     }
 
     /// Records the answer of the last node of `route`, and queues its neighbours.
-    fn on_answer(
-        &mut self,
-        route: &[NodeId],
-        (info, result): Body,
-        (rtt, clock_offset_ns): (Duration, i64),
-    ) {
+    fn on_answer(&mut self, route: &[NodeId], body: Body, sample: ClockSample) {
+        let (info, result) = body;
         self.detours.remove(&info.node);
         let reporter_addr = self.members.get(&info.node).and_then(|member| member.addr);
 
@@ -343,7 +344,8 @@ impl Crawl {
         if let Some(member) = self.members.get_mut(&info.node) {
             member.addr = info.advertised.or(member.addr);
             member.state = MemberState::Alive;
-            member.answer = Some(Answer { info, result, rtt, clock_offset_ns });
+            member.answer =
+                Some(Answer { info, result, rtt: sample.rtt, clock_offset_ns: sample.offset_ns });
         }
     }
 
@@ -375,7 +377,7 @@ impl Crawl {
             snapshot: 0,
             received: Vec::new(),
             burst_end: 0,
-            timing: None,
+            best_sample: None,
         });
     }
 
