@@ -196,6 +196,84 @@ enum Next {
     },
 }
 
+impl Next {
+    fn origin(&self) -> Origin {
+        match self {
+            Self::Gap { first, .. } => first.origin,
+            Self::Skip { last } => last.origin,
+            Self::Message { stamp, .. } => stamp.id.origin,
+        }
+    }
+}
+
+/// A sender's new position, and how the consumer learns of it.
+enum Progress {
+    /// From an item at that position.
+    Yielded(Position),
+    /// From the batch's `skipped` list.
+    Skipped(Position),
+}
+
+/// The state of [`Subscription::merge`] while it fills one batch.
+struct Merge<'a> {
+    now: Now,
+    store: &'a Store,
+    /// A min-heap of what comes next from each sender.
+    frontier: BinaryHeap<Reverse<Next>>,
+    entries: Vec<Entry<'a>>,
+    /// Whether the batch will begin with an unnamed gap.
+    has_unnamed_gap: bool,
+    /// How many of the [`STEPS_MAX`] steps are used.
+    steps: usize,
+    /// The size of the payloads in `entries`.
+    bytes: usize,
+    /// Beyond [`BATCH_BYTES`], the batch still takes messages that keep it within this size.
+    fill_bytes: usize,
+}
+
+impl Merge<'_> {
+    /// Takes what sorts first from the frontier, if the batch has room for it.
+    fn pop(&mut self) -> Option<Next> {
+        let Reverse(next) = self.frontier.peek()?;
+        if !self.has_room_for(next) {
+            return None;
+        }
+
+        self.steps += 1;
+        self.frontier.pop().map(|Reverse(next)| next)
+    }
+
+    fn sorts_first(&self, next: &Next) -> bool {
+        self.frontier.peek().is_none_or(|Reverse(other)| next < other)
+    }
+
+    #[inline]
+    fn has_room_for(&self, next: &Next) -> bool {
+        if self.steps >= STEPS_MAX {
+            return false;
+        }
+
+        match *next {
+            Next::Gap { .. } => true,
+            Next::Skip { .. } => self.bytes < BATCH_BYTES,
+            Next::Message { slot, .. } => self.has_room_for_message(Slot(slot)),
+        }
+    }
+
+    #[inline]
+    fn has_room_for_message(&self, slot: Slot) -> bool {
+        // A batch does not end between a retained value and the gap after it; see `losses`.
+        let is_last_step = self.steps + 1 == STEPS_MAX;
+        let is_value = |record: &Record| record.first_copy().retained().is_some();
+        if is_last_step && self.store.at(slot).is_some_and(is_value) {
+            return false;
+        }
+
+        let fits = |record: &Record| self.bytes + record.payload().len() <= self.fill_bytes;
+        self.bytes < BATCH_BYTES || self.store.at(slot).is_some_and(fits)
+    }
+}
+
 impl Subscription {
     pub(crate) fn new(
         now: Monotonic,
@@ -377,7 +455,7 @@ impl Subscription {
         } else {
             let store = &broadcast.store;
             self.find_pending(store);
-            self.merge(now, store, fill_bytes, &mut entries);
+            entries = self.merge(now, store, fill_bytes);
             self.prune(store, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
@@ -457,92 +535,116 @@ impl Subscription {
         }
     }
 
-    /// Merges the pending senders by stamp until the batch is full. This is a k-way merge: `heads`
-    /// is a min-heap of what comes next from each sender.
-    fn merge<'a>(
-        &mut self,
-        now: Now,
-        store: &'a Store,
-        fill_bytes: usize,
-        entries: &mut Vec<Entry<'a>>,
-    ) {
-        let ledger = &store.ledger;
-        let mut has_unnamed_gap = self.read_version < ledger.forgotten_version();
-        let pending = std::mem::take(&mut self.pending);
-        let heads = pending.into_iter().filter_map(|origin| {
-            self.verify_position(store, origin);
-            self.next_of(now, store, origin).map(Reverse)
-        });
-        let mut heads: BinaryHeap<_> = heads.collect();
+    /// Reads the pending senders until the batch is full, in a k-way merge by stamp.
+    fn merge<'a>(&mut self, now: Now, store: &'a Store, fill_bytes: usize) -> Vec<Entry<'a>> {
+        let mut merge = self.begin_merge(now, store, fill_bytes);
 
-        // One step is reserved for the unnamed gap.
-        let mut steps = usize::from(ledger.has_overflowed());
-        let mut bytes = 0;
-        // A batch does not end between a retained value and the gap after it; see `losses`.
-        let fits = |steps: usize, bytes: usize, slot: u64| {
-            let record = || store.at(Slot(slot));
-            let is_value = || record().is_some_and(|it| it.first_copy().retained().is_some());
-            let fills = || record().is_some_and(|it| bytes + it.payload().len() <= fill_bytes);
-            (steps + 1 < STEPS_MAX || !is_value()) && (bytes < BATCH_BYTES || fills())
-        };
-
-        while steps < STEPS_MAX
-            && heads.peek().is_some_and(|Reverse(next)| match next {
-                Next::Message { slot, .. } => fits(steps, bytes, *slot),
-                Next::Gap { .. } => true,
-                Next::Skip { .. } => bytes < BATCH_BYTES,
-            })
-            && let Some(Reverse(next)) = heads.pop()
-        {
-            steps += 1;
-            // The sender's new position, and whether the consumer gets an item at that position.
-            let (position, is_yielded) = match next {
-                Next::Gap { first, last } => {
-                    let gap = Gap::new(first.origin, first.sequence, last);
-                    entries.push(Entry::Gap(gap));
-                    self.losses.on_gap(now, store, gap);
-                    let sender = ledger.entry(first.origin).filter(|_| ledger.has_overflowed());
-                    has_unnamed_gap |= sender.is_some_and(|it| it.is_idle() && it.highest == last);
-                    (Position::new(gap.last, None), true)
-                }
+        while let Some(next) = merge.pop() {
+            let origin = next.origin();
+            let progress = match next {
+                Next::Gap { first, last } => self.read_gap(&mut merge, first, last),
                 Next::Skip { last } => {
                     let stamp_time = store.get(last).map(|record| record.first_copy().stamp());
-                    (Position::new(last, stamp_time), false)
+                    Progress::Skipped(Position::new(last, stamp_time))
                 }
-                // Fast path: continue without the heap while the sender's next message is in the
-                // next slot and sorts first.
-                Next::Message { mut stamp, mut slot } => loop {
-                    let record = store.at(Slot(slot)).filter(|record| self.wants(record));
-                    if let Some(record) = record {
-                        bytes += record.payload().len();
-                        entries.push(Entry::Message(record, Slot(slot)));
-                    }
-                    let sorts_first = |next: &Stamp| {
-                        let next = Next::Message { stamp: *next, slot: slot + 1 };
-                        heads.peek().is_none_or(|Reverse(other)| next < *other)
-                    };
-                    match self.successor(now, store, stamp.id, Slot(slot + 1)).filter(sorts_first) {
-                        Some(next) if steps < STEPS_MAX && fits(steps, bytes, slot + 1) => {
-                            stamp = next;
-                            slot += 1;
-                            steps += 1;
-                        }
-                        _ => break (Position::new(stamp.id, Some(stamp.time)), record.is_some()),
-                    }
-                },
+                Next::Message { stamp, slot } => self.read_messages(&mut merge, stamp, slot),
             };
 
-            self.cursor.extend([position]);
-            // Any sooner, and a consumer that resumes for each batch would get it again and again.
-            has_unnamed_gap |= self.missed_stamp.is_some_and(|it| position.stamp_time >= Some(it));
-            // The consumer learns a position from an item, or else from the batch's `skipped` list.
-            if is_yielded {
-                self.skipped.remove(position.id.origin);
-            } else {
-                self.skipped.extend([position]);
-            }
-            heads.extend(self.next_of(now, store, position.id.origin).map(Reverse));
+            self.move_cursor(&mut merge, progress);
+            merge.frontier.extend(self.next_of(now, store, origin).map(Reverse));
         }
+
+        self.finish_merge(merge)
+    }
+
+    /// Moves the pending senders that have something to read to the frontier of a new merge.
+    fn begin_merge<'a>(&mut self, now: Now, store: &'a Store, fill_bytes: usize) -> Merge<'a> {
+        let mut frontier = Vec::new();
+        for origin in std::mem::take(&mut self.pending) {
+            self.verify_position(store, origin);
+            frontier.extend(self.next_of(now, store, origin).map(Reverse));
+        }
+
+        Merge {
+            now,
+            store,
+            frontier: BinaryHeap::from(frontier),
+            entries: Vec::new(),
+            has_unnamed_gap: self.read_version < store.ledger.forgotten_version(),
+            // One step is reserved for the unnamed gap.
+            steps: usize::from(store.ledger.has_overflowed()),
+            bytes: 0,
+            fill_bytes,
+        }
+    }
+
+    /// Yields a gap for the messages from `first` to sequence number `last`.
+    fn read_gap(&mut self, merge: &mut Merge<'_>, first: MessageId, last: u64) -> Progress {
+        let gap = Gap::new(first.origin, first.sequence, last);
+        merge.entries.push(Entry::Gap(gap));
+        self.losses.on_gap(merge.now, merge.store, gap);
+
+        // After missing an idle sender's last messages, the consumer may have missed those of
+        // dropped senders too.
+        let ledger = &merge.store.ledger;
+        if ledger.has_overflowed()
+            && let Some(sender) = ledger.entry(first.origin)
+        {
+            merge.has_unnamed_gap |= sender.is_idle() && sender.highest == last;
+        }
+
+        Progress::Yielded(Position::new(gap.last, None))
+    }
+
+    /// Reads the message in `slot`. As a fast path, continues without the heap while the sender's
+    /// next message is in the next slot and sorts first.
+    fn read_messages(&self, merge: &mut Merge<'_>, mut stamp: Stamp, mut slot: u64) -> Progress {
+        let Merge { now, store, .. } = *merge;
+        loop {
+            let wanted = store.at(Slot(slot)).filter(|record| self.wants(record));
+            if let Some(record) = wanted {
+                merge.bytes += record.payload().len();
+                merge.entries.push(Entry::Message(record, Slot(slot)));
+            }
+
+            slot += 1;
+            if let Some(successor) = self.successor(now, store, stamp.id, Slot(slot)) {
+                let next = Next::Message { stamp: successor, slot };
+                if merge.sorts_first(&next) && merge.has_room_for(&next) {
+                    merge.steps += 1;
+                    stamp = successor;
+                    continue;
+                }
+            }
+
+            let position = Position::new(stamp.id, Some(stamp.time));
+            return match wanted {
+                Some(_) => Progress::Yielded(position),
+                None => Progress::Skipped(position),
+            };
+        }
+    }
+
+    /// Records a sender's new position, and whether it must still be reported as skipped.
+    fn move_cursor(&mut self, merge: &mut Merge<'_>, progress: Progress) {
+        let (Progress::Yielded(position) | Progress::Skipped(position)) = progress;
+        self.cursor.extend([position]);
+
+        // Forgotten messages are reported once the cursor passes them. Any sooner, and a consumer
+        // that resumes for each batch would get the gap again and again.
+        merge.has_unnamed_gap |=
+            self.missed_stamp.is_some_and(|missed| position.stamp_time >= Some(missed));
+
+        match progress {
+            Progress::Yielded(_) => self.skipped.remove(position.id.origin),
+            Progress::Skipped(_) => self.skipped.extend([position]),
+        }
+    }
+
+    /// Notes where the next batch resumes, and returns the entries of this one.
+    fn finish_merge<'a>(&mut self, merge: Merge<'a>) -> Vec<Entry<'a>> {
+        let Merge { now, store, frontier, mut entries, has_unnamed_gap, .. } = merge;
+        let ledger = &store.ledger;
 
         if has_unnamed_gap {
             self.missed_stamp = None;
@@ -556,18 +658,15 @@ impl Subscription {
 
         // An idle sender has no stored message, so with only those next, none is left to read.
         let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { .. });
-        self.read_version = if heads.iter().all(is_stored) {
+        self.read_version = if frontier.iter().all(is_stored) {
             ledger.version
         } else {
             self.read_version.max(ledger.forgotten_version())
         };
 
         // The senders that still have something to read stay pending for the next batch.
-        self.pending.extend(heads.into_iter().map(|Reverse(next)| match next {
-            Next::Gap { first: id, .. }
-            | Next::Skip { last: id }
-            | Next::Message { stamp: Stamp { id, .. }, .. } => id.origin,
-        }));
+        self.pending.extend(frontier.into_iter().map(|Reverse(next)| next.origin()));
+        entries
     }
 
     /// Returns the stamp of the message in `slot`, if it is the one that [`Subscription::next_of`]
