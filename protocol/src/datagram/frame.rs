@@ -7,6 +7,9 @@
 //! Varints are those of bincode 2: one byte up to 250, or `fb`, `fc` or `fd` followed by 2, 4 or 8
 //! little-endian bytes. Lists and strings have a varint length prefix. `docs/internals/wire-format.md` shows
 //! complete datagrams, which tests check against this code.
+//!
+//! Serde derives the encoding of every frame. Rumors also have a hand-written codec for the same
+//! bytes, because it is faster; see [`Rumor::put_frame`].
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -280,11 +283,12 @@ pub(crate) struct Page {
 pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 2]>;
 
 /// Decodes and validates all frames of a datagram from `sender`. Returns `None` if any is invalid.
+///
+/// A valid tag proves that a member sent the frames, not that they are well-formed.
 pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     let mut rest = bytes;
     let mut frames = SmallVec::new();
     while !rest.is_empty() {
-        // A valid tag proves that a member sent the frame, not that it is well-formed.
         // Rumors have their own branch, which saves copying each through a general `Frame`.
         if let [RUMOR, body @ ..] = rest {
             rest = body;
@@ -300,12 +304,21 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
             }
             frames.push(Frame::Rumor(rumor));
         } else {
-            let (frame, used) = decode_frame(rest).filter(|(frame, _)| frame.is_valid(sender))?;
+            let (frame, used) = decode_frame(rest)?;
+            if !frame.is_valid(sender) {
+                return None;
+            }
             rest = &rest[used..];
-            match frame {
-                Frame::Extension { kind: run::RUN, body }
-                    if run::unpack(sender, body, &mut frames).is_some() => {}
-                frame => frames.push(frame),
+
+            // A run is replaced by its rumors. One that cannot be unpacked stays an extension.
+            let is_unpacked = match frame {
+                Frame::Extension { kind: run::RUN, body } => {
+                    run::unpack(sender, body, &mut frames).is_some()
+                }
+                _ => false,
+            };
+            if !is_unpacked {
+                frames.push(frame);
             }
         }
     }
@@ -331,7 +344,8 @@ fn decode_frame(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
     // Fast path: the frames that are split over datagrams are nearly all rumors.
     if let [RUMOR, rest @ ..] = bytes {
         let mut rest = rest;
-        return Some((Frame::Rumor(Rumor::take(&mut rest)?), bytes.len() - rest.len()));
+        let rumor = Rumor::take(&mut rest)?;
+        return Some((Frame::Rumor(rumor), bytes.len() - rest.len()));
     }
     codec::decode_prefix(bytes).ok()
 }
@@ -369,6 +383,7 @@ impl Frame<'_> {
         // No valid frame has a range that overflows, or node number 0.
         let valid_ranges = |ranges: &[IdRange]| ranges.iter().all(|range| range.last().is_some());
         let valid_peers = |peers: &[PeerAddr]| peers.iter().all(|peer| peer.node != NodeId(0));
+
         match self {
             Self::Rumor(rumor) => rumor.is_valid(sender),
             Self::Have(ids) | Self::Got(ids) | Self::Want(ids) | Self::Lacks(ids) => {
@@ -407,33 +422,43 @@ impl Share {
 }
 
 impl<'a> Rumor<'a> {
-    /// Removes a rumor from the start of `rest`, as `Deserialize` does but several times as fast.
-    #[inline(always)]
-    fn take(rest: &mut &'a [u8]) -> Option<Self> {
-        let node = codec::take_u32(rest)?;
-        let incarnation = codec::take_u64(rest)?;
-        let id = MessageId::new(node, incarnation, codec::take_u64(rest)?);
-        let sent_at = Wall(codec::take_u64(rest)?);
-        // `relays` and `repaired` take one byte each, and a boolean must be 0 or 1.
-        let &[relays, repaired @ (0 | 1)] = rest.split_off(..2)? else { return None };
-        let repaired = repaired == 1;
-        let hops = codec::take_u32(rest)?;
-        let path = codec::take_bytes(rest)?;
-        let payload = codec::take_bytes(rest)?;
-        Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
-    }
-
-    /// Appends the rumor as a frame: the kind, followed by the fields that [`Rumor::take`] reads.
+    /// Appends the rumor as a frame, in exactly the bytes that bincode writes for [`Frame::Rumor`].
+    ///
+    /// This function and [`Rumor::take`] are written by hand because every message passes through
+    /// both at every hop, and decoding through serde takes several times as long. The derived
+    /// encoding still defines the format: the test `rumor_codec_matches_serde` checks both
+    /// functions against bincode, including on corrupted and truncated input.
     #[inline]
     pub(super) fn put_frame(&self, to: &mut Vec<u8>) {
-        to.push(RUMOR);
         let Self { id, sent_at, relays, repaired, hops, path, payload, annotation: _ } = *self;
+
+        to.push(RUMOR);
         codec::put_id(id, to);
         codec::put_u64(sent_at.0, to);
         to.extend_from_slice(&[relays, repaired.into()]);
         codec::put_u64(hops.into(), to);
         codec::put_bytes(path, to);
         codec::put_bytes(payload, to);
+    }
+
+    /// Removes a rumor from the start of `rest`: the fields that [`Rumor::put_frame`] writes after
+    /// the frame's kind.
+    #[inline(always)]
+    fn take(rest: &mut &'a [u8]) -> Option<Self> {
+        let node = codec::take_u32(rest)?;
+        let incarnation = codec::take_u64(rest)?;
+        let sequence = codec::take_u64(rest)?;
+        let id = MessageId::new(node, incarnation, sequence);
+        let sent_at = Wall(codec::take_u64(rest)?);
+
+        // `relays` and `repaired` take one byte each, and a boolean must be 0 or 1.
+        let &[relays, repaired @ (0 | 1)] = rest.split_off(..2)? else { return None };
+        let repaired = repaired == 1;
+
+        let hops = codec::take_u32(rest)?;
+        let path = codec::take_bytes(rest)?;
+        let payload = codec::take_bytes(rest)?;
+        Some(Self { id, sent_at, relays, repaired, hops, path, payload, annotation: &[] })
     }
 
     /// The timestamp by which the message is ordered, in nanoseconds; see [`super::annotation`].
@@ -501,6 +526,7 @@ impl<'a> Rumor<'a> {
         let Some(path) = path::check(self.path) else { return false };
         // A truncated path has fewer nodes than hops, so the exact count cannot be checked.
         let hops_fit = if path.cut { self.hops > path.nodes } else { self.hops == path.nodes };
+
         self.id.sequence != 0
             && self.id.origin.node != NodeId(0)
             && (1..=RELAYS_MAX).contains(&self.relays)
