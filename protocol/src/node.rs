@@ -93,7 +93,10 @@ enum SummaryCause {
 }
 
 /// The buffer and the callback for transmitting copies of a message before it is stored.
-type EarlySend<'a> = (&'a mut Outputs, &'a mut dyn FnMut(&mut Outputs));
+struct EarlySend<'a> {
+    out: &'a mut Outputs,
+    send: &'a mut dyn FnMut(&mut Outputs),
+}
 
 impl Node {
     /// Creates a node that starts at `now`.
@@ -147,7 +150,7 @@ impl Node {
         out: &mut Outputs,
         send: &mut dyn FnMut(&mut Outputs),
     ) {
-        self.on_datagram(now, from, bytes, Some((out, send)));
+        self.on_datagram(now, from, bytes, Some(EarlySend { out, send }));
     }
 
     /// Whether the last datagram was accepted in a session, which proves its source address.
@@ -159,6 +162,7 @@ impl Node {
         self.last_was_in_session
     }
 
+    /// Opens a datagram, passes its frames to their handlers, and sends any summaries in reply.
     fn on_datagram(
         &mut self,
         now: Now,
@@ -168,6 +172,7 @@ impl Node {
     ) {
         // Move the buffer out of `self`, because the frames borrow it.
         let mut plaintext = std::mem::take(&mut self.fx.plaintext);
+
         if let Some(Datagram { sender, frames, is_newest, .. }) =
             &self.open(now, from, bytes, &mut plaintext)
         {
@@ -182,6 +187,7 @@ impl Node {
             }
             self.send_summaries(SummaryCause::Reply);
         }
+
         self.fx.plaintext = plaintext;
     }
 
@@ -211,15 +217,51 @@ impl Node {
             return None;
         }
 
+        let datagram = self.authenticate(now, from, bytes, plaintext)?;
+
+        // The session proves that this incarnation of the sender is alive at this address. Only the
+        // session's newest datagram counts, because an older one may have been withheld.
+        let sender = datagram.sender;
+        if datagram.is_newest
+            && !self.membership.on_heard(&mut self.fx, sender, datagram.incarnation)
+        {
+            self.on_stale_sender(now, sender);
+            return None;
+        }
+
+        // Sync before handling the frames, because a sender that recovered or restarted has a new
+        // link.
+        self.sync_layers();
+        if datagram.frames.is_empty() {
+            self.membership.on_session(&mut self.fx, sender.node);
+            self.sync_layers();
+        }
+
+        self.send_owed_summaries();
+        Some(datagram)
+    }
+
+    /// Opens a datagram in its session, and reports any loss or reordering that it reveals to
+    /// broadcast.
+    #[inline]
+    fn authenticate<'a>(
+        &mut self,
+        now: Now,
+        from: SocketAddr,
+        bytes: &'a [u8],
+        plaintext: &'a mut Vec<u8>,
+    ) -> Option<Datagram<'a>> {
         let Effects { sessions, config, counters, .. } = &mut self.fx;
         let lost_before = counters.datagrams_lost;
         let late_before = counters.datagrams_late;
-        let datagram = match sessions.open(config, now.monotonic, from, bytes, plaintext, counters)
-        {
+
+        let opened = sessions.open(config, now.monotonic, from, bytes, plaintext, counters);
+        let datagram = match opened {
             Ok(Some(datagram)) => datagram,
             // A handshake datagram, which has no frames.
             Ok(None) => {
-                self.last_was_in_session = header::read(bytes).is_ok_and(|it| it.is_in_session());
+                self.last_was_in_session =
+                    header::read(bytes).is_ok_and(|sealed| sealed.is_in_session());
                 return None;
             }
             Err(reason) => {
@@ -234,50 +276,24 @@ impl Node {
             self.broadcast.on_reordering();
         }
 
-        // The session proves that this incarnation of the sender is alive at this address. Only the
-        // session's newest datagram counts, because an older one may have been withheld.
-        let sender = datagram.sender;
-        if datagram.is_newest
-            && !self.membership.on_heard(&mut self.fx, sender, datagram.incarnation)
-        {
-            // The datagram is from an earlier incarnation. The session layer would have rejected
-            // it, but has forgotten the newer one.
-            let known = self.membership.peers.get(sender.node).map_or(0, |peer| peer.incarnation);
-            let Effects { sessions, config, counters, .. } = &mut self.fx;
-            sessions.queue_hello(config, now.monotonic, sender, known, None, counters);
-            counters.dropped_stale += 1;
-            return None;
-        }
-
-        // Sync before handling the frames, because a sender that recovered or restarted has a new
-        // link.
-        self.sync_layers();
-        if datagram.frames.is_empty() {
-            self.membership.on_session(&mut self.fx, sender.node);
-            self.sync_layers();
-        }
-
-        let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
-        if !summaries_owed.is_empty() {
-            // These summaries had to wait for a session. Like periodic ones, they are exempt from
-            // the limit on control bytes.
-            let is_periodic = true;
-            self.broadcast.send_summaries(&mut self.fx, &summaries_owed, is_periodic);
-        }
         Some(datagram)
     }
 
-    /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
-    /// clock was ahead at an earlier start, or is behind now. Messages already accepted keep their
-    /// ids.
-    pub(crate) fn raise_incarnation(&mut self, known: Incarnation) {
-        // Skip ahead at random: another start, unknown here, may have used the next number.
-        let Some(raised) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
-        let before = std::mem::replace(&mut self.fx.config.start.incarnation, raised);
-        self.fx.events.push(Event::IncarnationRaised { before, known, now: raised });
-        self.fx.sessions.on_new_incarnation();
-        self.membership.on_new_incarnation(&mut self.fx);
-        self.broadcast.sequence = 0;
+    /// Passes a copy of a message to broadcast, relaying it through `early_send` if given.
+    fn on_rumor(&mut self, from: NodeId, rumor: &Rumor<'_>, early_send: Option<EarlySend<'_>>) {
+        let Some(from) = self.membership.sender(from) else { return };
+        let Self { fx, membership, broadcast, .. } = self;
+        let Some(EarlySend { out, send }) = early_send else {
+            return broadcast.on_rumor(fx, from, rumor, None);
+        };
+
+        let mut send_now = |fx: &mut Effects| {
+            fx.flush(|node| membership.addr_of(node), out);
+            if !out.datagrams.is_empty() {
+                send(out);
+            }
+        };
+        broadcast.on_rumor(fx, from, rumor, Some(&mut send_now));
     }
 
     /// Handles the frames of a datagram. Consecutive message copies are passed to broadcast as one
@@ -330,6 +346,7 @@ impl Node {
         }
 
         match frame {
+            // Broadcast: messages, their repair and flow control.
             Frame::Rumor(rumor) => broadcast.on_rumor(fx, sender, rumor, None),
             Frame::Have(ids) => broadcast.on_have(fx, sender, ids),
             Frame::Got(ids) => broadcast.on_got(fx, sender, ids),
@@ -350,6 +367,8 @@ impl Node {
             Frame::Offer(offer) => broadcast.on_offer(fx, sender, offer),
             Frame::BackPressure(theirs) => broadcast.on_wave(fx, from, Pause::Brief, theirs.wave),
             Frame::Signal { signal, about } => broadcast.on_signal(fx, sender, *signal, about),
+
+            // Membership: links, liveness and the sample.
             Frame::Beat(heartbeat) => membership.on_heartbeat(fx, from, heartbeat),
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
             Frame::Unlink => membership.on_unlink(fx, from),
@@ -368,10 +387,14 @@ impl Node {
             Frame::Vouch { node } => {
                 membership.on_vouch(fx, *node);
                 broadcast.links.on_vouch(*node);
-                self.member_table.iter_mut().for_each(|table| table.on_vouch(*node));
+                if let Some(table) = &mut self.member_table {
+                    table.on_vouch(*node);
+                }
             }
             Frame::Shuffle { nodes, answer } => membership.on_shuffle(fx, from, nodes, *answer),
             Frame::Component(component) => membership.on_component(fx, from, component),
+
+            // Aggregation, and the frames of later releases.
             Frame::Share(share) => self.on_share(from, share),
             Frame::Extension { kind, body } => match TransferFrame::decode(from, *kind, body) {
                 Some(frame) => broadcast.on_transfer(fx, sender, &frame),
@@ -380,20 +403,44 @@ impl Node {
         }
     }
 
-    /// Passes a copy of a message to broadcast, relaying it through `early_send` if given.
-    fn on_rumor(&mut self, from: NodeId, rumor: &Rumor<'_>, early_send: Option<EarlySend<'_>>) {
-        let Some(from) = self.membership.sender(from) else { return };
-        let Self { fx, membership, broadcast, .. } = self;
-        let Some((out, send)) = early_send else {
-            return broadcast.on_rumor(fx, from, rumor, None);
-        };
-        let mut send_now = |fx: &mut Effects| {
-            fx.flush(|node| membership.addr_of(node), out);
-            if !out.datagrams.is_empty() {
-                send(out);
+    /// Counts a dropped datagram and reacts to the reason.
+    fn on_dropped(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
+        match reason {
+            Dropped::Outdated(known) => self.raise_incarnation(known),
+            Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
+            Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
+            Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
+            Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
+            // If a known peer has this address, it uses our version and the datagram is corrupted.
+            Dropped::Version if !self.membership.has_live_peer_at(from) => {
+                self.report_once.on_other_version(from, bytes[MAGIC.len()]);
             }
-        };
-        broadcast.on_rumor(fx, from, rumor, Some(&mut send_now));
+            _ => {}
+        }
+        *reason.counter(&mut self.fx.counters) += 1;
+    }
+
+    /// Answers a datagram from an earlier incarnation of `sender` with a hello that names the newer
+    /// one. The session layer would have rejected the datagram, but has forgotten that incarnation.
+    fn on_stale_sender(&mut self, now: Now, sender: PeerAddr) {
+        let known = self.membership.peers.get(sender.node).map_or(0, |peer| peer.incarnation);
+        let Effects { sessions, config, counters, .. } = &mut self.fx;
+        sessions.queue_hello(config, now.monotonic, sender, known, None, counters);
+        counters.dropped_stale += 1;
+    }
+
+    /// Switches to an incarnation above `known`, the one that peers remember. This is needed if the
+    /// clock was ahead at an earlier start, or is behind now. Messages already accepted keep their
+    /// ids.
+    pub(crate) fn raise_incarnation(&mut self, known: Incarnation) {
+        // Skip ahead at random: another start, unknown here, may have used the next number.
+        let Some(raised) = incarnation_after(known, &self.fx.config.start.nonce) else { return };
+        let before = std::mem::replace(&mut self.fx.config.start.incarnation, raised);
+
+        self.fx.events.push(Event::IncarnationRaised { before, known, now: raised });
+        self.fx.sessions.on_new_incarnation();
+        self.membership.on_new_incarnation(&mut self.fx);
+        self.broadcast.sequence = 0;
     }
 
     /// Reports that the host was suspended for `slept`, which monotonic time does not include. Call
@@ -403,7 +450,9 @@ impl Node {
     pub fn on_host_resumed(&mut self, now: Now, slept: Duration) {
         self.fx.set_time(now);
         self.broadcast.catch_up.restart();
-        self.member_table.iter_mut().for_each(|table| table.advance_by(&self.fx, slept));
+        if let Some(table) = &mut self.member_table {
+            table.advance_by(&self.fx, slept);
+        }
     }
 
     fn detect_own_pause(&mut self) {
@@ -441,15 +490,27 @@ impl Node {
 
     /// Sends a summary to each peer that membership just sent a heartbeat.
     fn send_summaries(&mut self, cause: SummaryCause) {
-        let is_periodic = cause == SummaryCause::Periodic;
         let needs_summary = std::mem::take(&mut self.membership.needs_summary);
-        if !needs_summary.is_empty() {
-            self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
-            if let Some(table) = &mut self.member_table {
-                for node in needs_summary {
-                    table.on_heartbeat_sent(&mut self.fx, node, is_periodic);
-                }
+        if needs_summary.is_empty() {
+            return;
+        }
+
+        let is_periodic = cause == SummaryCause::Periodic;
+        self.broadcast.send_summaries(&mut self.fx, &needs_summary, is_periodic);
+        if let Some(table) = &mut self.member_table {
+            for node in needs_summary {
+                table.on_heartbeat_sent(&mut self.fx, node, is_periodic);
             }
+        }
+    }
+
+    /// Sends the summaries that had to wait for a session. Like periodic ones, they are exempt from
+    /// the limit on control bytes.
+    fn send_owed_summaries(&mut self) {
+        let summaries_owed = std::mem::take(&mut self.fx.sessions.summaries_owed);
+        if !summaries_owed.is_empty() {
+            let is_periodic = true;
+            self.broadcast.send_summaries(&mut self.fx, &summaries_owed, is_periodic);
         }
     }
 
@@ -474,13 +535,18 @@ impl Node {
         self.tick_member_table(membership_ticked);
 
         if membership_ticked {
-            for addr in self.membership.silent_seeds(now.monotonic) {
-                self.report_once.on_silent_seed(addr);
-            }
-            self.compare_clocks();
-            self.report_black_holes();
-            self.report_once.check_limits(&mut self.fx);
+            self.check_health(now);
         }
+    }
+
+    /// Looks for problems to report: silent seeds, wrong clocks, black holes and reached limits.
+    fn check_health(&mut self, now: Now) {
+        for addr in self.membership.silent_seeds(now.monotonic) {
+            self.report_once.on_silent_seed(addr);
+        }
+        self.compare_clocks();
+        self.report_black_holes();
+        self.report_once.check_limits(&mut self.fx);
     }
 
     /// Returns when [`Node::tick`] must next be called, or `None` if no timer is running.
@@ -506,29 +572,35 @@ impl Node {
         self.flush_member_table();
         self.broadcast.flush(&mut self.fx);
         self.update_catch_up();
+
+        self.broadcast.count_misses(&self.fx);
+        self.report_outdated_peers();
+
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.count_misses(fx);
-
-        // Report the peers whose release is too old for something that broadcast had to send.
-        if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
-            && let Some(addr) = fx.sessions.addr_of(node)
-        {
-            if has_topic {
-                self.report_once.on_topics_unsupported(addr);
-            } else {
-                self.report_once.on_chunks_unsupported(addr);
-            }
-        }
-        if let Some(addr) =
-            broadcast.take_peer_without_signals().and_then(|it| fx.sessions.addr_of(it))
-        {
-            self.report_once.on_signals_unsupported(addr);
-        }
-
         fx.flush(|node| membership.addr_of(node), out);
         for copy in std::mem::take(&mut fx.sessions.held_copies) {
             let link = membership.sender(copy.to).map_or(LinkId::NONE, |peer| peer.link);
             broadcast.recount(copy, link);
+        }
+    }
+
+    /// Reports the peers whose release is too old for something that broadcast had to send.
+    fn report_outdated_peers(&mut self) {
+        let Self { fx, broadcast, report_once, .. } = self;
+        if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
+            && let Some(addr) = fx.sessions.addr_of(node)
+        {
+            if has_topic {
+                report_once.on_topics_unsupported(addr);
+            } else {
+                report_once.on_chunks_unsupported(addr);
+            }
+        }
+
+        if let Some(node) = broadcast.take_peer_without_signals()
+            && let Some(addr) = fx.sessions.addr_of(node)
+        {
+            report_once.on_signals_unsupported(addr);
         }
     }
 
@@ -722,22 +794,5 @@ impl Node {
         self.membership.release_buffers();
         self.broadcast.release_buffers();
         self.fx.take_buffers()
-    }
-
-    /// Counts a dropped datagram and reacts to the reason.
-    fn on_dropped(&mut self, reason: Dropped, from: SocketAddr, bytes: &[u8]) {
-        match reason {
-            Dropped::Outdated(known) => self.raise_incarnation(known),
-            Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
-            Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
-            Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
-            Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
-            // If a known peer has this address, it uses our version and the datagram is corrupted.
-            Dropped::Version if !self.membership.has_live_peer_at(from) => {
-                self.report_once.on_other_version(from, bytes[MAGIC.len()]);
-            }
-            _ => {}
-        }
-        *reason.counter(&mut self.fx.counters) += 1;
     }
 }

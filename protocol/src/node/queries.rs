@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Node;
 use crate::broadcast::Broadcast;
 use crate::broadcast::store::Slot;
+use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::membership::peers::Peer;
 use crate::report::observation::Arrival;
@@ -32,41 +33,6 @@ impl Node {
         self.broadcast.store.page(query, self.fx.config.node)
     }
 
-    /// Returns the messages stored from index `from` on, limited to the newest `count_max`, and the
-    /// index to pass as `from` next time. Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn arrivals(&self, from: u64, count_max: u64) -> (Vec<Arrival>, u64) {
-        let messages = &self.broadcast.store.messages;
-        let first = from.max(messages.first).max(messages.end.saturating_sub(count_max));
-        let records = (first..messages.end).filter_map(|index| messages.get(Slot(index)));
-        (records.map(|record| record.arrival(self.fx.config.node)).collect(), messages.end)
-    }
-
-    /// Returns the state of each current and former neighbour; cheaper than [`Node::peers`].
-    /// Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn links(&self) -> Vec<(NodeId, PeerState)> {
-        let known = self.membership.peers.iter();
-        known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
-    }
-
-    /// Returns the state of each link in use. Whether one is lazy can depend on the `message`;
-    /// without one, none is. Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn link_beliefs(&self, message: Option<MessageId>) -> Vec<LinkBelief> {
-        let strategy = &self.broadcast.strategy.handlers;
-        let message = message.filter(|_| strategy.learns_routes());
-        let belief = |peer: &Peer| LinkBelief {
-            peer: peer.addr.node,
-            suspicion_timer: peer.suspicion_timer(&self.fx),
-            is_lazy: message.is_some_and(|id| !strategy.is_eager(id, peer.link)),
-        };
-        self.membership.peers.iter().filter(|peer| peer.is_linked()).map(belief).collect()
-    }
-
     /// Returns a stored message, or `None` if it is unknown or was evicted.
     #[must_use]
     pub fn message(&self, id: MessageId) -> Option<MessageInfo> {
@@ -88,39 +54,85 @@ impl Node {
     /// There is one for each incarnation of `node` whose message with that number is known here.
     #[must_use]
     pub fn numbered(&self, node: NodeId, sequence: u64) -> Vec<MessageId> {
-        let ranges = self.broadcast.store.known().iter().filter(|range| range.origin.node == node);
-        let ids = ranges.filter_map(|range| {
-            let beyond_first = sequence.checked_sub(range.first)?;
-            (beyond_first <= range.more).then_some(MessageId { origin: range.origin, sequence })
-        });
-        ids.collect()
+        let has_number =
+            |range: &IdRange| sequence >= range.first && sequence - range.first <= range.more;
+
+        let known = self.broadcast.store.known();
+        known
+            .iter()
+            .filter(|range| range.origin.node == node && has_number(range))
+            .map(|range| MessageId { origin: range.origin, sequence })
+            .collect()
+    }
+
+    /// Returns the messages stored from index `from` on, limited to the newest `count_max`, and the
+    /// index to pass as `from` next time. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn arrivals(&self, from: u64, count_max: u64) -> (Vec<Arrival>, u64) {
+        let messages = &self.broadcast.store.messages;
+        let first_of_newest = messages.end.saturating_sub(count_max);
+        let first = from.max(messages.first).max(first_of_newest);
+
+        let arrivals = (first..messages.end)
+            .filter_map(|index| messages.get(Slot(index)))
+            .map(|record| record.arrival(self.fx.config.node))
+            .collect();
+        (arrivals, messages.end)
     }
 
     /// Returns the current and former neighbours.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerInfo> {
+        self.membership.peers.iter().filter_map(|peer| self.peer_info(peer)).collect()
+    }
+
+    /// Describes `peer`, if it is a current or former neighbour.
+    fn peer_info(&self, peer: &Peer) -> Option<PeerInfo> {
+        let state = peer.state()?;
+        let neighbours = peer.reported_neighbours.as_deref().unwrap_or(&peer.neighbours);
+
         let links = &self.broadcast.links;
-        let info = |peer: &Peer| {
-            let link = links.to(peer.addr.node);
-            let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-            let ack_rtt = link.map(|link| link.in_flight.ack_time).unwrap_or_default();
-            Some(PeerInfo {
-                node: peer.addr.node,
-                addr: peer.addr.addr,
-                state: peer.state()?,
-                neighbours: peer
-                    .reported_neighbours
-                    .as_deref()
-                    .unwrap_or(&peer.neighbours)
-                    .to_vec(),
-                in_flight: link.map_or(0, |link| link.in_flight.messages),
-                ack_time_us: ack_rtt.smoothed().map(micros),
-                ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),
-                ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(&self.fx, link))),
-                asked_in_vain: link.map_or(0, |link| link.in_flight.spurious_probes()),
-            })
+        let link = links.to(peer.addr.node);
+        let ack_rtt = link.map(|link| link.in_flight.ack_time).unwrap_or_default();
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+
+        Some(PeerInfo {
+            node: peer.addr.node,
+            addr: peer.addr.addr,
+            state,
+            neighbours: neighbours.to_vec(),
+            in_flight: link.map_or(0, |link| link.in_flight.messages),
+            ack_time_us: ack_rtt.smoothed().map(micros),
+            ack_variation_us: ack_rtt.smoothed().map(|_| micros(ack_rtt.variation())),
+            ack_timeout_us: link.map_or(0, |link| micros(links.ack_timeout(&self.fx, link))),
+            asked_in_vain: link.map_or(0, |link| link.in_flight.spurious_probes()),
+        })
+    }
+
+    /// Returns the state of each current and former neighbour; cheaper than [`Node::peers`].
+    /// Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn links(&self) -> Vec<(NodeId, PeerState)> {
+        let known = self.membership.peers.iter();
+        known.filter_map(|peer| Some((peer.addr.node, peer.state()?))).collect()
+    }
+
+    /// Returns the state of each link in use. Whether one is lazy can depend on the `message`;
+    /// without one, none is. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn link_beliefs(&self, message: Option<MessageId>) -> Vec<LinkBelief> {
+        let strategy = &self.broadcast.strategy.handlers;
+        let message = message.filter(|_| strategy.learns_routes());
+
+        let belief = |peer: &Peer| LinkBelief {
+            peer: peer.addr.node,
+            suspicion_timer: peer.suspicion_timer(&self.fx),
+            is_lazy: message.is_some_and(|id| !strategy.is_eager(id, peer.link)),
         };
-        self.membership.peers.iter().filter_map(info).collect()
+        self.membership.peers.iter().filter(|peer| peer.is_linked()).map(belief).collect()
     }
 
     /// Returns whether datagrams were lost recently, congestion control is pacing, or batched
