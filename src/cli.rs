@@ -268,64 +268,6 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     help::parse(arguments)
 }
 
-/// The error for a `send-message` text that starts with a dash. Clap would suggest an unrelated
-/// option, or parse `-hello` as `-h`.
-fn dashed_text(arguments: &[OsString]) -> Option<Error> {
-    let mut words =
-        arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
-    words.find(|word| *word == "send-message")?;
-
-    let mut all = Cli::command();
-    all.build();
-    let options: Vec<_> = all.find_subcommand("send-message")?.get_arguments().collect();
-    let is_option = |word: &str| match word.strip_prefix("--") {
-        // Options may be abbreviated.
-        Some(name) => options.iter().filter_map(|one| one.get_long()).any(|long| {
-            name.split('=').next().is_some_and(|name| !name.is_empty() && long.starts_with(name))
-        }),
-        None => options.iter().any(|one| {
-            let value =
-                one.get_short().and_then(|short| word.strip_prefix(['-'])?.strip_prefix(short));
-            value.is_some_and(|value| value.chars().all(|c| c.is_ascii_digit()))
-        }),
-    };
-
-    let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
-    let text = words.find(is_text)?;
-    Some(Error::usage(
-        format!("unexpected argument '{text}'"),
-        "an argument that starts with a dash is parsed as an option",
-        "to send it as text, put `--` before it; `gossip send-message --help` lists the options",
-    ))
-}
-
-/// Converts a clap error; `None` if it is only help or the version.
-#[must_use]
-pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
-    dashed_text(arguments).or_else(|| Error::from_clap(found, arguments))
-}
-
-/// Whether the arguments contain `--json`. Works even if they do not parse.
-#[must_use]
-pub fn is_for_programs(arguments: &[OsString]) -> bool {
-    let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
-    words.into_iter().any(|word| word.len() > 2 && "--json".starts_with(word))
-}
-
-/// Reports that the help or version could not be written. A broken pipe is not an error.
-#[must_use]
-pub fn unwritten(error: &io::Error) -> ExitCode {
-    let error = Error::output(error);
-    error.print(false);
-    error.exit_code()
-}
-
-/// The output of `-V`, which is the same for every command.
-#[must_use]
-pub fn version() -> String {
-    format!("gossip {}\n", env!("CARGO_PKG_VERSION"))
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -333,28 +275,13 @@ pub fn version() -> String {
 /// Returns a printable [`Error`], which mentions any changes made before the failure.
 pub fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
-    let GlobalOptions { network, json, quiet, verbose, color } = &cli.global;
-    output::configure(output::Options { quiet: *quiet, verbose: *verbose, colour: *color });
+    let GlobalOptions { quiet, verbose, color, .. } = cli.global;
+    output::configure(output::Options { quiet, verbose, colour: color });
     crate::network::query::set_logger(verbose::log_query);
     let began = clock::monotonic();
 
-    let is_named = network.is_some() || network_choice::is_in_environment();
-    let choose =
-        if cli.command.needs_a_network() { network_choice::running } else { network_choice::named };
-    let global = Global { network: choose(network.as_deref())?, is_named, json: *json };
-    if *verbose && cli.command.needs_a_network() {
-        let directory = StateDir::from_env()?.directory(&global.network)?;
-        output::detail(|| {
-            format!("network {} has its state in {}", global.network, directory.display())
-        });
-    }
-
-    if cli.command.uses_nodes(&global) && OldNetwork::named(&global.network).is_some() {
-        return Err(Error::old_network(&global.network));
-    }
-    if matches!(cli.command, Command::AddNode(_) | Command::StartNode(_)) {
-        strategy_options::check_available(&global.network)?;
-    }
+    let global = select_network(cli)?;
+    check_compatible(&cli.command, &global)?;
     if let Some(remark) = cli.command.local_only_remark() {
         cluster_view::note_local_only(&global.network, remark);
     }
@@ -365,8 +292,91 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     });
     done.map_err(|error| error.with_network_in_advice(&global.network))?;
 
-    if let Some(next) = hints::after(&cli.command).filter(|_| !global.json) {
+    if let Some(next) = hints::after(&cli.command)
+        && !global.json
+    {
         output::hint(&error::advice_on(next, &global.network));
+    }
+    Ok(())
+}
+
+fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
+    match command {
+        Command::StartNetwork(args) => start_network::run(global, args),
+        Command::StopNetwork => stop_network::run(global),
+        Command::SendMessage(args) => send_message::run(global, args),
+        Command::GetMessages(args) => get_messages::run(global, args),
+        Command::GetRetained(args) => get_retained::run(global, args),
+        Command::FollowMessages(args) => follow_messages::run(global, args),
+        Command::RemoveNode(args) => remove_node::run(global, args),
+        Command::AddNode(args) => add_node::run(global, args),
+        Command::StartNode(args) => start_node::run(global, args),
+        Command::KillNode(args) => kill_node::run(global, args),
+        Command::PauseNode(args) => pause_node::run(global, args),
+        Command::ResumeNode(args) => resume_node::run(global, args),
+        Command::SetValue(args) => set_value::run(global, args),
+        Command::AggregateNetwork(args) => aggregate_network::run(global, args),
+        Command::RewireNetwork(args) => rewire_network::run(global, args),
+        Command::SetStrategy(args) => set_strategy::run(global, args),
+        Command::InjectFaults(args) => inject_faults::run(global, args),
+        Command::PartitionNetwork(args) => partition_network::run(global, args),
+        Command::HealNetwork(args) => heal_network::run(global, args),
+        Command::ListFaults => list_faults::run(global),
+        Command::ListPeers(args) => list_peers::run(global, args),
+        Command::ShowNetwork(args) => show_network::run(global, args),
+        Command::Status(options) => status::run(global, options),
+        Command::ListMembers(args) => list_members::run(global, args),
+        Command::FollowMembers(args) => follow_members::run(global, args),
+        Command::SetTags(args) => set_tags::run(global, args),
+        Command::ForgetMember(args) => forget_member::run(global, args),
+        Command::WaitNetwork(args) => wait_network::run(global, args),
+        Command::WaitMessage(args) => wait_message::run(global, args),
+        Command::PlotNetwork(args) => plot_network::run(global, args),
+        Command::TraceMessage(args) => trace_message::run(global, args),
+        Command::WatchNetwork(args) => watch_network::run(global, args),
+        Command::ListNetworks => list_networks::run(global),
+        Command::OpenNetwork(options) => open_network::run(global, options),
+        Command::OpenPlayground(args) => open_playground::run(global, args),
+        Command::Simulate(args) => simulate::run(global, args),
+        Command::CompareStrategies(args) => compare_strategies::run(global, args),
+        Command::RunExperiment(args) => run_experiment::run(global, args),
+        Command::MergeResults(args) => merge_results::run(global, args),
+        Command::RunNode(args) => {
+            run_node::run(global, args).inspect_err(|error| stop::log_failure(global, error))
+        }
+        Command::AttachNode(args) => attach_node::run(global, args),
+        Command::CheckNode(args) => command::check_node::run(global, args),
+        Command::NewKey(args) => new_key::run(global, args),
+        Command::Completions(args) => completions::run(args),
+        Command::Man(args) => man_pages::run(global, args),
+        Command::Help(args) => help::run(args),
+    }
+}
+
+/// Determines which network the command addresses.
+fn select_network(cli: &Cli) -> Result<Global, Error> {
+    let given = cli.global.network.as_deref();
+    let is_named = given.is_some() || network_choice::is_in_environment();
+    let network = if cli.command.needs_a_network() {
+        network_choice::running(given)?
+    } else {
+        network_choice::named(given)?
+    };
+
+    if cli.global.verbose && cli.command.needs_a_network() {
+        let directory = StateDir::from_env()?.directory(&network)?;
+        output::detail(|| format!("network {network} has its state in {}", directory.display()));
+    }
+    Ok(Global { network, is_named, json: cli.global.json })
+}
+
+/// Fails if the network is too old for the command, or uses a strategy that this program lacks.
+fn check_compatible(command: &Command, global: &Global) -> Result<(), Error> {
+    if command.uses_nodes(global) && OldNetwork::named(&global.network).is_some() {
+        return Err(Error::old_network(&global.network));
+    }
+    if matches!(command, Command::AddNode(_) | Command::StartNode(_)) {
+        strategy_options::check_available(&global.network)?;
     }
     Ok(())
 }
@@ -422,57 +432,67 @@ impl Command {
     }
 }
 
-fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
-    match command {
-        Command::StartNetwork(args) => start_network::run(global, args),
-        Command::StopNetwork => stop_network::run(global),
-        Command::SendMessage(args) => send_message::run(global, args),
-        Command::GetMessages(args) => get_messages::run(global, args),
-        Command::GetRetained(args) => get_retained::run(global, args),
-        Command::FollowMessages(args) => follow_messages::run(global, args),
-        Command::RemoveNode(args) => remove_node::run(global, args),
-        Command::AddNode(args) => add_node::run(global, args),
-        Command::StartNode(args) => start_node::run(global, args),
-        Command::KillNode(args) => kill_node::run(global, args),
-        Command::PauseNode(args) => pause_node::run(global, args),
-        Command::ResumeNode(args) => resume_node::run(global, args),
-        Command::SetValue(args) => set_value::run(global, args),
-        Command::AggregateNetwork(args) => aggregate_network::run(global, args),
-        Command::RewireNetwork(args) => rewire_network::run(global, args),
-        Command::SetStrategy(args) => set_strategy::run(global, args),
-        Command::InjectFaults(args) => inject_faults::run(global, args),
-        Command::PartitionNetwork(args) => partition_network::run(global, args),
-        Command::HealNetwork(args) => heal_network::run(global, args),
-        Command::ListFaults => list_faults::run(global),
-        Command::ListPeers(args) => list_peers::run(global, args),
-        Command::ShowNetwork(args) => show_network::run(global, args),
-        Command::Status(options) => status::run(global, options),
-        Command::ListMembers(args) => list_members::run(global, args),
-        Command::FollowMembers(args) => follow_members::run(global, args),
-        Command::SetTags(args) => set_tags::run(global, args),
-        Command::ForgetMember(args) => forget_member::run(global, args),
-        Command::WaitNetwork(args) => wait_network::run(global, args),
-        Command::WaitMessage(args) => wait_message::run(global, args),
-        Command::PlotNetwork(args) => plot_network::run(global, args),
-        Command::TraceMessage(args) => trace_message::run(global, args),
-        Command::WatchNetwork(args) => watch_network::run(global, args),
-        Command::ListNetworks => list_networks::run(global),
-        Command::OpenNetwork(options) => open_network::run(global, options),
-        Command::OpenPlayground(args) => open_playground::run(global, args),
-        Command::Simulate(args) => simulate::run(global, args),
-        Command::CompareStrategies(args) => compare_strategies::run(global, args),
-        Command::RunExperiment(args) => run_experiment::run(global, args),
-        Command::MergeResults(args) => merge_results::run(global, args),
-        Command::RunNode(args) => {
-            run_node::run(global, args).inspect_err(|error| stop::log_failure(global, error))
-        }
-        Command::AttachNode(args) => attach_node::run(global, args),
-        Command::CheckNode(args) => command::check_node::run(global, args),
-        Command::NewKey(args) => new_key::run(global, args),
-        Command::Completions(args) => completions::run(args),
-        Command::Man(args) => man_pages::run(global, args),
-        Command::Help(args) => help::run(args),
+/// Converts a clap error; `None` if it is only help or the version.
+#[must_use]
+pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
+    dashed_text(arguments).or_else(|| Error::from_clap(found, arguments))
+}
+
+/// The error for a `send-message` text that starts with a dash. Clap would suggest an unrelated
+/// option, or parse `-hello` as `-h`.
+fn dashed_text(arguments: &[OsString]) -> Option<Error> {
+    let mut words = words_before_separator(arguments);
+    words.find(|word| *word == "send-message")?;
+
+    let mut root = Cli::command();
+    root.build();
+    let command = root.find_subcommand("send-message")?;
+    let is_option = |word: &str| command.get_arguments().any(|option| names_option(word, option));
+
+    let is_text = |word: &&str| word.len() > 1 && word.starts_with('-') && !is_option(word);
+    let text = words.find(is_text)?;
+    Some(Error::usage(
+        format!("unexpected argument '{text}'"),
+        "an argument that starts with a dash is parsed as an option",
+        "to send it as text, put `--` before it; `gossip send-message --help` lists the options",
+    ))
+}
+
+/// Whether `word` is a form of `option`, such as `--relays=3`, `--rel` or `-r3`.
+fn names_option(word: &str, option: &clap::Arg) -> bool {
+    if let Some(rest) = word.strip_prefix("--") {
+        let name = rest.split_once('=').map_or(rest, |(name, _)| name);
+        // Options may be abbreviated.
+        return !name.is_empty() && option.get_long().is_some_and(|long| long.starts_with(name));
     }
+
+    let value = option.get_short().and_then(|short| word.strip_prefix('-')?.strip_prefix(short));
+    value.is_some_and(|value| value.chars().all(|c| c.is_ascii_digit()))
+}
+
+/// Whether the arguments contain `--json`. Works even if they do not parse.
+#[must_use]
+pub fn is_for_programs(arguments: &[OsString]) -> bool {
+    words_before_separator(arguments).any(|word| word.len() > 2 && "--json".starts_with(word))
+}
+
+/// The arguments that may be options: those before `--` that are UTF-8.
+fn words_before_separator(arguments: &[OsString]) -> impl Iterator<Item = &str> {
+    arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--")
+}
+
+/// Reports that the help or version could not be written. A broken pipe is not an error.
+#[must_use]
+pub fn unwritten(error: &io::Error) -> ExitCode {
+    let error = Error::output(error);
+    error.print(false);
+    error.exit_code()
+}
+
+/// The output of `-V`, which is the same for every command.
+#[must_use]
+pub fn version() -> String {
+    format!("gossip {}\n", env!("CARGO_PKG_VERSION"))
 }
 
 /// Installs a panic hook that prints one line and no backtrace.
