@@ -2,63 +2,76 @@
 
 use std::collections::BTreeMap;
 
-use gossip_protocol::{NodeId, SlowPeers, TransportStatus};
+use gossip_protocol::{SlowPeers, TransportStatus};
 use gossip_sim::analysis::trace::NodeState;
 
 use super::{count, escape, nodes_text};
 use crate::api::{SlowPeer, SlowPeerReport};
 use crate::network::cluster::{Names, Observed};
 
+/// Combines the nodes' answers. A slow peer is listed once, with all nodes that wait for it.
 pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPeerReport {
     let mut report = SlowPeerReport::default();
     let mut slow = BTreeMap::new();
+
     for Observed { node, state, answer } in nodes {
         let Some(status) = answer else {
-            report.unknown_at.extend(state.lives().then_some(node));
+            if state.lives() {
+                report.unknown_at.push(*node);
+            }
             continue;
         };
-        report.held.extend(status.senders_held.then_some(node));
-        report.skipping.extend((status.slow_peers == SlowPeers::Skip).then_some(node));
+
+        if status.senders_held {
+            report.held.push(*node);
+        }
+        if status.slow_peers == SlowPeers::Skip {
+            report.skipping.push(*node);
+        }
+
         for peer in &status.waiting_for {
-            let new = || SlowPeer {
+            let entry = slow.entry(peer.node).or_insert_with(|| SlowPeer {
                 node: peer.node,
                 name: names.get(&peer.node).cloned(),
                 addr: peer.addr,
                 reported_by: Vec::new(),
-            };
-            slow.entry(peer.node).or_insert_with(new).reported_by.push(*node);
+            });
+            entry.reported_by.push(*node);
         }
     }
-    SlowPeerReport { waiting_for: slow.into_values().collect(), ..report }
+
+    report.waiting_for = slow.into_values().collect();
+    report
 }
 
 /// The lines of `status`; none if all nodes report that no sender is held.
 pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>]) -> String {
-    let line = |peer: &SlowPeer| {
-        let name = peer.name.as_ref().map_or(String::new(), |name| escape::text(name) + ", ");
-        let node = peer.node;
-        let addr = peer.addr;
-        let ahead = nodes_text(&peer.reported_by);
-        format!("  slow peer     senders wait for node {node} ({name}{addr}), far behind {ahead}\n")
-    };
-    let mut text: String = report.waiting_for.iter().map(line).collect();
-    if text.is_empty() && !report.held.is_empty() {
+    let mut text: String = report.waiting_for.iter().map(peer_line).collect();
+    if report.waiting_for.is_empty() && !report.held.is_empty() {
         let held = count(report.held.len() as u64, "node");
         text += &format!("  slow peer     senders wait at {held}, but no node reports for whom\n");
     }
+
     // Other lines already name the nodes that are silent.
-    let old = nodes.iter().filter(|it| it.state == NodeState::Up && it.answer.is_none());
-    let old: Vec<NodeId> = old.map(|it| it.node).collect();
-    if !old.is_empty() {
-        let old = count(old.len() as u64, "node");
+    let old =
+        nodes.iter().filter(|node| node.state == NodeState::Up && node.answer.is_none()).count();
+    if old > 0 {
+        let old = count(old as u64, "node");
         text += &format!("  slow peers    unknown at {old} of an older release\n");
     }
     text
 }
 
+fn peer_line(peer: &SlowPeer) -> String {
+    let SlowPeer { node, name, addr, reported_by } = peer;
+    let name = name.as_ref().map_or(String::new(), |name| escape::text(name) + ", ");
+    let ahead = nodes_text(reported_by);
+    format!("  slow peer     senders wait for node {node} ({name}{addr}), far behind {ahead}\n")
+}
+
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::PeerAddr;
+    use gossip_protocol::{NodeId, PeerAddr};
     use serde_json::json;
 
     use super::{json as report, *};

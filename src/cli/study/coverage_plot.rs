@@ -28,48 +28,26 @@ pub(crate) struct Group<'a> {
 /// Plots each group's coverage. `bound` is the highest coverage possible from each time on, if
 /// known.
 pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
-    for Group { runs, .. } in &mut groups {
-        runs.retain(|run| !run.messages.is_empty() && run.messages.iter().all(Message::has_counts));
+    for group in &mut groups {
+        group.runs.retain(|run| has_curve(run));
     }
-    let scale = Scale::of(&groups.iter().map(|group| group.runs.clone()).collect::<Vec<_>>());
-    let micros = |time: Duration| time.as_nanos() as f64 / 1e3;
-    let first = scale.moments.first().copied().unwrap_or_default();
-    let last = scale.moments.last().copied().unwrap_or_default();
-    let mut series = Vec::new();
+
+    let runs: Vec<_> = groups.iter().map(|group| group.runs.clone()).collect();
+    let scale = Scale::of(&runs);
+    let start = scale.moments.first().copied().unwrap_or_default();
+    let end = scale.moments.last().copied().unwrap_or_default();
+
+    let mut series: Vec<_> = groups.iter().map(|group| measured_series(group, &scale)).collect();
     let mut notes = vec![NOTE];
-    for Group { name, colour, runs, .. } in &groups {
-        let points = curve(runs, &scale.moments).into_iter().map(|(time, estimate)| {
-            let mean = estimate.mean;
-            let interval = estimate.interval(0.0..=1.0);
-            let value =
-                interval.map_or(mean.into(), |it| Value { mean, low: it.low, high: it.high });
-            Point::new(micros(time), value)
-        });
-        series.push(Series {
-            name: name.clone(),
-            style: Style::Steps,
-            colour: *colour,
-            points: points.collect(),
-        });
+    if groups.iter().any(|group| group.theory.is_some()) {
+        series.extend(groups.iter().filter_map(|group| theory_series(group, end)));
+        notes.push(THEORY_NOTE);
     }
-    for group in &groups {
-        let points = group.theory.map(|coverage| vec![Point::new(micros(last), coverage)]);
-        series.extend(points.map(|points| Series {
-            name: "theory".into(),
-            style: Style::Theory,
-            colour: group.colour,
-            points,
-        }));
-    }
-    notes.extend(groups.iter().any(|group| group.theory.is_some()).then_some(THEORY_NOTE));
     if !bound.is_empty() {
-        let at = |time| bound[bound.partition_point(|(from, _)| *from <= time).saturating_sub(1)].1;
-        let changes = bound.iter().map(|(time, _)| *time).filter(|it| (first..last).contains(it));
-        let times = [first].into_iter().chain(changes).chain([last]);
-        let points = times.map(|time| Point::new(micros(time), at(time))).collect();
-        series.push(Series { name: "upper bound".into(), style: Style::Bound, colour: 0, points });
+        series.push(bound_series(bound, start, end));
         notes.push(BOUND_NOTE);
     }
+
     let time = metric_format::axis(Unit::Time);
     let fraction = metric_format::axis(Unit::Share);
     let name = if scale.is_log { "time (logarithmic)" } else { "time" };
@@ -80,4 +58,49 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
         y: Axis { name: "coverage".into(), write: fraction, is_log: false },
         series,
     }
+}
+
+fn has_curve(run: &Measured) -> bool {
+    !run.messages.is_empty() && run.messages.iter().all(Message::has_counts)
+}
+
+/// The mean coverage at each moment of the scale, with its confidence interval.
+fn measured_series(group: &Group, scale: &Scale) -> Series {
+    let mut points = Vec::new();
+    for (time, estimate) in curve(&group.runs, &scale.moments) {
+        let mean = estimate.mean;
+        let coverage = match estimate.interval(0.0..=1.0) {
+            Some(interval) => Value { mean, low: interval.low, high: interval.high },
+            None => mean.into(),
+        };
+        points.push(Point::new(micros(time), coverage));
+    }
+
+    Series { name: group.name.clone(), style: Style::Steps, colour: group.colour, points }
+}
+
+/// The predicted final coverage, as one point at the end of the time axis.
+fn theory_series(group: &Group, end: Duration) -> Option<Series> {
+    let points = vec![Point::new(micros(end), group.theory?)];
+    Some(Series { name: "theory".into(), style: Style::Theory, colour: group.colour, points })
+}
+
+/// The bound at both ends of the time axis, and at each of its steps between them.
+fn bound_series(bound: &[(Duration, f64)], start: Duration, end: Duration) -> Series {
+    let point_at = |time| {
+        let steps_begun = bound.partition_point(|(from, _)| *from <= time);
+        let (_, coverage) = bound[steps_begun.saturating_sub(1)];
+        Point::new(micros(time), coverage)
+    };
+    let steps = bound.iter().map(|(from, _)| *from).filter(|from| (start..end).contains(from));
+
+    let mut points = vec![point_at(start)];
+    points.extend(steps.map(point_at));
+    points.push(point_at(end));
+
+    Series { name: "upper bound".into(), style: Style::Bound, colour: 0, points }
+}
+
+fn micros(time: Duration) -> f64 {
+    time.as_nanos() as f64 / 1e3
 }
