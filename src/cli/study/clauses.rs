@@ -492,9 +492,9 @@ impl Writer<'_> {
 
         let has_own_latencies = experiment.links.iter().any(|(_, link)| link.latency.is_some());
         let mut latency = experiment.latency;
-        for event in events {
-            let text = incidents::text(event, &mut latency, has_own_latencies);
-            self.add(Place::Line, incidents::option(&event.1).unwrap_or_default(), text);
+        for (after, incident) in events {
+            let text = incidents::text(*after, incident, &mut latency, has_own_latencies);
+            self.add(Place::Line, incidents::option(incident).unwrap_or_default(), text);
         }
 
         let script = &case.scenario.workload.script;

@@ -15,7 +15,8 @@ const RANGES_MAX: usize = 8;
 /// `after 2.0 s: 100 nodes crash`. `delay` is that of links before the event, and is updated. It
 /// does not apply to links with their own latency.
 pub(super) fn text(
-    (after, incident): &(Duration, Incident),
+    after: Duration,
+    incident: &Incident,
     delay: &mut Duration,
     has_own_latencies: bool,
 ) -> String {
@@ -46,7 +47,7 @@ pub(super) fn text(
             }
         }
     };
-    format!("{}: {what}", when(*after))
+    format!("{}: {what}", when(after))
 }
 
 /// `at the start` or `after 2.0 s`.

@@ -169,6 +169,7 @@ fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 9] {
     let of = if verdict.of == "mean" { String::new() } else { format!(", {}", verdict.of) };
     let mean = verdict.margin.filter(|_| verdict.measured.is_some());
     let (mean, interval) = mean.map(|mean| metric_format::cell(&mean).into()).unzip();
+    let compared = verdict.measured.zip(verdict.printed.or(verdict.is));
 
     [
         file.cases[verdict.case].values.join(", "),
@@ -177,7 +178,7 @@ fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 9] {
         interval.unwrap_or_default(),
         expected_text(verdict),
         verdict.printed.map_or(String::new(), value),
-        verdict.measured.zip(verdict.printed.or(verdict.is)).map_or(String::new(), difference),
+        compared.map_or(String::new(), |(measured, reference)| difference(measured, reference)),
         verdict.runs.to_string(),
         if verdict.holds { "holds" } else { "does not hold" }.into(),
     ]
@@ -195,11 +196,11 @@ pub(super) fn expected_text(verdict: &Verdict) -> String {
 }
 
 /// The relative difference of a measurement to a reference, in percent.
-fn difference((measured, of): (f64, f64)) -> String {
-    if of == 0.0 {
+fn difference(measured: f64, reference: f64) -> String {
+    if reference == 0.0 {
         return if measured == 0.0 { "0 %" } else { "more" }.into();
     }
-    match format!("{:+.1} %", (measured / of - 1.0) * 100.0).as_str() {
+    match format!("{:+.1} %", (measured / reference - 1.0) * 100.0).as_str() {
         "+0.0 %" | "-0.0 %" => "0 %".into(),
         by => by.replace('-', "−"),
     }

@@ -77,22 +77,31 @@ struct Layout<'a> {
     panels: Vec<Panel>,
 }
 
-/// The values of the remaining axes as text, and the indices of the cases that have them.
-type Panel = (String, Vec<usize>);
+/// The cases that agree on the remaining axes.
+struct Panel {
+    /// The values of those axes, as they appear in the title.
+    label: String,
+    /// The indices of the cases.
+    cases: Vec<usize>,
+}
 
 impl<'a> Layout<'a> {
     /// Returns `None` unless the axis is numeric.
     fn of(comparison: &'a Comparison, axis: usize) -> Option<Self> {
         let Comparison { axes, cases, .. } = comparison;
         let (pattern, numbers) = scale(cases.iter().map(|case| case.values[axis].as_str()))?;
+
         let others = || (0..axes.len()).filter(|other| *other != axis);
         let value_count =
             |at: &usize| cases.iter().map(|case| &case.values[*at]).collect::<BTreeSet<_>>().len();
         let line_axis = others().filter(|at| value_count(at) <= LINES_MAX).max_by_key(value_count);
+
         let panels = grouped(0..cases.len(), |case| {
             let rest = others().filter(|at| Some(*at) != line_axis);
             rest.map(|at| format!(", {} {}", axes[at], cases[*case].values[at])).collect::<String>()
         });
+        let panels = panels.into_iter().map(|(label, cases)| Panel { label, cases }).collect();
+
         Some(Self { comparison, axis, pattern, numbers, line_axis, panels })
     }
 
@@ -100,7 +109,7 @@ impl<'a> Layout<'a> {
     /// model that gives no line.
     fn plot(
         &self,
-        (with, members): &Panel,
+        panel: &Panel,
         figure: Figure,
         theory: &Theory,
         colours: &[usize],
@@ -110,7 +119,7 @@ impl<'a> Layout<'a> {
 
         let mut measured = Vec::new();
         let mut predicted = Vec::new();
-        for (name, mut line) in grouped(members.iter().copied(), name) {
+        for (name, mut line) in grouped(panel.cases.iter().copied(), name) {
             let colour = colours[line[0]];
             let is_mixed = line.iter().any(|case| colours[*case] != colour);
             let point = |case: usize, y: Value| Point {
@@ -151,6 +160,7 @@ impl<'a> Layout<'a> {
         points().find(|point| point.x.mean != first.x.mean)?;
         points().find(|point| point.y.mean != first.y.mean)?;
 
+        let with = &panel.label;
         let by = self.line_axis.map_or(String::new(), |at| format!(", one line per {}", axes[at]));
         let x_name = match self.pattern.trim_start_matches('…') {
             "" => axes[self.axis].clone(),
