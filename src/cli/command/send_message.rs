@@ -17,13 +17,13 @@ mod window;
 
 use gossip_node::control::payloads::SendError;
 use gossip_node::runtime::clock;
-use gossip_protocol::{NodeId, Refused};
+use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::render::shell;
 use crate::cli::{Error, Global, interrupt, output};
-use crate::network::{Record, StateDir};
+use crate::network::{Client, Record, StateDir};
 use limit::Limit;
 use options::Options;
 use wait_note::WaitNote;
@@ -107,16 +107,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     send(global, &record, node, text.as_bytes(), &args.options)
 }
 
-fn text(args: &Args) -> Result<&str, Error> {
-    args.text.as_deref().unwrap_or_default().to_str().ok_or_else(|| {
-        Error::usage(
-            "cannot send this message",
-            "the text is not valid UTF-8",
-            "convert it (`iconv -t utf-8`), or send its bytes with --file",
-        )
-    })
-}
-
 /// Sends one message, and waits until the node has accepted it and enough others hold it.
 fn send(
     global: &Global,
@@ -125,13 +115,45 @@ fn send(
     payload: &[u8],
     options: &Options,
 ) -> Result<(), Error> {
-    const WHAT: &str = "the message";
     let mut client = options.connect(record, node)?;
-    let mut note = WaitNote::default();
     let began = clock::monotonic();
-    let sent = client
-        .send(payload, options.relays, &mut || note.keep_waiting(record, node, options, began));
-    let id = match sent {
+    let id = submit(&mut client, record, node, payload, options, began)?;
+    let warning = options.warn_if_unordered(&mut client);
+
+    let confirmation = if options.replicas.is_some() {
+        // The id is printed even after Ctrl-C.
+        let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
+        wait.confirm(&mut client, &[id], began)
+    } else {
+        None
+    };
+
+    let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
+    let document = api::MessageSent { id: id.to_string(), replicas, warning };
+    let printed = output::answer(global, &document, &format!("{id}\n"));
+
+    // Missing replicas matter more than a failure to print.
+    if let Some(confirmation) = confirmation {
+        confirmation.result?;
+    }
+    printed.map_err(|error| error.after_sending(&[id]))
+}
+
+/// Hands the payload to the node, and waits until it is accepted. The timeout counts from `began`.
+fn submit(
+    client: &mut Client,
+    record: &Record,
+    node: NodeId,
+    payload: &[u8],
+    options: &Options,
+    began: Monotonic,
+) -> Result<MessageId, Error> {
+    const WHAT: &str = "the message";
+
+    let mut note = WaitNote::default();
+    let mut keep_waiting = || note.keep_waiting(record, node, options, began);
+
+    match client.send(payload, options.relays, &mut keep_waiting) {
         Ok(id) => Ok(id),
         Err(SendError::Control(error)) => {
             Err(Error::from(crate::network::Error::Control(node, error)).maybe_sent(WHAT))
@@ -142,22 +164,18 @@ fn send(
         Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
             Err(Error::refused(node, &refused))
         }
-        Err(_) => Err(Limit::of(&mut client, node)?.refusal(WHAT, payload.len() as u64)),
-    }?;
-
-    let warning = options.warn_if_unordered(&mut client);
-    let mut confirmation = None;
-    if options.replicas.is_some() {
-        // The id is printed even after Ctrl-C.
-        let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
-        confirmation = wait.confirm(&mut client, &[id], began);
+        Err(_) => Err(Limit::of(client, node)?.refusal(WHAT, payload.len() as u64)),
     }
+}
 
-    let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
-    let document = api::MessageSent { id: id.to_string(), replicas, warning };
-    let printed = output::answer(global, &document, &format!("{id}\n"));
-    let printed = printed.map_err(|error| error.after_sending(&[id]));
-    confirmation.map_or(Ok(()), |confirmation| confirmation.result).and(printed)
+fn text(args: &Args) -> Result<&str, Error> {
+    args.text.as_deref().unwrap_or_default().to_str().ok_or_else(|| {
+        Error::usage(
+            "cannot send this message",
+            "the text is not valid UTF-8",
+            "convert it (`iconv -t utf-8`), or send its bytes with --file",
+        )
+    })
 }
 
 /// Resolves the sending node. An unknown name followed by a number is probably a swapped pair.
