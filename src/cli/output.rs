@@ -151,18 +151,40 @@ pub(crate) fn is_stdout(path: &Path) -> bool {
     path == Path::new("-")
 }
 
+/// Output that goes to the file that an option names, or to stdout if that is `-`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileOutput<'a> {
+    /// Its name in errors, such as `the CSV`.
+    pub(crate) what: &'static str,
+    pub(crate) option: &'static str,
+    pub(crate) path: Option<&'a Path>,
+}
+
+/// Output that goes to stdout if a flag is given.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FlagOutput {
+    /// Its name in errors, such as `the events`.
+    pub(crate) what: &'static str,
+    pub(crate) flag: &'static str,
+    pub(crate) is_given: bool,
+}
+
+impl FlagOutput {
+    pub(crate) fn json(is_given: bool) -> Self {
+        Self { what: "JSON", flag: "--json", is_given }
+    }
+}
+
 /// Fails if two outputs would both go to stdout, where neither could be parsed.
-pub(crate) fn alone_on_stdout(
-    (what, option, path): (&str, &str, Option<&Path>),
-    (other, flag, given): (&str, &str, bool),
-) -> Result<(), Error> {
-    if !given || !path.is_some_and(is_stdout) {
+pub(crate) fn alone_on_stdout(file: FileOutput<'_>, other: FlagOutput) -> Result<(), Error> {
+    if !other.is_given || !file.path.is_some_and(is_stdout) {
         return Ok(());
     }
+
     Err(Error::usage(
-        format!("cannot write both {what} and {other} to stdout"),
-        format!("{option} is -, and {flag} was given"),
-        format!("write to a file, or remove {flag}"),
+        format!("cannot write both {} and {} to stdout", file.what, other.what),
+        format!("{} is -, and {} was given", file.option, other.flag),
+        format!("write to a file, or remove {}", other.flag),
     ))
 }
 

@@ -82,7 +82,8 @@ impl TopologyWords {
     pub(crate) fn chosen(
         &self,
         verb: &str,
-        (nodes, default_nodes): (Option<u32>, u32),
+        nodes: Option<u32>,
+        default_nodes: u32,
         switches: &Switches,
         seed: u64,
     ) -> Result<BuiltTopology, Error> {

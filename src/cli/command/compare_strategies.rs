@@ -7,6 +7,7 @@ use gossip_protocol::StrategyChoice;
 use crate::api;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::plot::{PlotFile, wrong_extension};
 use crate::cli::study::error::{check_survivors, interrupted, undelivered};
 use crate::cli::study::no_effect;
@@ -123,15 +124,7 @@ fn strategies(text: &str) -> Result<Strategies, String> {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let csv = ("the CSV", "--csv", args.csv.as_deref());
-    let page = ("the page", "--html", args.html.as_deref());
-    for description in [csv, page] {
-        output::alone_on_stdout(description, ("JSON", "--json", global.json))?;
-    }
-    output::alone_on_stdout(
-        csv,
-        ("the page", "--html -", args.html.as_deref().is_some_and(output::is_stdout)),
-    )?;
+    check_stdout(global, args)?;
     let files = Files {
         page: open(args.html.as_deref(), "the page", "html")?,
         csv: open(args.csv.as_deref(), "the CSV", "csv")?,
@@ -156,6 +149,22 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     no_effect::warn_after(&axes, &cases, &runs)?;
     show(global, args, &axes, &cases, &runs, files)?;
     verdict(&cases, &runs, plan.len())
+}
+
+/// Fails if more than one output would go to stdout.
+fn check_stdout(global: &Global, args: &Args) -> Result<(), Error> {
+    let csv = FileOutput { what: "the CSV", option: "--csv", path: args.csv.as_deref() };
+    let page = FileOutput { what: "the page", option: "--html", path: args.html.as_deref() };
+    for file in [csv, page] {
+        output::alone_on_stdout(file, FlagOutput::json(global.json))?;
+    }
+
+    let page_on_stdout = FlagOutput {
+        what: "the page",
+        flag: "--html -",
+        is_given: args.html.as_deref().is_some_and(output::is_stdout),
+    };
+    output::alone_on_stdout(csv, page_on_stdout)
 }
 
 /// One case per strategy and backend.

@@ -9,6 +9,7 @@ use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery, NodeId, Pat
 use crate::api;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::message_options::selector;
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::render::payload::Payload;
 use crate::cli::render::time::{self, Detail, TimeZone};
 use crate::cli::render::{Style, columns, count, escape};
@@ -73,66 +74,17 @@ fn which() -> impl TypedValueParser<Value = Which> {
     })
 }
 
-/// Which of a message's paths to show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Paths {
-    /// Every one that the node kept.
-    All,
-    /// Those with the fewest hops.
-    Shortest,
-    /// Those with the most hops.
-    Longest,
-    /// Both of these.
-    ShortestAndLongest,
-}
-
-impl Paths {
-    fn of(args: &Args) -> Self {
-        match args.paths {
-            _ if args.all_paths => Self::All,
-            0 => Self::All,
-            1 => Self::Shortest,
-            2 => Self::Longest,
-            _ => Self::ShortestAndLongest,
-        }
-    }
-
-    /// The paths asked for; where several tie for shortest or longest, all of these.
-    fn select_from(self, paths: &[PathInfo]) -> Vec<&PathInfo> {
-        let shortest = paths.iter().map(|path| path.hops).min();
-        let longest = paths.iter().map(|path| path.hops).max();
-        let with = |hops: Option<u32>| paths.iter().filter(move |path| Some(path.hops) == hops);
-        match self {
-            Self::All => paths.iter().collect(),
-            Self::Longest => with(longest).collect(),
-            Self::ShortestAndLongest if shortest != longest => {
-                with(shortest).chain(with(longest)).collect()
-            }
-            Self::Shortest | Self::ShortestAndLongest => with(shortest).collect(),
-        }
-    }
-}
-
 /// Fetches messages and shows them, oldest first.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    if output::is_closed() {
-        return Err(Error::failed(
-            "cannot print messages; none were marked as read",
-            "stdout is closed",
-            "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
-        ));
-    }
-
-    let path = args.output.as_deref();
-    let path = path.map(|path| if payload_file::is_stdout(path) { Path::new("-") } else { path });
-    output::alone_on_stdout(("the message", "--output", path), ("JSON", "--json", global.json))?;
+    check_stdout_open()?;
+    let path = payload_path(global, args)?;
 
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut messages = select(&record, node, args)?;
 
     if let Some(path) = path {
-        write_payload(&record, (node, args.which), &messages, path)?;
+        write_payload(&record, node, args.which, &messages, path)?;
     }
     if global.json {
         complete_texts(&record, node, &mut messages)?;
@@ -142,133 +94,31 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
 
     // Mark messages as read only after they were written successfully.
-    let unread =
-        messages.iter().filter(|message| message.info.unread).map(|message| message.info.id);
-    let unread: Vec<MessageId> = unread.collect();
-    if args.keep_unread || args.which == Which::Read || unread.is_empty() {
-        return Ok(());
-    }
-    query::one(&record, node, |client| {
-        for ids in unread.chunks(IDS_PER_REQUEST) {
-            client.ask(&Request::MarkShown(ids.to_vec()))?;
-        }
-        Ok(Some(()))
-    })?;
-    Ok(())
-}
-
-/// Prints messages, as text or JSON.
-fn show(
-    global: &Global,
-    args: &Args,
-    record: &Record,
-    node: NodeId,
-    messages: &[Retained],
-) -> Result<(), Error> {
-    let paths = Paths::of(args);
-    let is_remote = |message: &Retained| record.find(message.info.id.origin.node).is_err();
-    if global.json {
-        let mut document = json(node, messages, paths);
-        for (message, retained) in document.messages.iter_mut().zip(messages) {
-            message.latency_uncorrected = is_remote(retained).then_some(true);
-        }
-        return output::json(&document);
-    }
-
-    if messages.is_empty() {
-        output::note(&none(args.which, node));
-    }
-
-    let detail = Detail::from_count(args.time);
-    let zone = TimeZone::system();
-    let style = output::style();
-    let within = |width| -> String {
-        let one = |message| text((message, is_remote(message)), paths, detail, &zone, style, width);
-        messages.iter().map(one).collect()
-    };
-
-    let width = if args.all_paths { usize::MAX } else { columns::max_width() };
-    let shown = within(width);
-    output::result(&shown)?;
-    if width < usize::MAX && shown != within(usize::MAX) {
-        output::hint("--all-paths shows the paths in full");
+    if !args.keep_unread && args.which != Which::Read {
+        mark_read(&record, node, &messages)?;
     }
     Ok(())
 }
 
-/// A line for the message, and under it one for each of its paths.
-///
-/// ```text
-/// 8.1  14:03:22 2026-07-31  +412 µs  banana
-///     8 ➜ 9 ➜ 10  (2 hops)
-/// ```
-///
-/// The latency of a message from another host is marked, because it spans two clocks.
-fn text(
-    (message @ Retained { info, .. }, is_remote): (&Retained, bool),
-    paths: Paths,
-    detail: Detail,
-    zone: &TimeZone,
-    style: Style,
-    width: usize,
-) -> String {
-    let mut parts = vec![style.bold(&info.id.to_string())];
-    if detail != Detail::None {
-        parts.push(time::local(info.sent_at, zone, detail));
+fn check_stdout_open() -> Result<(), Error> {
+    if output::is_closed() {
+        return Err(Error::failed(
+            "cannot print messages; none were marked as read",
+            "stdout is closed",
+            "remove `>&-`; to mark messages as read without printing them, use `> /dev/null`",
+        ));
     }
-    if detail >= Detail::TimeAndDate {
-        let mark = if is_remote { " (uncorrected)" } else { "" };
-        parts.push(format!("+{}{mark}", time::span(info.received_at.since(info.sent_at))));
-    }
-    parts.push(escape::text(&Payload::of_message(message).label()));
-    let mut text = parts.join("  ") + "\n";
-
-    for path in paths.select_from(&info.paths) {
-        let hops = style.dim(&format!("({})", count(path.hops, "hop")));
-        let room = width.saturating_sub(columns::display_width(&format!("      {hops}")));
-        text.push_str(&format!("    {}  {hops}\n", path_text(path, style, room)));
-    }
-
-    let dropped = paths_dropped(info);
-    if dropped > 0 {
-        let words = format!("… paths that were not kept: {dropped} (--limit paths-max)");
-        text.push_str(&format!("    {}\n", style.dim(&words)));
-    }
-    text
+    Ok(())
 }
 
-/// The number of copies whose paths were dropped. The origin has one path without a copy.
-fn paths_dropped(info: &MessageInfo) -> u64 {
-    let copies = u64::from(info.copies_received) + u64::from(info.hops == 0);
-    copies.saturating_sub(info.paths.len() as u64)
-}
+/// The path of `--output`, with `-` for every name of stdout.
+fn payload_path<'a>(global: &Global, args: &'a Args) -> Result<Option<&'a Path>, Error> {
+    let path = args.output.as_deref();
+    let path = path.map(|path| if payload_file::is_stdout(path) { Path::new("-") } else { path });
 
-/// `8 ➜ 9 ➜ 10`; `…` stands where a long path was cut.
-fn path_text(path: &PathInfo, style: Style, room: usize) -> String {
-    let hop = |node: &Option<NodeId>| node.map_or("…".into(), |node| style.node(node));
-    // A cut stands for several nodes, so a count would be too low.
-    let is_cut = path.path.contains(&None);
-    let gap =
-        |count| if is_cut { "…".into() } else { style.dim(&format!("… {count} more …")) };
-    columns::elided(&path.path.iter().map(hop).collect::<Vec<_>>(), " ➜ ", room, gap)
-}
-
-/// The JSON document.
-fn json(node: NodeId, messages: &[Retained], paths: Paths) -> api::MessageList {
-    let message = |message @ Retained { info, .. }: &Retained| api::Message {
-        id: info.id.to_string(),
-        text: Payload::of_message(message).json(),
-        origin: info.id.origin.node,
-        sent_at: time::rfc3339(info.sent_at),
-        received_at: time::rfc3339(info.received_at),
-        latency_us: time::micros(info.received_at.since(info.sent_at)),
-        latency_uncorrected: None,
-        unread: info.unread,
-        hops: info.hops,
-        paths_dropped: paths_dropped(info),
-        paths: paths.select_from(&info.paths).iter().map(|path| path.path.clone()).collect(),
-    };
-    api::MessageList { node, messages: messages.iter().map(message).collect() }
+    let payload = FileOutput { what: "the message", option: "--output", path };
+    output::alone_on_stdout(payload, FlagOutput::json(global.json))?;
+    Ok(path)
 }
 
 /// The messages that the arguments select, oldest first.
@@ -316,13 +166,17 @@ fn evicted(node: NodeId, id: MessageId) -> Error {
 /// Writes the payload of the only selected message to `path`.
 fn write_payload(
     record: &Record,
-    (node, which): (NodeId, Which),
+    node: NodeId,
+    which: Which,
     messages: &[Retained],
     path: &Path,
 ) -> Result<(), Error> {
     let [message] = messages else {
         let (why, next) = match messages.len() {
-            0 => (format!("there are {}", none(which, node)), "try again once one has arrived"),
+            0 => (
+                format!("there are {}", no_messages(which, node)),
+                "try again once one has arrived",
+            ),
             several => (
                 format!("--output takes one message, but {several} match"),
                 "select one with --id ID, or the most recent with --id last",
@@ -338,7 +192,8 @@ fn write_payload(
 
 /// Fetches the rest of each large text. A text that was evicted meanwhile stays truncated.
 fn complete_texts(record: &Record, node: NodeId, messages: &mut [Retained]) -> Result<(), Error> {
-    for message in messages.iter_mut().filter(|it| Payload::of_message(it).is_cut_text()) {
+    for message in messages.iter_mut().filter(|message| Payload::of_message(message).is_cut_text())
+    {
         let fetch = |client: &mut Client| client.payload(message.info.id).map(Some);
         if let Some(payload) = query::one(record, node, fetch)? {
             message.info.payload = payload;
@@ -347,7 +202,212 @@ fn complete_texts(record: &Record, node: NodeId, messages: &mut [Retained]) -> R
     Ok(())
 }
 
-fn none(which: Which, node: NodeId) -> String {
+fn mark_read(record: &Record, node: NodeId, messages: &[Retained]) -> Result<(), Error> {
+    let unread: Vec<MessageId> = messages
+        .iter()
+        .filter(|message| message.info.unread)
+        .map(|message| message.info.id)
+        .collect();
+    if unread.is_empty() {
+        return Ok(());
+    }
+
+    query::one(record, node, |client| {
+        for ids in unread.chunks(IDS_PER_REQUEST) {
+            client.ask(&Request::MarkShown(ids.to_vec()))?;
+        }
+        Ok(Some(()))
+    })?;
+    Ok(())
+}
+
+/// Prints messages, as text or JSON.
+fn show(
+    global: &Global,
+    args: &Args,
+    record: &Record,
+    node: NodeId,
+    messages: &[Retained],
+) -> Result<(), Error> {
+    let paths = Paths::of(args);
+    if global.json {
+        let mut document = json(node, messages, paths);
+        for (message, retained) in document.messages.iter_mut().zip(messages) {
+            let is_remote = SentFrom::of(retained, record) == SentFrom::OtherHost;
+            message.latency_uncorrected = is_remote.then_some(true);
+        }
+        return output::json(&document);
+    }
+
+    if messages.is_empty() {
+        output::note(&no_messages(args.which, node));
+    }
+
+    let view = View {
+        paths,
+        detail: Detail::from_count(args.time),
+        zone: TimeZone::system(),
+        style: output::style(),
+    };
+    let within = |width| -> String {
+        let entry = |message| text(message, SentFrom::of(message, record), &view, width);
+        messages.iter().map(entry).collect()
+    };
+
+    let width = if args.all_paths { usize::MAX } else { columns::max_width() };
+    let shown = within(width);
+    output::result(&shown)?;
+    if width < usize::MAX && shown != within(usize::MAX) {
+        output::hint("--all-paths shows the paths in full");
+    }
+    Ok(())
+}
+
+/// How messages are shown as text.
+struct View {
+    paths: Paths,
+    detail: Detail,
+    zone: TimeZone,
+    style: Style,
+}
+
+/// Which of a message's paths to show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Paths {
+    /// Every one that the node kept.
+    All,
+    /// Those with the fewest hops.
+    Shortest,
+    /// Those with the most hops.
+    Longest,
+    /// Both of these.
+    ShortestAndLongest,
+}
+
+impl Paths {
+    fn of(args: &Args) -> Self {
+        match args.paths {
+            _ if args.all_paths => Self::All,
+            0 => Self::All,
+            1 => Self::Shortest,
+            2 => Self::Longest,
+            _ => Self::ShortestAndLongest,
+        }
+    }
+
+    /// The paths asked for; where several tie for shortest or longest, all of these.
+    fn select_from(self, paths: &[PathInfo]) -> Vec<&PathInfo> {
+        let shortest = paths.iter().map(|path| path.hops).min();
+        let longest = paths.iter().map(|path| path.hops).max();
+        let with = |hops: Option<u32>| paths.iter().filter(move |path| Some(path.hops) == hops);
+        match self {
+            Self::All => paths.iter().collect(),
+            Self::Longest => with(longest).collect(),
+            Self::ShortestAndLongest if shortest != longest => {
+                with(shortest).chain(with(longest)).collect()
+            }
+            Self::Shortest | Self::ShortestAndLongest => with(shortest).collect(),
+        }
+    }
+}
+
+/// Where a message's origin runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SentFrom {
+    ThisHost,
+    OtherHost,
+}
+
+impl SentFrom {
+    fn of(message: &Retained, record: &Record) -> Self {
+        match record.find(message.info.id.origin.node) {
+            Ok(_) => Self::ThisHost,
+            Err(_) => Self::OtherHost,
+        }
+    }
+}
+
+/// A line for the message, and under it one for each of its paths.
+///
+/// ```text
+/// 8.1  14:03:22 2026-07-31  +412 µs  banana
+///     8 ➜ 9 ➜ 10  (2 hops)
+/// ```
+fn text(message: &Retained, sent_from: SentFrom, view: &View, width: usize) -> String {
+    let info = &message.info;
+    let style = view.style;
+    let mut text = headline(message, sent_from, view) + "\n";
+
+    for path in view.paths.select_from(&info.paths) {
+        let hops = style.dim(&format!("({})", count(path.hops, "hop")));
+        let room = width.saturating_sub(columns::display_width(&format!("      {hops}")));
+        text.push_str(&format!("    {}  {hops}\n", path_text(path, style, room)));
+    }
+
+    let dropped = paths_dropped(info);
+    if dropped > 0 {
+        let words = format!("… paths that were not kept: {dropped} (--limit paths-max)");
+        text.push_str(&format!("    {}\n", style.dim(&words)));
+    }
+    text
+}
+
+/// The id, the times that were asked for, and the payload. The latency of a message from another
+/// host is marked, because it spans two clocks.
+fn headline(message: &Retained, sent_from: SentFrom, view: &View) -> String {
+    let info = &message.info;
+    let mut parts = vec![view.style.bold(&info.id.to_string())];
+
+    if view.detail != Detail::None {
+        parts.push(time::local(info.sent_at, &view.zone, view.detail));
+    }
+    if view.detail >= Detail::TimeAndDate {
+        let latency = time::span(info.received_at.since(info.sent_at));
+        parts.push(match sent_from {
+            SentFrom::ThisHost => format!("+{latency}"),
+            SentFrom::OtherHost => format!("+{latency} (uncorrected)"),
+        });
+    }
+
+    parts.push(escape::text(&Payload::of_message(message).label()));
+    parts.join("  ")
+}
+
+/// The number of copies whose paths were dropped. The origin has one path without a copy.
+fn paths_dropped(info: &MessageInfo) -> u64 {
+    let copies = u64::from(info.copies_received) + u64::from(info.hops == 0);
+    copies.saturating_sub(info.paths.len() as u64)
+}
+
+/// `8 ➜ 9 ➜ 10`; `…` stands where a long path was cut.
+fn path_text(path: &PathInfo, style: Style, room: usize) -> String {
+    let hop = |node: &Option<NodeId>| node.map_or("…".into(), |node| style.node(node));
+    // A cut stands for several nodes, so a count would be too low.
+    let is_cut = path.path.contains(&None);
+    let gap =
+        |count| if is_cut { "…".into() } else { style.dim(&format!("… {count} more …")) };
+    columns::elided(&path.path.iter().map(hop).collect::<Vec<_>>(), " ➜ ", room, gap)
+}
+
+/// The JSON document.
+fn json(node: NodeId, messages: &[Retained], paths: Paths) -> api::MessageList {
+    let message = |message @ Retained { info, .. }: &Retained| api::Message {
+        id: info.id.to_string(),
+        text: Payload::of_message(message).json(),
+        origin: info.id.origin.node,
+        sent_at: time::rfc3339(info.sent_at),
+        received_at: time::rfc3339(info.received_at),
+        latency_us: time::micros(info.received_at.since(info.sent_at)),
+        latency_uncorrected: None,
+        unread: info.unread,
+        hops: info.hops,
+        paths_dropped: paths_dropped(info),
+        paths: paths.select_from(&info.paths).iter().map(|path| path.path.clone()).collect(),
+    };
+    api::MessageList { node, messages: messages.iter().map(message).collect() }
+}
+
+fn no_messages(which: Which, node: NodeId) -> String {
     match which {
         Which::Unread => format!("no unread messages at node {node}"),
         Which::Read => format!("no read messages at node {node}"),
@@ -433,15 +493,12 @@ mod tests {
         Retained { payload_bytes: info.payload.len() as u64, info }
     }
 
+    fn view(paths: Paths, detail: Detail) -> View {
+        View { paths, detail, zone: TimeZone::UTC, style: Style::default() }
+    }
+
     fn shown(paths: Paths, detail: Detail) -> String {
-        text(
-            (&retained(banana()), false),
-            paths,
-            detail,
-            &TimeZone::UTC,
-            Style::default(),
-            usize::MAX,
-        )
+        text(&retained(banana()), SentFrom::ThisHost, &view(paths, detail), usize::MAX)
     }
 
     #[test]
@@ -457,14 +514,8 @@ mod tests {
     fn copies_without_a_path_are_counted() {
         let last = |copies_received, hops| {
             let info = MessageInfo { copies_received, hops, ..banana() };
-            let text = text(
-                (&retained(info), false),
-                Paths::All,
-                Detail::None,
-                &TimeZone::UTC,
-                Style::default(),
-                usize::MAX,
-            );
+            let view = view(Paths::All, Detail::None);
+            let text = text(&retained(info), SentFrom::ThisHost, &view, usize::MAX);
             text.lines().last().unwrap().trim().to_owned()
         };
         assert_eq!(last(4, 2), "8 ➜ 9 ➜ 8 ➜ 9 ➜ 10  (4 hops)");

@@ -7,6 +7,7 @@ use gossip_protocol::Key;
 
 use crate::api;
 use crate::cli::key_file::{sync, to_hex, write};
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::{Error, Global, args, output};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -30,8 +31,9 @@ pub(crate) struct Args {
 /// Generates a random key in a file that only the current user can read.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let key = Key(args::random_bytes()?);
-    let json = ("JSON", "--json", global.json);
-    output::alone_on_stdout(("the key", "FILE", Some(&args.file)), json)?;
+    let json = FlagOutput::json(global.json);
+    let target = FileOutput { what: "the key", option: "FILE", path: Some(&args.file) };
+    output::alone_on_stdout(target, json)?;
 
     if output::is_stdout(&args.file) {
         output::result(&format!("{}\n", to_hex(&key)))?;

@@ -75,8 +75,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         default = Run::introductory();
         words.begin_with(&default.topology);
     }
-    let nodes = (args.num_nodes, default.nodes);
-    let topology = words.chosen("simulate", nodes, &args.spreading.switches, seed)?;
+    let switches = &args.spreading.switches;
+    let topology = words.chosen("simulate", args.num_nodes, default.nodes, switches, seed)?;
     if !topology.hosts.is_empty() {
         output::warn(
             "the playground ignores the bandwidths of hosts; a saved experiment applies them",

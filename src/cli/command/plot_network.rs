@@ -8,6 +8,7 @@ use gossip_sim::analysis::trace::{Link, LinkState, NodeState, Overlay};
 use crate::api;
 use crate::cli::cluster_view::{self, SurveyOptions};
 use crate::cli::error::advice_on;
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::plot::{self, Format, PlotFile, default_file};
 use crate::cli::render::{cluster, escape, faults, kind_json, word};
 use crate::cli::{Error, Global, output};
@@ -42,7 +43,9 @@ pub(crate) struct Args {
 /// Draws the overlay as it is now.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let file = args.file.as_deref();
-    output::alone_on_stdout(("the picture", "FILE", file), ("JSON", "--json", global.json))?;
+    let target = FileOutput { what: "the picture", option: "FILE", path: file };
+    output::alone_on_stdout(target, FlagOutput::json(global.json))?;
+
     let format = args.format.or(file.map(Format::of)).unwrap_or(Format::Dot);
     let path = args.file.clone().unwrap_or_else(|| default_file(&global.network, format));
     format.warn_if_misnamed(&path);

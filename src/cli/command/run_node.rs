@@ -297,36 +297,7 @@ fn json_variable() -> Result<bool, Error> {
 
 /// Checks the options, and returns them with the keys and the time that a stop may take.
 fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Error> {
-    if args.join.len() > SEEDS_MAX {
-        let why = format!("it has {} seeds, but the limit is {SEEDS_MAX}", args.join.len());
-        return Err(Error::usage(CANNOT_RUN, why, "use a host name that has several addresses"));
-    }
-    let mut numbers = BTreeSet::from([node]);
-    if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
-        return Err(Error::usage(
-            CANNOT_RUN,
-            format!("node number {} is used twice", twice.node),
-            "give each node a unique number",
-        ));
-    }
-
-    let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
-    let partners = args.changes.spreading.switches.partners(Kind::FromFile, nodes);
-    if partners == PartnerChoice::Everybody {
-        return Err(Error::usage(
-            "run-node cannot select partners from the whole network",
-            "the node knows only its neighbours and the nodes that they report",
-            "omit --partners, or use start-network, whose nodes all know each other",
-        ));
-    }
-    let settings = args.changes.settings(nodes, partners)?;
-    if (args.links.is_some() || args.is_for_cluster()) && !settings.spreading.healing {
-        return Err(Error::usage(
-            "a node with a fixed overlay cannot pick random neighbours",
-            "it picks them if it has --join or --links, or no number",
-            "omit --overlay, or give a number and use only --peer",
-        ));
-    }
+    let settings = checked_settings(args, node)?;
     strategy_options::warn(&settings.spreading);
 
     // Release 577b404 exits with 1 for the command lines that it accepts.
@@ -365,6 +336,43 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
     builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
     Ok((builder, keys, stop_timeout))
+}
+
+/// The node's settings. Fails if its seeds, peers and overlay do not fit together.
+fn checked_settings(args: &Args, node: NodeId) -> Result<network::Settings, Error> {
+    if args.join.len() > SEEDS_MAX {
+        let why = format!("it has {} seeds, but the limit is {SEEDS_MAX}", args.join.len());
+        return Err(Error::usage(CANNOT_RUN, why, "use a host name that has several addresses"));
+    }
+
+    let mut numbers = BTreeSet::from([node]);
+    if let Some(twice) = args.peers.iter().find(|peer| !numbers.insert(peer.node)) {
+        return Err(Error::usage(
+            CANNOT_RUN,
+            format!("node number {} is used twice", twice.node),
+            "give each node a unique number",
+        ));
+    }
+
+    let nodes = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
+    let partners = args.changes.spreading.switches.partners(Kind::FromFile, nodes);
+    if partners == PartnerChoice::Everybody {
+        return Err(Error::usage(
+            "run-node cannot select partners from the whole network",
+            "the node knows only its neighbours and the nodes that they report",
+            "omit --partners, or use start-network, whose nodes all know each other",
+        ));
+    }
+
+    let settings = args.changes.settings(nodes, partners)?;
+    if (args.links.is_some() || args.is_for_cluster()) && !settings.spreading.healing {
+        return Err(Error::usage(
+            "a node with a fixed overlay cannot pick random neighbours",
+            "it picks them if it has --join or --links, or no number",
+            "omit --overlay, or give a number and use only --peer",
+        ));
+    }
+    Ok(settings)
 }
 
 /// Writes each redrawn number to the state, on a separate thread because that takes a lock. The

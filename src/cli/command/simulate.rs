@@ -10,6 +10,7 @@ use gossip_sim::topology::measure::Figures;
 use crate::api::Simulation;
 use crate::cli::args::strategy_options::Strategy;
 use crate::cli::args::topology_choice::print_notes;
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
 use crate::cli::study::error::{check_survivors, extinct, interrupted, undelivered};
@@ -307,18 +308,27 @@ fn run_seeds(
 
 /// Validates `--capture` and `--csv` before anything is simulated.
 fn check_files(args: &Args, json: bool) -> Result<(), Error> {
-    let capture = ("the capture", "--capture", args.capture.as_deref());
-    let csv = ("the CSV", "--csv", args.csv.as_deref());
-    let picture = ("a picture", "--dot or --html", args.pictures.to_stdout());
-    for (file @ (what, _, path), extension) in [(capture, "pcapng"), (csv, "csv")] {
-        output::alone_on_stdout(file, ("JSON", "--json", json))?;
+    let capture =
+        FileOutput { what: "the capture", option: "--capture", path: args.capture.as_deref() };
+    let csv = FileOutput { what: "the CSV", option: "--csv", path: args.csv.as_deref() };
+    let picture = FlagOutput {
+        what: "a picture",
+        flag: "--dot or --html",
+        is_given: args.pictures.to_stdout(),
+    };
+
+    for (file, extension) in [(capture, "pcapng"), (csv, "csv")] {
+        output::alone_on_stdout(file, FlagOutput::json(json))?;
         output::alone_on_stdout(file, picture)?;
-        if let Some(path) = path.filter(|path| path.extension().is_some_and(|it| it != extension)) {
-            return Err(wrong_extension(what, path, extension));
+        if let Some(path) = file.path
+            && path.extension().is_some_and(|found| found != extension)
+        {
+            return Err(wrong_extension(file.what, path, extension));
         }
     }
-    let is_capture_on_stdout = args.capture.as_deref().is_some_and(output::is_stdout);
-    output::alone_on_stdout(csv, ("the capture", "--capture -", is_capture_on_stdout))
+
+    let is_given = args.capture.as_deref().is_some_and(output::is_stdout);
+    output::alone_on_stdout(csv, FlagOutput { what: "the capture", flag: "--capture -", is_given })
 }
 
 fn check_picture(args: &Args, nodes: u32) -> Result<(), Error> {

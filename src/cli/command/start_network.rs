@@ -17,6 +17,7 @@ use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::page_server::PageOptions;
 use crate::cli::plot::{self, Format, PlotFile};
 use crate::cli::progress::Progress;
@@ -129,14 +130,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     check_full(kind, nodes, switches.partners(kind, nodes))?;
 
     let plot_path = plot_path.as_deref();
-    let drawing = ("the topology", "the file of --plot", plot_path);
-    output::alone_on_stdout(drawing, ("JSON", "--json", global.json))?;
-    // In the foreground, stdout carries the event stream.
-    output::alone_on_stdout(drawing, ("the events", "--foreground", args.foreground))?;
-    output::alone_on_stdout(drawing, ("the page's address", "--open", args.open))?;
+    check_stdout(global, args, plot_path)?;
 
     let seed = args::seed(args.seed)?;
-    let chosen = topology.chosen("start", (args.num_nodes, NODES_DEFAULT), switches, seed)?;
+    let chosen = topology.chosen("start", args.num_nodes, NODES_DEFAULT, switches, seed)?;
     if args.open {
         open_network::check_size(chosen.nodes() as usize)?;
     }
@@ -183,19 +180,35 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         return print_result;
     }
 
-    let watch = || {
-        interrupt::wait_for_children();
-        let ready = |_| "Ctrl-C stops the network".to_owned();
-        event_stream::watch(global, &interrupt, &Default::default(), &ready)
-    };
-    let shown = print_result.and_then(|()| match args.open {
-        true => open_network::serve(global, &args.page_options(), &interrupt),
-        false => watch(),
-    });
-
+    let shown = print_result.and_then(|()| show_live(global, args, &interrupt));
     // A foreground network never outlives its command, even after an error.
     let stopped = stop::if_running(&global.network);
     shown.and(stopped)
+}
+
+/// Fails if the plot would share stdout with other output.
+fn check_stdout(global: &Global, args: &Args, plot_path: Option<&Path>) -> Result<(), Error> {
+    let drawing =
+        FileOutput { what: "the topology", option: "the file of --plot", path: plot_path };
+    output::alone_on_stdout(drawing, FlagOutput::json(global.json))?;
+
+    // In the foreground, stdout carries the event stream.
+    let events = FlagOutput { what: "the events", flag: "--foreground", is_given: args.foreground };
+    output::alone_on_stdout(drawing, events)?;
+
+    let address = FlagOutput { what: "the page's address", flag: "--open", is_given: args.open };
+    output::alone_on_stdout(drawing, address)
+}
+
+/// Serves the page of a foreground network, or prints its events.
+fn show_live(global: &Global, args: &Args, interrupt: &Interrupt) -> Result<(), Error> {
+    if args.open {
+        return open_network::serve(global, &args.page_options(), interrupt);
+    }
+
+    interrupt::wait_for_children();
+    let ready = |_| "Ctrl-C stops the network".to_owned();
+    event_stream::watch(global, interrupt, &Default::default(), &ready)
 }
 
 /// Set for the process of [`start_in_child`], which then does not serve the page.

@@ -50,7 +50,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         let up = nodes.iter().filter(|node| node.answer.is_some()).count();
 
         if let Some(wanted) = args.nodes.filter(|wanted| up < *wanted) {
-            return Err(too_few(&record, &cluster, (up, nodes.len()), wanted));
+            return Err(too_few(&record, &cluster, up, nodes.len(), wanted));
         }
         if args.idle {
             let what = format!("network {} is not known to be quiet", record.name);
@@ -76,7 +76,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     output::answer(global, &document, &text)
 }
 
-fn too_few(record: &Record, cluster: &Cluster, (up, all): (usize, usize), wanted: usize) -> Error {
+fn too_few(record: &Record, cluster: &Cluster, up: usize, all: usize, wanted: usize) -> Error {
     let gaps = cluster::gaps_text(cluster).map(|gaps| format!("; {gaps}")).unwrap_or_default();
     Error::failed(
         format!("network {} has fewer than {} up", record.name, count(wanted as u64, "node")),

@@ -7,6 +7,7 @@ use gossip_sim::analysis::trace::Trace;
 
 use super::file::PlotFile;
 use super::format::{Format, warn_misnamed};
+use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::{Error, output};
 use crate::picture::{self, Annotations, Scene};
 
@@ -39,9 +40,12 @@ impl Pictures {
 
     /// Validates the options before any node is queried.
     pub(crate) fn check(&self, messages: usize, json: bool) -> Result<(), Error> {
-        let json = ("JSON", "--json", json);
-        output::alone_on_stdout(("the drawing", "--dot", self.dot.as_deref()), json)?;
-        output::alone_on_stdout(("the page", "--html", self.html.as_deref()), json)?;
+        let json = FlagOutput::json(json);
+        let drawing =
+            FileOutput { what: "the drawing", option: "--dot", path: self.dot.as_deref() };
+        output::alone_on_stdout(drawing, json)?;
+        let page = FileOutput { what: "the page", option: "--html", path: self.html.as_deref() };
+        output::alone_on_stdout(page, json)?;
 
         let is_page = |ending: &OsStr| ending == "html" || ending == "htm";
         if let Some(html) = &self.html

@@ -61,8 +61,8 @@ impl Simulated {
         let seed = args::seed(*seed)?;
         let seeds = Seeds::drawn_from(seed);
         let spreading = Switches::default();
-        let nodes = (*num_nodes, NODES_DEFAULT);
-        let chosen = topology.chosen("simulate", nodes, &spreading, seeds.graph)?;
+        let chosen =
+            topology.chosen("simulate", *num_nodes, NODES_DEFAULT, &spreading, seeds.graph)?;
         let Schedule { latency, effect, incidents } =
             faults.timeline.schedule(Some(chosen.nodes()))?;
 

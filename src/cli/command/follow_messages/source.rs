@@ -73,7 +73,8 @@ impl<'a> Source<'a> {
         while stop.sleep(delay) {
             match self.find_again(start) {
                 Ok(Some((node, follower))) => {
-                    (self.node, self.batches) = (node, read_ahead(node, follower)?);
+                    self.batches = read_ahead(node, follower)?;
+                    self.node = node;
                     output::note(&format!("following node {node} again"));
                     break;
                 }
