@@ -295,7 +295,7 @@ impl StateDir {
         let key = cluster.map_or(Key(random_bytes()?), |(_, key)| *key);
         let launch = random_bytes()?;
         let nodes =
-            node_config::configs(&spec.graph, &addrs, (key, launch), spec.seed, &spec.settings);
+            node_config::configs(&spec.graph, &addrs, key, launch, spec.seed, &spec.settings);
 
         let program = &spec.program;
         let faults = faults::link_rules(&spec.particulars);

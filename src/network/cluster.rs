@@ -311,11 +311,16 @@ impl Cluster {
 
 impl Member {
     fn unanswered(node: NodeId, addr: Option<SocketAddr>, state: MemberState) -> Self {
-        let info = None;
-        let last_name = None;
-        let peers = None;
-        let remote = None;
-        Self { node, addr, is_local: false, state, info, last_name, peers, remote }
+        Self {
+            node,
+            addr,
+            is_local: false,
+            state,
+            info: None,
+            last_name: None,
+            peers: None,
+            remote: None,
+        }
     }
 
     fn with_answer(self, answer: Option<Answer>) -> Self {

@@ -14,14 +14,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
-use gossip_node::control::{Request, Response};
+use gossip_node::control::{Request, Response, client};
 use gossip_node::runtime::{Options, clock};
 use gossip_protocol::codec;
-use gossip_protocol::{Config, FaultRule, Key, Monotonic, NodeId};
+use gossip_protocol::{FaultRule, Key, Monotonic, NodeId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::Signal;
 
+use super::node_config::PlannedNode;
 use super::state::NetworkDir;
 use super::{
     Error, Join, LaunchOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
@@ -91,7 +92,7 @@ impl Launcher<'_> {
     /// kills those that were already started.
     pub(super) fn launch(
         &mut self,
-        nodes: &[(Config, SocketAddr)],
+        nodes: &[PlannedNode],
     ) -> Result<(Vec<NodeRecord>, Children), Error> {
         let starting_max = limits::window()?;
         let mut children = Children::default();
@@ -104,22 +105,17 @@ impl Launcher<'_> {
                 let index = children.0.len();
                 let (child, stdout) = self.spawn(&nodes[index], nodes.len())?;
                 children.0.push(child);
-                let deadline = clock::now().monotonic + READY_TIMEOUT;
-                starting.push(Starting { index, stdout, answer: Vec::new(), deadline });
+                starting.push(Starting::new(index, stdout));
             }
 
             for pending in poll_starting(&mut starting)? {
                 let child = &mut children.0[pending.index];
-                records.push(self.started(&pending, child, &nodes[pending.index])?);
+                records.push(self.on_answer(&nodes[pending.index], child, &pending.answer)?);
                 (self.progress)(Progress::new(records.len(), nodes.len()));
             }
 
             self.check_interrupted()?;
-            let now = clock::now().monotonic;
-            if let Some(late) = starting.iter().find(|pending| pending.deadline <= now) {
-                let node = nodes[late.index].0.node;
-                return Err(Error::NotReady(node, READY_TIMEOUT, self.log_tail(node)));
-            }
+            self.check_deadlines(nodes, &starting)?;
         }
 
         records.sort_unstable_by_key(|record| record.node);
@@ -128,13 +124,17 @@ impl Launcher<'_> {
 
     /// Confirms every node over its control port. An unconfirmed node exits on its own.
     pub(super) fn confirm(&self, nodes: &[NodeRecord], key: &Key) -> Result<(), Error> {
-        let asked = nodes.iter().map(|node| (node.node, node.addr, Request::Confirm));
-        let answers = fan_out::each(asked.collect(), key, CONFIRM_TIMEOUT);
+        let requests = nodes.iter().map(|node| (node.node, node.addr, Request::Confirm));
+        let answers = fan_out::each(requests.collect(), key, CONFIRM_TIMEOUT);
+
         let mut confirmed = 0;
         while confirmed < nodes.len() {
             self.check_interrupted()?;
             match answers.recv_timeout(INTERRUPT_INTERVAL) {
-                Ok(answer) => self.check_answer(nodes, answer)?,
+                Ok((asked, response)) => {
+                    let node = nodes.iter().find(|node| node.node == asked);
+                    self.check_confirmation(node.expect("only these nodes were asked"), response)?;
+                }
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
@@ -143,53 +143,13 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    fn check_answer(
-        &self,
-        nodes: &[NodeRecord],
-        (asked, answer): fan_out::Answer<Response>,
-    ) -> Result<(), Error> {
-        let node = nodes.iter().find(|node| node.node == asked);
-        let node = node.expect("only these nodes were asked");
-        match answer {
-            Ok(Response::Ready { node: id, pid }) if (id, pid) == (node.node, node.process.pid) => {
-                Ok(())
-            }
-            Ok(_) => Err(Error::Impostor(node.node, ports::control_addr(node.addr))),
-            Err(_) if !node.process.is_alive() => {
-                Err(Error::NodeDied(node.node, None, self.log_tail(node.node)))
-            }
-            Err(source) => Err(Error::Control(node.node, source)),
-        }
-    }
-
     /// Spawns one process. Its stdin is a file, which unlike a pipe cannot block the launcher if
     /// the child does not read.
-    fn spawn(
-        &self,
-        (config, addr): &(Config, SocketAddr),
-        total: usize,
-    ) -> Result<(Child, ChildStdout), Error> {
-        let log = self.dir.open_log(config.node)?;
-        let options = Options {
-            config: config.clone(),
-            faults: faults::of_sender(self.faults, config.node),
-            listen: *addr,
-            confirm_within: Some(confirm_within(total)),
-        };
-
-        let no_port = || Error::NoMetrics(config.node, "its port would be above 65535".into());
-        let ordinal = self.join.map_or(config.node, |join| join.ordinal(config.node));
-        let metrics = self.metrics.map(|origin| metrics_addr(origin, ordinal).ok_or_else(no_port));
-        let mut spec = codec::encode(&(options, metrics.transpose()?));
-        if let Some(join) = self.join {
-            codec::encode_into(&join.cluster_config(config.node), &mut spec);
-        }
-        let spec = platform::unnamed_file(&spec).map_err(|error| self.spawn_error(error, total))?;
-
-        let options = Some(self.options).filter(|options| **options != LaunchOptions::default());
-        let options = options.map(|options| {
-            OPTIONS_FLAG.to_owned() + &serde_json::to_string(options).expect("they are plain data")
-        });
+    fn spawn(&self, planned: &PlannedNode, total: usize) -> Result<(Child, ChildStdout), Error> {
+        let log = self.dir.open_log(planned.config.node)?;
+        let config = self.encode_config(planned, total)?;
+        let stdin =
+            platform::unnamed_file(&config).map_err(|source| self.spawn_error(source, total))?;
 
         // Avoid `pre_exec`, which would make std fork and copy this process's memory. A separate
         // process group shields the node from Ctrl-C and terminal hangups. The session stays
@@ -199,14 +159,51 @@ impl Launcher<'_> {
             .process_group(0)
             // The network name lets users find the process, for example with `ps`.
             .args(["run-node", "--launched", "--network", &self.dir.name])
-            .args(options)
-            .stdin(spec)
+            .args(self.options_argument())
+            .stdin(stdin)
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn();
         let mut child = spawned.map_err(|source| self.spawn_error(source, total))?;
+
         let stdout = child.stdout.take().expect("it is a pipe");
         Ok((child, stdout))
+    }
+
+    /// The bytes that a node reads from stdin. `total` is the number of nodes in this launch.
+    fn encode_config(&self, planned: &PlannedNode, total: usize) -> Result<Vec<u8>, Error> {
+        let node = planned.config.node;
+        let options = Options {
+            config: planned.config.clone(),
+            faults: faults::of_sender(self.faults, node),
+            listen: planned.addr,
+            confirm_within: Some(confirm_within(total)),
+        };
+
+        let mut bytes = codec::encode(&(options, self.metrics_addr_of(node)?));
+        if let Some(join) = self.join {
+            codec::encode_into(&join.cluster_config(node), &mut bytes);
+        }
+        Ok(bytes)
+    }
+
+    /// Where `node` serves its metrics, if they are enabled.
+    fn metrics_addr_of(&self, node: NodeId) -> Result<Option<SocketAddr>, Error> {
+        let Some(origin) = self.metrics else { return Ok(None) };
+        let ordinal = self.join.map_or(node, |join| join.ordinal(node));
+        match metrics_addr(origin, ordinal) {
+            Some(addr) => Ok(Some(addr)),
+            None => Err(Error::NoMetrics(node, "its port would be above 65535".into())),
+        }
+    }
+
+    /// The argument that carries the options, unless they are the defaults.
+    fn options_argument(&self) -> Option<String> {
+        if *self.options == LaunchOptions::default() {
+            return None;
+        }
+        let json = serde_json::to_string(self.options).expect("they are plain data");
+        Some(format!("{OPTIONS_FLAG}{json}"))
     }
 
     fn spawn_error(&self, source: io::Error, total: usize) -> Error {
@@ -217,21 +214,23 @@ impl Launcher<'_> {
         }
     }
 
-    /// The record of a node that answered.
-    fn started(
+    /// Returns the node's record if its process answered that it is ready.
+    fn on_answer(
         &self,
-        pending: &Starting,
+        planned: &PlannedNode,
         child: &mut Child,
-        (config, addr): &(Config, SocketAddr),
+        answer: &[u8],
     ) -> Result<NodeRecord, Error> {
+        let PlannedNode { config, addr } = planned;
         let node = config.node;
-        match codec::decode::<Started>(&pending.answer) {
+        match codec::decode::<Started>(answer) {
             Ok(Started::Ready) => {}
             Ok(Started::PortTaken(addr)) => return Err(ports::taken(addr)),
             Ok(Started::NoMetrics(reason)) => return Err(Error::NoMetrics(node, reason)),
             Ok(Started::Failed(reason)) => return Err(Error::NodeFailed(node, reason)),
             Err(_) => return Err(self.exit_error(node, child)),
         }
+
         // The child has not been reaped, so its pid cannot have been reused.
         let process = ProcessId::of(child.id())
             .map_err(|source| Error::System("read the process table", source))?;
@@ -251,6 +250,7 @@ impl Launcher<'_> {
             process.wait_gone(clock::now().monotonic + EXIT_TIMEOUT);
         }
         let status = child.try_wait().ok().flatten();
+
         // A signal sent to all processes of a service may reach the node before the launcher.
         let interrupting = [Signal::INT, Signal::TERM, Signal::HUP].map(Signal::as_raw);
         let signal = status.and_then(|status| status.signal());
@@ -260,6 +260,34 @@ impl Launcher<'_> {
             return Error::Interrupted;
         }
         Error::NodeDied(node, status, self.log_tail(node))
+    }
+
+    /// Fails if a process has not answered in time.
+    fn check_deadlines(&self, nodes: &[PlannedNode], starting: &[Starting]) -> Result<(), Error> {
+        let now = clock::now().monotonic;
+        if let Some(late) = starting.iter().find(|pending| pending.deadline <= now) {
+            let node = nodes[late.index].config.node;
+            return Err(Error::NotReady(node, READY_TIMEOUT, self.log_tail(node)));
+        }
+        Ok(())
+    }
+
+    /// Checks that the process behind the node's control port is the one that was spawned.
+    fn check_confirmation(
+        &self,
+        node: &NodeRecord,
+        response: Result<Response, client::Error>,
+    ) -> Result<(), Error> {
+        match response {
+            Ok(Response::Ready { node: id, pid }) if (id, pid) == (node.node, node.process.pid) => {
+                Ok(())
+            }
+            Ok(_) => Err(Error::Impostor(node.node, ports::control_addr(node.addr))),
+            Err(_) if !node.process.is_alive() => {
+                Err(Error::NodeDied(node.node, None, self.log_tail(node.node)))
+            }
+            Err(source) => Err(Error::Control(node.node, source)),
+        }
     }
 
     fn log_tail(&self, node: NodeId) -> String {
@@ -285,14 +313,21 @@ fn poll_starting(starting: &mut Vec<Starting>) -> Result<Vec<Starting>, Error> {
         Ok(_) | Err(Errno::INTR) => {}
         Err(error) => return Err(Error::System("wait for processes", error.into())),
     }
+
+    // `extract_if` visits the processes in order, so each meets its own flag.
     let readable: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
     let mut readable = readable.into_iter();
-    Ok(starting
-        .extract_if(.., |pending| readable.next() == Some(true) && pending.read_answer())
-        .collect())
+    let has_answered =
+        |pending: &mut Starting| readable.next() == Some(true) && pending.read_answer();
+    Ok(starting.extract_if(.., has_answered).collect())
 }
 
 impl Starting {
+    fn new(index: usize, stdout: ChildStdout) -> Self {
+        let deadline = clock::now().monotonic + READY_TIMEOUT;
+        Self { index, stdout, answer: Vec::new(), deadline }
+    }
+
     /// Reads available output; returns `true` once the response is complete or stdout is closed.
     fn read_answer(&mut self) -> bool {
         let mut bytes = [0; 4_096];
@@ -300,8 +335,8 @@ impl Starting {
             Ok(0) => true,
             Ok(count) => {
                 self.answer.extend_from_slice(&bytes[..count]);
-                let whole = codec::decode_prefix::<Started>(&self.answer).is_ok();
-                whole || self.answer.len() > ANSWER_BYTES_MAX
+                let is_complete = codec::decode_prefix::<Started>(&self.answer).is_ok();
+                is_complete || self.answer.len() > ANSWER_BYTES_MAX
             }
             Err(error) => error.kind() != io::ErrorKind::Interrupted,
         }
@@ -375,7 +410,8 @@ mod tests {
                 &Settings::default(),
             )
         };
-        let configs: Vec<_> = (1..=nodes).map(|node| (config(node), addr)).collect();
+        let configs: Vec<_> =
+            (1..=nodes).map(|node| PlannedNode { config: config(node), addr }).collect();
         launcher.launch(&configs)
     }
 
@@ -479,7 +515,8 @@ mod tests {
             Vec::new(),
             &Settings::default(),
         );
-        let launched = launcher.launch(&[(config, SocketAddr::from(([127, 0, 0, 1], 1)))]);
+        let addr = SocketAddr::from(([127, 0, 0, 1], 1));
+        let launched = launcher.launch(&[PlannedNode { config, addr }]);
         assert!(matches!(launched, Err(Error::Spawn(named, _)) if named == program));
     }
 

@@ -9,6 +9,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Incarnation, Key, Keys, NodeId, PeerAddr, Start, Wall};
 
 use super::launcher::Launcher;
+use super::node_config::PlannedNode;
 use super::reconfigure::Gap;
 use super::state::{LOCK_TIMEOUT, NetworkDir};
 use super::{
@@ -116,14 +117,16 @@ impl StateDir {
         if record.is_up(before) {
             return Err(Error::NodeUp(node, before.process.pid));
         }
+
         let incarnation = before.incarnation + 1;
         let gap = record.gap(node);
         let peers = match &gap {
             Some(gap) => gap.ends.to_vec(),
             None => record.choose_peers(node, incarnation, &before.peers)?,
         };
-        let identity = (node, Start { incarnation, nonce: random_bytes()? }, before.addr);
-        start_one(&dir, record.clone(), identity, peers, gap, program)
+
+        let start = Start { incarnation, nonce: random_bytes()? };
+        start_one(&dir, record.clone(), before.peer_addr(), start, peers, gap, program)
     }
 
     /// Adds a node with the next number on the next free port. Without `peers`, it gets the
@@ -157,7 +160,7 @@ impl StateDir {
         };
 
         let start = Start { incarnation: 1, nonce: random_bytes()? };
-        start_one(&dir, record, (node, start, addr), peers, gap, program)
+        start_one(&dir, record, PeerAddr { node, addr }, start, peers, gap, program)
     }
 }
 
@@ -166,7 +169,8 @@ impl StateDir {
 fn start_one(
     dir: &NetworkDir,
     mut record: Record,
-    (node, start, addr): (NodeId, Start, SocketAddr),
+    PeerAddr { node, addr }: PeerAddr,
+    start: Start,
     mut peers: Vec<PeerAddr>,
     gap: Option<Gap>,
     program: &Path,
@@ -182,26 +186,23 @@ fn start_one(
 
     peers.sort_unstable();
     let sample = record.choose(node, start.incarnation, settings.limits.sample_max);
-    let key = record.key;
-    let seed = record.seed;
-    let mut config = node_config::config(node, start, key, seed, peers, sample, settings);
+    let mut config =
+        node_config::config(node, start, record.key, record.seed, peers, sample, settings);
     config.directory =
         node_config::directory(record.nodes.iter().map(NodeRecord::peer_addr), settings);
 
     let interrupted = AtomicBool::new(false);
-    let faults = &*record.sending_rules();
-    let progress = &mut |_| {};
     let mut launcher = Launcher {
         dir,
         program,
-        faults,
+        faults: &record.sending_rules(),
         metrics: settings.metrics,
         join: join.as_ref(),
         options: &dir.read_options(&record)?,
         interrupted: &interrupted,
-        progress,
+        progress: &mut |_| {},
     };
-    let (mut nodes, children) = launcher.launch(&[(config, addr)])?;
+    let (mut nodes, children) = launcher.launch(&[PlannedNode { config, addr }])?;
 
     let before = record.clone();
     let started = nodes.remove(0);

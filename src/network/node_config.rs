@@ -12,18 +12,26 @@ use rand::seq::index;
 
 use super::Settings;
 
+/// A node that is about to be started.
+pub(super) struct PlannedNode {
+    pub(super) config: Config,
+    /// The UDP address that it will listen on.
+    pub(super) addr: SocketAddr,
+}
+
 /// The configuration of every node of a graph, by number, and its address.
 pub(super) fn configs(
     graph: &Graph,
     addrs: &[SocketAddr],
-    (key, launch): (Key, [u8; 16]),
+    key: Key,
+    launch: [u8; 16],
     seed: u64,
     settings: &Settings,
-) -> Vec<(Config, SocketAddr)> {
+) -> Vec<PlannedNode> {
     let peer = |at: usize| PeerAddr { node: NodeId(graph[NodeIndex::new(at)]), addr: addrs[at] };
     let directory = directory((0..addrs.len()).map(peer), settings);
 
-    let config = |at: usize| {
+    let plan = |at: usize| {
         let mut neighbours: Vec<PeerAddr> =
             graph.neighbors(NodeIndex::new(at)).map(|neighbour| peer(neighbour.index())).collect();
         neighbours.sort_unstable();
@@ -37,10 +45,11 @@ pub(super) fn configs(
         let start = Start { incarnation: 1, nonce: nonce(&launch, node) };
         let config = self::config(node, start, key, seed, neighbours, sample, settings);
         let directory = Arc::clone(&directory);
-        (Config { launch: Some(launch), directory, ..config }, addrs[at])
+        let config = Config { launch: Some(launch), directory, ..config };
+        PlannedNode { config, addr: addrs[at] }
     };
 
-    (0..addrs.len()).map(config).collect()
+    (0..addrs.len()).map(plan).collect()
 }
 
 /// The addresses of all nodes, which are only needed if any node can be a partner. `nodes` must be
@@ -116,7 +125,7 @@ mod tests {
 
     use super::*;
 
-    fn star(nodes: u32) -> Vec<(Config, SocketAddr)> {
+    fn star(nodes: u32) -> Vec<PlannedNode> {
         let mut graph = Graph::default();
         let all: Vec<NodeIndex> = (1..=nodes).map(|node| graph.add_node(node)).collect();
         for other in &all[1..] {
@@ -124,16 +133,16 @@ mod tests {
         }
         let addr = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let addrs: Vec<SocketAddr> = (1..=nodes).map(|node| addr(node as u16)).collect();
-        configs(&graph, &addrs, (Key([7; 32]), [1; 16]), 42, &Settings::default())
+        configs(&graph, &addrs, Key([7; 32]), [1; 16], 42, &Settings::default())
     }
 
     #[test]
     fn links_are_symmetric() {
         let nodes = star(5);
-        let hub: Vec<u32> = nodes[0].0.neighbours.iter().map(|peer| peer.node.0).collect();
+        let hub: Vec<u32> = nodes[0].config.neighbours.iter().map(|peer| peer.node.0).collect();
         assert_eq!(hub, [2, 3, 4, 5]);
-        for (config, addr) in &nodes[1..] {
-            assert_eq!(config.neighbours, [PeerAddr { node: NodeId(1), addr: nodes[0].1 }]);
+        for PlannedNode { config, addr } in &nodes[1..] {
+            assert_eq!(config.neighbours, [PeerAddr { node: NodeId(1), addr: nodes[0].addr }]);
             assert_eq!(u32::from(addr.port()), config.node.0);
         }
     }
@@ -141,26 +150,26 @@ mod tests {
     #[test]
     fn hub_limit_is_twice_its_degree() {
         let nodes = star(300);
-        assert_eq!(nodes[0].0.limits.neighbours_max, 598);
-        assert_eq!(nodes[1].0.limits.neighbours_max, 256);
+        assert_eq!(nodes[0].config.limits.neighbours_max, 598);
+        assert_eq!(nodes[1].config.limits.neighbours_max, 256);
     }
 
     #[test]
     fn samples_have_sixteen_distinct_other_nodes() {
-        for (config, _) in star(40) {
+        for PlannedNode { config, .. } in star(40) {
             let sample: BTreeSet<u32> = config.sample.iter().map(|peer| peer.node.0).collect();
             assert_eq!(sample.len(), 16);
             assert!(!sample.contains(&config.node.0));
             assert!(sample.iter().all(|node| (1..=40).contains(node)));
         }
-        assert!(star(1)[0].0.sample.is_empty());
-        assert_eq!(star(2)[0].0.sample.len(), 1);
+        assert!(star(1)[0].config.sample.is_empty());
+        assert_eq!(star(2)[0].config.sample.len(), 1);
     }
 
     #[test]
     fn samples_are_uniform() {
         let mut drawn = [0; 41];
-        for (config, _) in star(40) {
+        for PlannedNode { config, .. } in star(40) {
             config.sample.iter().for_each(|peer| drawn[peer.node.0 as usize] += 1);
         }
         // 40 × 16 / 40 = 16 on average; the seed is fixed, so this cannot fail by chance.
@@ -169,9 +178,10 @@ mod tests {
 
     #[test]
     fn node_seeds_are_deterministic_and_distinct() {
-        let seeds: BTreeSet<u64> = star(40).iter().map(|(config, _)| config.seed).collect();
+        let seeds: BTreeSet<u64> =
+            star(40).iter().map(|PlannedNode { config, .. }| config.seed).collect();
         assert_eq!(seeds.len(), 40);
-        assert_eq!(star(9)[3].0.sample, star(9)[3].0.sample);
+        assert_eq!(star(9)[3].config.sample, star(9)[3].config.sample);
         assert_ne!(node_seed(1, NodeId(2), 1), node_seed(1, NodeId(2), 2));
         assert_ne!(node_seed(1, NodeId(2), 1), node_seed(2, NodeId(1), 1));
     }

@@ -136,7 +136,7 @@ impl Tracer<'_> {
         let faults = faults(self.record);
         let traces = ids.into_iter().zip(clusters).enumerate().map(|(index, (id, cluster))| {
             let length = reports.iter().find_map(|report| report.lookups[index].payload_bytes);
-            self.assemble((id, length), observations(&nodes, index, &cluster), cluster, &faults)
+            self.assemble(id, length, observations(&nodes, index, &cluster), cluster, &faults)
         });
         traces.collect()
     }
@@ -198,7 +198,8 @@ impl Tracer<'_> {
     /// `local_length` is the payload's length, if a local node holds the message.
     fn assemble(
         &self,
-        (id, local_length): (MessageId, Option<u64>),
+        id: MessageId,
+        local_length: Option<u64>,
         mut nodes: Vec<Said>,
         cluster: Cluster,
         faults: &Faults,
