@@ -28,6 +28,7 @@ pub(crate) fn to_annotated_dot(picture: &Picture, annotations: &Annotations) -> 
     write_graph(|graph| {
         drawing.write_graph_attributes(graph);
         drawing.write_defaults(graph);
+
         for (index, node) in picture.nodes.iter().enumerate() {
             drawing.write_node(graph, index, node);
         }
@@ -71,50 +72,60 @@ const TITLE_INCHES: f64 = 11.0;
 /// The maximum number of cells in a row of shades.
 const LEGEND_CELLS: usize = 9;
 
+/// A picture with the positions and sizes at which it is drawn.
 struct Drawing<'a> {
     picture: &'a Picture,
     annotations: &'a Annotations,
     arrangement: Arrangement,
     /// The diameter of an ordinary node, in inches.
-    inches: f64,
+    node_inches: f64,
     /// The font size of the title.
-    points: f64,
+    title_points: f64,
 }
 
 impl<'a> Drawing<'a> {
     fn of(picture: &'a Picture, annotations: &'a Annotations) -> Self {
         let arrangement = picture.arrangement();
+
         // Wide enough for the highest number in 11 point.
         let highest = picture.nodes.iter().map(|node| node.number).max().unwrap_or(1);
-        let inches = 0.2 + 0.09 * highest.to_string().len() as f64;
+        let node_inches = 0.2 + 0.09 * highest.to_string().len() as f64;
+
         let ((left, top), (right, bottom)) = layout::extent(&arrangement.positions);
-        let longest = (right - left).max(bottom - top) * inches;
-        let points = TITLE_POINTS * (longest / TITLE_INCHES).max(1.0);
-        Self { picture, annotations, arrangement, inches, points }
+        let longest = (right - left).max(bottom - top) * node_inches;
+        let title_points = TITLE_POINTS * (longest / TITLE_INCHES).max(1.0);
+
+        Self { picture, annotations, arrangement, node_inches, title_points }
     }
 
     fn write_graph_attributes(&self, graph: &mut Scope<'_, '_>) {
-        let numbers: Vec<u32> = self.picture.nodes.iter().map(|node| node.number).collect();
-        let has_obstructed_link =
-            || !self.arrangement.bent(&numbers, &ends(&self.picture.links)).is_empty();
-        let has_few_links = self.picture.links.len() <= ROUTED_LINKS_MAX;
-        let routed = has_few_links && (!self.picture.ring || has_obstructed_link());
-
         graph.set("layout", "neato", BARE);
         if self.remarks().next().is_none() && self.picture.legend.is_empty() {
             graph.set_label(&quoted(&self.picture.title));
         } else {
             graph.set_html(&self.html_label());
         }
+
         graph
             .set("labelloc", "t", BARE)
             .set_font(FONT)
-            .set("fontsize", &decimal(self.points), BARE)
+            .set("fontsize", &decimal(self.title_points), BARE)
             // Links come first, so that they lie below the nodes.
             .set("outputorder", "edgesfirst", BARE)
-            .set("splines", if routed { "true" } else { "line" }, BARE)
+            .set("splines", if self.routes_links() { "true" } else { "line" }, BARE)
             .set("pad", "0.2", BARE)
             .set("size", &decimal(PICTURE_INCHES_MAX), QUOTED);
+    }
+
+    /// Whether Graphviz should route the links around nodes, instead of drawing straight lines.
+    fn routes_links(&self) -> bool {
+        let has_few_links = self.picture.links.len() <= ROUTED_LINKS_MAX;
+        has_few_links && (!self.picture.ring || self.has_obstructed_link())
+    }
+
+    fn has_obstructed_link(&self) -> bool {
+        let numbers: Vec<u32> = self.picture.nodes.iter().map(|node| node.number).collect();
+        !self.arrangement.bent(&numbers, &ends(&self.picture.links)).is_empty()
     }
 
     /// Writes the default attributes of nodes and links.
@@ -128,7 +139,7 @@ impl<'a> Drawing<'a> {
             .set_style(Style::Filled)
             // All circles have the same size, however many digits they hold.
             .set("fixedsize", "true", BARE)
-            .set("width", &decimal(self.inches), BARE)
+            .set("width", &decimal(self.node_inches), BARE)
             .set("penwidth", "1.6", BARE)
             .set("color", &node.rim.hex(), QUOTED)
             .set("fillcolor", &node.fill.hex(), QUOTED)
@@ -141,11 +152,10 @@ impl<'a> Drawing<'a> {
 
     /// Writes `7 [pos="1,2!"];`, plus the attributes that differ from the defaults.
     fn write_node(&self, graph: &mut Scope<'_, '_>, index: usize, node: &Node) {
-        let style = node.look.style_of(node.number);
-        let plain = NodeLook::Plain.style();
         let (x, y) = self.arrangement.positions[index];
         // The exclamation mark pins the node. Graphviz's y axis points up.
-        let position = format!("{},{}!", decimal(x * self.inches), decimal(-y * self.inches));
+        let position =
+            format!("{},{}!", decimal(x * self.node_inches), decimal(-y * self.node_inches));
 
         let mut attributes = graph.node_named(node.number.to_string());
         attributes.set("pos", &position, QUOTED);
@@ -155,27 +165,11 @@ impl<'a> Drawing<'a> {
 
         let diameter = self.arrangement.diameters[index];
         if diameter > 1.0 {
-            attributes.set("width", &decimal(diameter * self.inches), BARE);
+            attributes.set("width", &decimal(diameter * self.node_inches), BARE);
             attributes.set("fontsize", &decimal(diameter * NUMBER_POINTS), BARE);
         }
 
-        for (name, colour, default) in [
-            ("fillcolor", style.fill, plain.fill),
-            ("color", style.rim, plain.rim),
-            ("fontcolor", style.text, plain.text),
-        ] {
-            if colour != default {
-                attributes.set(name, &colour.hex(), QUOTED);
-            }
-        }
-
-        if style.line != Line::Solid {
-            attributes.set("style", &format!("filled,{}", line(style.line)), QUOTED);
-            attributes.set("penwidth", "1.8", BARE);
-        }
-        if style.double {
-            attributes.set("peripheries", "2", BARE).set("penwidth", "2", BARE);
-        }
+        set_node_style(&mut *attributes, node);
     }
 
     fn remarks(&self) -> impl Iterator<Item = &String> {
@@ -190,30 +184,25 @@ impl<'a> Drawing<'a> {
             let row: Vec<String> = row.iter().map(|sample| self.sample(sample)).collect();
             rows.push(row.join("&#160;&#160;&#160; "));
         }
+
         let rows: String = rows.iter().map(|row| format!("<TR><TD>{row}</TD></TR>")).collect();
         format!("<<TABLE BORDER=\"0\" CELLSPACING=\"0\" CELLPADDING=\"2\">{rows}</TABLE>>")
     }
 
     /// Text below the title is smaller than the title.
     fn small(&self, html: &str) -> String {
-        format!("<FONT POINT-SIZE=\"{}\">{html}</FONT>", decimal(self.points * 0.8))
+        format!("<FONT POINT-SIZE=\"{}\">{html}</FONT>", decimal(self.title_points * 0.8))
     }
 
     /// Formats one legend entry. It uses inline symbols, because Graphviz spaces tables apart.
     fn sample(&self, sample: &Sample) -> String {
-        let line = |colour: Colour, sign: &str, words: &str| {
-            let colour = colour.hex();
-            let words = html_escaped(words);
-            self.small(&format!("<FONT COLOR=\"{colour}\">{sign}</FONT>&#160;{words}"))
-        };
-
         match sample {
             Sample::Node(look, words) => {
                 let style = look.style();
                 match (style.line, style.double) {
-                    (Line::Solid, false) => line(style.fill, "●", words),
-                    (Line::Solid, true) => line(style.fill, "◉", words),
-                    _ => line(style.rim, "◌", words),
+                    (Line::Solid, false) => self.symbol(style.fill, "●", words),
+                    (Line::Solid, true) => self.symbol(style.fill, "◉", words),
+                    _ => self.symbol(style.rim, "◌", words),
                 }
             }
             Sample::Link(look, words) => {
@@ -225,28 +214,63 @@ impl<'a> Drawing<'a> {
                     (Line::Dashed, _) => "╍╍╍",
                     (Line::Dotted, _) => "┅┅┅",
                 };
-                line(style.colour, sign, words)
+                self.symbol(style.colour, sign, words)
             }
-            Sample::Shades(words, shades) => {
-                let cells = shades.iter().map(|(on, text)| self.shade(*on, text));
-                // Graphviz stretches all cells equally, so pad a short row with empty cells.
-                let beside = "<TD></TD>".repeat(LEGEND_CELLS.saturating_sub(shades.len()) / 2);
-                format!(
-                    "<TABLE BORDER=\"0\" CELLSPACING=\"2\" CELLPADDING=\"2\"><TR>\
-                     {beside}<TD>{}</TD>{}{beside}</TR></TABLE>",
-                    self.small(&html_escaped(words)),
-                    cells.collect::<String>()
-                )
-            }
+            Sample::Shades(words, shades) => self.shade_row(words, shades),
         }
     }
 
-    fn shade(&self, on: Colour, text: &str) -> String {
-        let background = on.hex();
-        let foreground = on.text().hex();
+    /// A coloured sign, followed by its meaning.
+    fn symbol(&self, colour: Colour, sign: &str, words: &str) -> String {
+        let colour = colour.hex();
+        let words = html_escaped(words);
+        self.small(&format!("<FONT COLOR=\"{colour}\">{sign}</FONT>&#160;{words}"))
+    }
+
+    /// A caption, followed by a labelled cell for each shade.
+    fn shade_row(&self, words: &str, shades: &[(Colour, String)]) -> String {
+        let caption = self.small(&html_escaped(words));
+        let cells: String =
+            shades.iter().map(|(fill, text)| self.shade_cell(*fill, text)).collect();
+        // Graphviz stretches all cells equally, so pad a short row with empty cells.
+        let padding = "<TD></TD>".repeat(LEGEND_CELLS.saturating_sub(shades.len()) / 2);
+
+        format!(
+            "<TABLE BORDER=\"0\" CELLSPACING=\"2\" CELLPADDING=\"2\"><TR>\
+             {padding}<TD>{caption}</TD>{cells}{padding}</TR></TABLE>"
+        )
+    }
+
+    fn shade_cell(&self, fill: Colour, text: &str) -> String {
+        let background = fill.hex();
+        let foreground = fill.text().hex();
         let text = html_escaped(text);
         let text = self.small(&format!("<FONT COLOR=\"{foreground}\"> {text} </FONT>"));
         format!("<TD BORDER=\"1\" COLOR=\"#333a41\" BGCOLOR=\"{background}\">{text}</TD>")
+    }
+}
+
+/// Sets the colours and the outline in which `node` differs from a plain node.
+fn set_node_style(attributes: &mut impl Attributes, node: &Node) {
+    let style = node.look.style_of(node.number);
+    let plain = NodeLook::Plain.style();
+
+    for (name, colour, default) in [
+        ("fillcolor", style.fill, plain.fill),
+        ("color", style.rim, plain.rim),
+        ("fontcolor", style.text, plain.text),
+    ] {
+        if colour != default {
+            attributes.set(name, &colour.hex(), QUOTED);
+        }
+    }
+
+    if style.line != Line::Solid {
+        attributes.set("style", &format!("filled,{}", line_style(style.line)), QUOTED);
+        attributes.set("penwidth", "1.8", BARE);
+    }
+    if style.double {
+        attributes.set("peripheries", "2", BARE).set("penwidth", "2", BARE);
     }
 }
 
@@ -261,7 +285,7 @@ fn write_link(graph: &mut Scope<'_, '_>, link: &Link) {
     attributes.set("color", &style.colour.hex(), QUOTED);
     attributes.set("penwidth", &decimal(style.width), BARE);
     if style.line != Line::Solid {
-        attributes.set("style", line(style.line), BARE);
+        attributes.set("style", line_style(style.line), BARE);
     }
 
     let arrows: &[(&str, &str)] = match style.ends {
@@ -275,7 +299,7 @@ fn write_link(graph: &mut Scope<'_, '_>, link: &Link) {
     attributes.set("arrowsize", "0.7", BARE);
 }
 
-fn line(line: Line) -> &'static str {
+fn line_style(line: Line) -> &'static str {
     match line {
         Line::Solid => "solid",
         Line::Dashed => "dashed",
