@@ -12,8 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
-use gossip_sim::analysis::metrics::Message;
-use gossip_sim::analysis::metrics::{Delivery, Spread};
+use gossip_sim::analysis::metrics::{Delivery, Message, Spread};
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::analysis::summary::{Account, Measured};
 use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
@@ -74,6 +73,13 @@ struct Receipt {
     copies_received: u64,
 }
 
+/// The step by which a node received its first copy.
+struct Hop {
+    /// Sender and receiver by the simulator's numbers, the lower one first.
+    ends: (u32, u32),
+    delay: Duration,
+}
+
 /// A real message and its simulated runs.
 #[derive(Debug)]
 pub(crate) struct Replay {
@@ -97,22 +103,7 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
     let trace = trace.ok_or(Error::ReplayCancelled { done: 0, total: RUNS })??;
 
     let (graph, experiment) = trace.experiment();
-    let mut simulated = Vec::new();
-    for run in 0..RUNS {
-        let seeds = Seeds::drawn_from(seed.wrapping_add(run));
-        let experiment = Experiment { seeds, ..experiment.clone() };
-        let outcome =
-            simulator::drive(
-                &mut experiment.begin(&graph),
-                seed,
-                observer,
-                |_| Ok::<_, Error>(()),
-            )?;
-        if observer.is_cancelled() {
-            return Err(Error::ReplayCancelled { done: run, total: RUNS });
-        }
-        simulated.push(Measured::of(outcome.into(), &experiment.spreading).into());
-    }
+    let simulated = simulate(&graph, &experiment, seed, observer)?;
 
     Ok(Replay {
         real: trace.measured(&experiment.spreading),
@@ -126,75 +117,73 @@ pub(crate) fn run(path: &Path, seed: u64, observer: &dyn Observer) -> Result<Rep
 }
 
 fn read(path: &Path) -> Result<Trace, Error> {
-    let file = match path == Path::new("-") {
-        true => io::stdin().as_fd().try_clone_to_owned().map(File::from),
-        false => File::open(path),
-    };
-    let bytes = file.and_then(|file| read_file(file, BYTES_MAX));
-    let bytes = bytes.map_err(|error| match error.kind() {
-        io::ErrorKind::FileTooLarge => {
-            Error::Replay { path: path.into(), error: ReplayError::TooLarge(BYTES_MAX) }
-        }
+    let invalid = |error| Error::Replay { path: path.into(), error };
+    let bytes = read_bytes(path).map_err(|error| match error.kind() {
+        io::ErrorKind::FileTooLarge => invalid(ReplayError::TooLarge(BYTES_MAX)),
         _ => Error::io("read the trace", path, error),
     })?;
+    first_trace(&Text::decode(bytes).content).map_err(invalid)
+}
 
-    let text = &Text::decode(bytes).content;
-    let document: Result<Document, _> = serde_json::from_str(text)
-        .or_else(|error| compat::trace::upgrade(text)?.map_or(Err(error), serde_json::from_value));
-    let error = match document {
-        Ok(document) => match document.traces.into_iter().next() {
-            Some(trace) if trace.nodes.iter().any(|node| node.node == trace.origin) => {
-                return Ok(trace);
-            }
-            Some(_) => ReplayError::UnknownOrigin,
-            None => ReplayError::Empty,
-        },
-        Err(error) => ReplayError::Json(error),
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let file = if path == Path::new("-") {
+        File::from(io::stdin().as_fd().try_clone_to_owned()?)
+    } else {
+        File::open(path)?
     };
-    Err(Error::Replay { path: path.into(), error })
+    read_file(file, BYTES_MAX)
+}
+
+fn first_trace(text: &str) -> Result<Trace, ReplayError> {
+    let document = parse(text).map_err(ReplayError::Json)?;
+    let trace = document.traces.into_iter().next().ok_or(ReplayError::Empty)?;
+    if !trace.nodes.iter().any(|node| node.node == trace.origin) {
+        return Err(ReplayError::UnknownOrigin);
+    }
+    Ok(trace)
+}
+
+/// Parses the current format or, failing that, the format of an earlier release.
+fn parse(text: &str) -> serde_json::Result<Document> {
+    serde_json::from_str(text).or_else(|error| match compat::trace::upgrade(text)? {
+        Some(upgraded) => serde_json::from_value(upgraded),
+        None => Err(error),
+    })
+}
+
+/// Runs the experiment with [`RUNS`] consecutive seeds, starting at `seed`.
+fn simulate(
+    graph: &Graph,
+    experiment: &Experiment,
+    seed: u64,
+    observer: &dyn Observer,
+) -> Result<Vec<RunMetrics>, Error> {
+    let mut simulated = Vec::new();
+    for run in 0..RUNS {
+        let seeds = Seeds::drawn_from(seed.wrapping_add(run));
+        let experiment = Experiment { seeds, ..experiment.clone() };
+
+        let mut running = experiment.begin(graph);
+        let outcome = simulator::drive(&mut running, seed, observer, |_| Ok::<_, Error>(()))?;
+        if observer.is_cancelled() {
+            return Err(Error::ReplayCancelled { done: run, total: RUNS });
+        }
+
+        simulated.push(Measured::of(outcome.into(), &experiment.spreading).into());
+    }
+    Ok(simulated)
 }
 
 impl Trace {
-    /// Maps node numbers to the simulator's, which have no gaps.
-    fn numbers(&self) -> BTreeMap<u32, u32> {
-        let nodes: BTreeSet<u32> = self.nodes.iter().map(|node| node.node).collect();
-        nodes.into_iter().zip(1..).collect()
-    }
-
-    fn receipts(&self) -> BTreeMap<u32, &Receipt> {
-        self.nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect()
-    }
-
     /// The traced graph, with the observed delays and loss.
     fn experiment(&self) -> (Graph, Experiment) {
         let numbers = self.numbers();
-        let mut graph = Graph::default();
-        let indices: Vec<_> = numbers.values().map(|number| graph.add_node(*number)).collect();
-        let mut linked = BTreeSet::new();
-        for link in self.links.iter().filter(|link| link.state != "down") {
-            if let [Some(u), Some(v)] = link.nodes.map(|node| numbers.get(&node)) {
-                linked.insert((*u.min(v), *u.max(v)));
-                graph.add_edge(indices[*u as usize - 1], indices[*v as usize - 1], ());
-            }
-        }
+        let graph = self.graph(&numbers);
+        let hops = self.hops(&numbers);
 
-        let receipts = self.receipts();
-        let hop = |(node, receipt): (&u32, &&Receipt)| {
-            let from = receipt.from?;
-            let took = receipt.after_us - receipts.get(&from)?.after_us;
-            let took = Duration::from_nanos((took.max(1.0) * 1e3) as u64);
-            let a = *numbers.get(&from)?;
-            let b = *numbers.get(node)?;
-            Some(((a.min(b), a.max(b)), took))
-        };
-        let hops: Vec<((u32, u32), Duration)> = receipts.iter().filter_map(hop).collect();
-
-        let sum = |of: fn(&Receipt) -> u64| receipts.values().map(|one| of(one)).sum::<u64>();
-        let sent = sum(|one| one.copies_sent + one.repairs_sent);
-        let lost = sent.saturating_sub(sum(|one| one.copies_received));
-        let properties = |latency| LinkTraits { latency: Some(latency), ..LinkTraits::default() };
-        let mut times: Vec<Duration> = hops.iter().map(|(_, took)| *took).collect();
-        times.sort_unstable();
+        let mut delays: Vec<Duration> = hops.iter().map(|hop| hop.delay).collect();
+        delays.sort_unstable();
+        let with_latency = |delay| LinkTraits { latency: Some(delay), ..LinkTraits::default() };
 
         let experiment = Experiment {
             from: numbers.get(&self.origin).copied(),
@@ -202,35 +191,61 @@ impl Trace {
             spreading: Spreading {
                 strategy: self.strategy.unwrap_or_default(),
                 repair: self.repair.unwrap_or(true),
-                partners: match hops.iter().all(|(link, _)| linked.contains(link)) {
-                    true => PartnerChoice::Neighbours,
-                    // Some copies did not follow a link.
-                    false => PartnerChoice::Everybody,
-                },
+                partners: partner_choice(&graph, &hops),
                 ..Spreading::default()
             },
-            hop_times: [times].into(),
-            links: hops.iter().map(|(link, took)| (*link, properties(*took))).collect(),
-            effect: Effect { loss: lost as f64 / sent.max(1) as f64, ..Effect::default() },
+            hop_times: [delays].into(),
+            links: hops.iter().map(|hop| (hop.ends, with_latency(hop.delay))).collect(),
+            effect: Effect { loss: self.loss(), ..Effect::default() },
             ..Experiment::default()
         };
         (graph, experiment)
     }
 
+    /// Maps node numbers to the simulator's, which have no gaps.
+    fn numbers(&self) -> BTreeMap<u32, u32> {
+        let nodes: BTreeSet<u32> = self.nodes.iter().map(|node| node.node).collect();
+        nodes.into_iter().zip(1..).collect()
+    }
+
+    /// All nodes, and the links that were not down.
+    fn graph(&self, numbers: &BTreeMap<u32, u32>) -> Graph {
+        let mut graph = Graph::default();
+        let indices: Vec<_> = numbers.values().map(|number| graph.add_node(*number)).collect();
+
+        for link in self.links.iter().filter(|link| link.state != "down") {
+            if let [Some(&u), Some(&v)] = link.nodes.map(|node| numbers.get(&node)) {
+                graph.add_edge(indices[u as usize - 1], indices[v as usize - 1], ());
+            }
+        }
+        graph
+    }
+
+    /// The hops whose sender and receiver both reported when they got the message.
+    fn hops(&self, numbers: &BTreeMap<u32, u32>) -> Vec<Hop> {
+        let receipts = self.receipts();
+        let mut hops = Vec::new();
+        for (receiver, receipt) in &receipts {
+            let Some(sender) = receipt.from else { continue };
+            let Some(sender_receipt) = receipts.get(&sender) else { continue };
+
+            let delay_us = (receipt.after_us - sender_receipt.after_us).max(1.0);
+            let ends = ordered(numbers[&sender], numbers[receiver]);
+            hops.push(Hop { ends, delay: from_micros(delay_us) });
+        }
+        hops
+    }
+
+    /// The fraction of the sent copies that no node reports as received.
+    fn loss(&self) -> f64 {
+        let sent = self.total(|receipt| receipt.copies_sent + receipt.repairs_sent);
+        let received = self.total(|receipt| receipt.copies_received);
+        sent.saturating_sub(received) as f64 / sent.max(1) as f64
+    }
+
     /// The metrics of the real message.
     fn measured(&self, spreading: &Spreading) -> Measured {
-        let receipts = self.receipts();
-        let delivery = |receipt: &&&Receipt| Delivery {
-            after: Duration::from_nanos((receipt.after_us * 1e3) as u64),
-            hops: receipt.hops,
-        };
-        let others = receipts.values().filter(|receipt| receipt.hops > 0);
-
-        // A node that went down without the message does not count as unreached.
-        let counts =
-            |node: &&TracedNode| node.has != "no" || ["up", "paused"].contains(&&*node.state);
-        let nodes = self.nodes.iter().filter(counts).count() as u64;
-        let spread = Spread::new(1, nodes, others.map(|one| delivery(&one)).collect());
+        let spread = self.spread();
         let message = Message {
             id: self.id.parse().unwrap_or(MessageId::new(self.origin, 1, 1)),
             sent_after: Duration::ZERO,
@@ -241,12 +256,64 @@ impl Trace {
         };
 
         let counters = Counters {
-            rumors_sent: receipts.values().map(|one| one.copies_sent).sum(),
-            repairs_sent: receipts.values().map(|one| one.repairs_sent).sum(),
+            rumors_sent: self.total(|receipt| receipt.copies_sent),
+            repairs_sent: self.total(|receipt| receipt.repairs_sent),
             ..Counters::default()
         };
+
         let nodes = self.nodes.len() as u32;
         let account = Account { nodes, spread, messages: vec![message], counters, load: 0 };
         Measured::of(account, spreading)
     }
+
+    /// When the message reached each node other than its origin.
+    fn spread(&self) -> Spread {
+        let nodes = self.nodes.iter().filter(|node| node.counts_for_coverage()).count();
+        let deliveries = self
+            .receipts()
+            .into_values()
+            .filter(|receipt| receipt.hops > 0)
+            .map(|receipt| Delivery { after: from_micros(receipt.after_us), hops: receipt.hops })
+            .collect();
+        Spread::new(1, nodes as u64, deliveries)
+    }
+
+    /// Sums a counter over all receipts.
+    fn total(&self, counter: fn(&Receipt) -> u64) -> u64 {
+        self.receipts().into_values().map(counter).sum()
+    }
+
+    fn receipts(&self) -> BTreeMap<u32, &Receipt> {
+        self.nodes.iter().filter_map(|node| Some((node.node, node.receipt.as_ref()?))).collect()
+    }
+}
+
+impl TracedNode {
+    /// A node that went down without the message does not count as unreached.
+    fn counts_for_coverage(&self) -> bool {
+        self.has != "no" || matches!(self.state.as_str(), "up" | "paused")
+    }
+}
+
+/// Infers how nodes chose their partners: from all nodes, if some copies did not follow a link.
+fn partner_choice(graph: &Graph, hops: &[Hop]) -> PartnerChoice {
+    let links: BTreeSet<(u32, u32)> = graph
+        .raw_edges()
+        .iter()
+        .map(|edge| ordered(graph[edge.source()], graph[edge.target()]))
+        .collect();
+
+    if hops.iter().all(|hop| links.contains(&hop.ends)) {
+        PartnerChoice::Neighbours
+    } else {
+        PartnerChoice::Everybody
+    }
+}
+
+fn ordered(a: u32, b: u32) -> (u32, u32) {
+    (a.min(b), a.max(b))
+}
+
+fn from_micros(micros: f64) -> Duration {
+    Duration::from_nanos((micros * 1e3) as u64)
 }
