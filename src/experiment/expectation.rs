@@ -205,8 +205,8 @@ impl Expectation {
             return None;
         }
 
-        let least = number(&self.at_least);
-        let most = number(&self.at_most);
+        let at_least = number(&self.at_least);
+        let at_most = number(&self.at_most);
         let is = one(&self.is);
         let errors = || {
             let error = estimate.map_or(0.0, |it| it.error);
@@ -216,26 +216,24 @@ impl Expectation {
         let within = number(&self.within).unwrap_or_else(errors);
 
         let holds = measured.is_some_and(|measured| {
-            least.is_none_or(|least| measured >= least)
-                && most.is_none_or(|most| measured <= most)
+            at_least.is_none_or(|least| measured >= least)
+                && at_most.is_none_or(|most| measured <= most)
                 && is.is_none_or(|is| (measured - is).abs() <= within)
         });
 
         let margin = comparison.summary(case, figure.name).filter(|_| of == "mean");
-        let printed = one(&self.printed);
-        let runs = runs.len();
         Some(Verdict {
             case,
             figure,
             of,
             measured,
             margin,
-            at_least: least,
-            at_most: most,
+            at_least,
+            at_most,
             is,
             within,
-            printed,
-            runs,
+            printed: one(&self.printed),
+            runs: runs.len(),
             holds,
         })
     }

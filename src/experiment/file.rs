@@ -359,10 +359,12 @@ fn events(events: &Spanned<DeValue>) -> Result<Vec<Parameter>, LocatedError> {
             if let (Err(_), Some(at)) = (&parameter, &at)
                 && let Err(error) = value::event_time(at)
             {
-                let key = "at".into();
-                let value = at.clone();
-                let reason = error.to_string();
-                return Err(error_at(time[0].1, FileError::InvalidValue { key, value, reason }));
+                let error = FileError::InvalidValue {
+                    key: "at".into(),
+                    value: at.clone(),
+                    reason: error.to_string(),
+                };
+                return Err(error_at(time[0].1, error));
             }
             parameters.push(parameter?);
         }

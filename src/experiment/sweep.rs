@@ -193,33 +193,15 @@ impl Sweep {
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.
         let mut topologies: BTreeMap<Vec<&str>, Arc<BuiltTopology>> = BTreeMap::new();
-        let mut matrices: BTreeMap<(String, TableOptions), RegionSource> = BTreeMap::new();
+        let mut matrices = BTreeMap::new();
         for Combination { mut scenario, values, topology_key } in combinations {
             let topology = match topologies.get(&topology_key) {
                 Some(topology) => Arc::clone(topology),
-                None => {
-                    let input =
-                        scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
-                    let built = scenario.build_topology_from(input.transpose()?, seed);
-                    let unknown = || BuiltTopology::unknown(&scenario.spreading);
-                    Arc::new(inputs.tolerate(built)?.unwrap_or_else(unknown))
-                }
+                None => Arc::new(load_topology(&scenario, inputs, seed)?),
             };
             topologies.insert(topology_key, Arc::clone(&topology));
 
-            scenario.workload.table_options.is_stored = inputs.is_stored;
-            if let Some(name) = scenario.workload.regions_file() {
-                let key = (name.to_owned(), scenario.workload.table_options.clone());
-                if !matrices.contains_key(&key) {
-                    let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
-                    let parsed = RegionSource::parse(path, bytes, &key.1);
-                    let unread = || RegionSource::File(name.into());
-                    matrices.insert(key.clone(), inputs.tolerate(parsed)?.unwrap_or_else(unread));
-                }
-                scenario.workload.regions = Some(matrices[&key].clone());
-            } else {
-                inputs.tolerate(scenario.workload.read_regions())?;
-            }
+            load_regions(&mut scenario, inputs, &mut matrices)?;
 
             for backend in &self.backends {
                 let mut values = values.clone();
@@ -276,4 +258,38 @@ struct Combination<'a> {
     values: Vec<String>,
     /// The values that the topology depends on.
     topology_key: Vec<&'a str>,
+}
+
+/// Generates or reads the topology. It is unknown after an error that `inputs` tolerates.
+fn load_topology(
+    scenario: &Scenario,
+    inputs: &mut Inputs,
+    seed: u64,
+) -> Result<BuiltTopology, Error> {
+    let input = scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
+    let built = scenario.build_topology_from(input.transpose()?, seed);
+    let unknown = || BuiltTopology::unknown(&scenario.spreading);
+    Ok(inputs.tolerate(built)?.unwrap_or_else(unknown))
+}
+
+/// Reads the scenario's latency table. `matrices` caches the tables by file name and options.
+fn load_regions(
+    scenario: &mut Scenario,
+    inputs: &mut Inputs,
+    matrices: &mut BTreeMap<(String, TableOptions), RegionSource>,
+) -> Result<(), Error> {
+    scenario.workload.table_options.is_stored = inputs.is_stored;
+    if let Some(name) = scenario.workload.regions_file() {
+        let key = (name.to_owned(), scenario.workload.table_options.clone());
+        if !matrices.contains_key(&key) {
+            let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
+            let parsed = RegionSource::parse(path, bytes, &key.1);
+            let unread = || RegionSource::File(name.into());
+            matrices.insert(key.clone(), inputs.tolerate(parsed)?.unwrap_or_else(unread));
+        }
+        scenario.workload.regions = Some(matrices[&key].clone());
+    } else {
+        inputs.tolerate(scenario.workload.read_regions())?;
+    }
+    Ok(())
 }

@@ -238,6 +238,12 @@ impl WorkloadSpec {
             return Err(WorkloadError::Size { bytes, bytes_max });
         }
 
+        self.check_classes(nodes)?;
+        self.check_churn(experiment, nodes)
+    }
+
+    /// Checks that classes name only known nodes and regions, and that no node is left unplaced.
+    fn check_classes(&self, nodes: u32) -> Result<(), WorkloadError> {
         let placement = self.region_classes();
         for (key, last) in [
             ("uplink", self.uplink.as_ref().and_then(Classes::last_named)),
@@ -260,13 +266,19 @@ impl WorkloadSpec {
                 return Err(WorkloadError::UnplacedNodes);
             }
         }
+        Ok(())
+    }
 
+    /// Checks that churn causes a bounded number of crashes, and ends within the time limit.
+    fn check_churn(&self, experiment: &Experiment, nodes: u32) -> Result<(), WorkloadError> {
         let Some(churn) = self.churn() else { return Ok(()) };
+
         let period = Churn::period(experiment);
         let crashes = (churn.rate_per_second * f64::from(nodes) * period.as_secs_f64()) as u64;
         if crashes > CRASHES_MAX {
             return Err(WorkloadError::TooManyCrashes(crashes));
         }
+
         match period + churn.downtime {
             end if end >= experiment.within => {
                 Err(WorkloadError::ChurnAfterLimit { end, limit: experiment.within })

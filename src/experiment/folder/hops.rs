@@ -14,16 +14,27 @@ pub(super) const NAME: &str = "hop_times.csv";
 /// `message` is the run's number and the message's index, as in `3/0`.
 const COLUMNS: [&str; 3] = ["case", "message", "hop_us"];
 
-/// The durations of hops, by case index, run number and message index.
-pub(super) type Hops = BTreeMap<(usize, u64, u64), Vec<Duration>>;
+/// The durations of each message's hops.
+pub(super) type Hops = BTreeMap<MessageKey, Vec<Duration>>;
 
-fn row((case, run, message): (usize, u64, u64), micros: String) -> Vec<String> {
-    vec![case.to_string(), format!("{run}/{message}"), micros]
+/// Identifies a message within an experiment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct MessageKey {
+    /// The index of its case.
+    case: usize,
+    /// The number of its run.
+    run: u64,
+    /// Its index within the run.
+    index: u64,
+}
+
+fn row(key: MessageKey, micros: String) -> Vec<String> {
+    vec![key.case.to_string(), format!("{}/{}", key.run, key.index), micros]
 }
 
 pub(super) fn rows(run: &Run) -> impl Iterator<Item = Vec<String>> {
-    (0..).zip(&run.hop_times_us).flat_map(|(message, hops)| {
-        let key = (run.planned.case, run.planned.number, message);
+    (0..).zip(&run.hop_times_us).flat_map(|(index, hops)| {
+        let key = MessageKey { case: run.planned.case, run: run.planned.number, index };
         hops.iter().map(move |micros| row(key, micros.to_string()))
     })
 }
@@ -31,7 +42,7 @@ pub(super) fn rows(run: &Run) -> impl Iterator<Item = Vec<String>> {
 /// The rows of those `hops` that belong to `runs`, which are sorted by number.
 pub(super) fn table(hops: &Hops, runs: &[Run]) -> impl Iterator<Item = Vec<String>> {
     let is_complete = |number| runs.binary_search_by_key(&number, |it| it.planned.number).is_ok();
-    let complete = hops.iter().filter(move |((_, run, _), _)| is_complete(*run));
+    let complete = hops.iter().filter(move |(key, _)| is_complete(key.run));
     complete.flat_map(|(key, hops)| hops.iter().map(|hop| row(*key, sheet::micros_cell(*hop))))
 }
 
@@ -52,7 +63,7 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile) -> Result<Hops, Error> 
         let key = row.text(&message).and_then(|text| {
             let (run, index) = text.split_once('/')?;
             let planned = file.planned(run.parse().ok()?)?;
-            Some((planned.case, planned.number, index.parse().ok()?))
+            Some(MessageKey { case: planned.case, run: planned.number, index: index.parse().ok()? })
         });
         let key = key.ok_or_else(|| row.error(&message, CellError::HopMessage))?;
         hops.entry(key).or_default().extend(row.micros(&hop)?);
@@ -64,9 +75,9 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile) -> Result<Hops, Error> 
 /// Groups the messages by case, and sorts the hops of each.
 pub(super) fn by_case(hops: Hops) -> BTreeMap<usize, Vec<Vec<Duration>>> {
     let mut cases: BTreeMap<usize, Vec<Vec<Duration>>> = BTreeMap::new();
-    for ((case, ..), mut hops) in hops.into_iter().filter(|(_, hops)| !hops.is_empty()) {
+    for (key, mut hops) in hops.into_iter().filter(|(_, hops)| !hops.is_empty()) {
         hops.sort_unstable();
-        cases.entry(case).or_default().push(hops);
+        cases.entry(key.case).or_default().push(hops);
     }
     cases
 }
