@@ -25,7 +25,7 @@ use super::flow_control::FlowControl;
 use super::holders::{self, Holders};
 use super::links::Links;
 use super::misses::Misses;
-use super::recovery::{IDS_PER_FRAME_MAX, Recovery};
+use super::recovery::{Answer, IDS_PER_FRAME_MAX, Outgoing, Recovery};
 use super::stamp_clock::StampClock;
 use super::store::{AckLevel, Store};
 use super::strategy::Instance;
@@ -272,8 +272,7 @@ impl Broadcast {
 
         let is_short = bytes <= fx.config.limits.short_text_bytes_max;
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
-        let available =
-            self.flow.available(fx, &mut self.store, &self.links, (last_sent, is_short));
+        let available = self.flow.available(fx, &mut self.store, &self.links, last_sent, is_short);
 
         // Nearly full means that at most a quarter of the window is left.
         let is_window_nearly_full = available * 4 <= self.flow.window.size(&fx.config.limits);
@@ -320,7 +319,8 @@ impl Broadcast {
     pub(crate) fn on_got(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.holders.on_got(fx, &self.store, &self.links, from.node, ids);
         let Self { store, links, flow, recovery, .. } = self;
-        recovery.on_got(fx, store, links, flow, from, (AckLevel::Stored, ids));
+        let answer = Answer { level: AckLevel::Stored, ranges: ids };
+        recovery.on_got(fx, store, links, flow, from, answer);
     }
 
     /// Handles a peer's receipt. `is_leaving` is whether this node is.
@@ -328,14 +328,16 @@ impl Broadcast {
         &mut self,
         fx: &mut Effects,
         from: Sender,
-        (verdict, ids): (Verdict, &[IdRange]),
+        verdict: Verdict,
+        ids: &[IdRange],
         is_leaving: bool,
     ) {
         let Self { store, links, flow, recovery, holders, .. } = self;
         if verdict == Verdict::Refused {
-            recovery.on_got(fx, store, links, flow, from, (AckLevel::Refused, ids));
+            let answer = Answer { level: AckLevel::Refused, ranges: ids };
+            recovery.on_got(fx, store, links, flow, from, answer);
         }
-        holders.on_receipt(fx, store, from.node, (verdict, ids), is_leaving);
+        holders.on_receipt(fx, store, from.node, verdict, ids, is_leaving);
     }
 
     /// Handles a request for these messages.
@@ -345,7 +347,7 @@ impl Broadcast {
             fx,
             &mut self.store,
             &mut self.links,
-            (&self.transport, &self.strategy),
+            Outgoing { transport: &self.transport, strategy: &self.strategy },
             from,
             ids,
         );

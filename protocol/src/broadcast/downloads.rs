@@ -94,6 +94,14 @@ pub(crate) struct Downloads {
     pub(super) early: Early,
 }
 
+/// A large message as a peer has revealed it.
+pub(super) struct Revealed<'a> {
+    pub(super) id: MessageId,
+    pub(super) manifest: Manifest,
+    /// `None` for an announcement.
+    pub(super) copy: Option<&'a Rumor<'a>>,
+}
+
 /// The number of incomplete messages, how many of them are being fetched, and the payload bytes
 /// allocated for those.
 #[derive(Clone, Copy, Debug, Default)]
@@ -187,8 +195,7 @@ impl Downloads {
         fx: &mut Effects,
         links: &Links,
         from: Sender,
-        (id, manifest): (MessageId, Manifest),
-        copy: Option<&Rumor<'_>>,
+        Revealed { id, manifest, copy }: Revealed<'_>,
         is_requested: bool,
     ) -> bool {
         if let Some(known) = self.by_id.get(&id).filter(|known| known.manifest != manifest) {
@@ -316,7 +323,9 @@ impl Downloads {
     pub(super) fn start_next(
         &mut self,
         fx: &Effects,
-        (store, links, repair): (&Store, &Links, &dyn Requests),
+        store: &Store,
+        links: &Links,
+        repair: &dyn Requests,
         pushed: Option<(MessageId, NodeId)>,
     ) -> Option<(MessageId, Manifest, Option<NodeId>)> {
         if !(std::mem::take(&mut self.may_start) || pushed.is_some())

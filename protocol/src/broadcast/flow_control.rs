@@ -62,7 +62,8 @@ impl FlowControl {
         fx: &Effects,
         store: &mut Store,
         links: &Links,
-        (last_sent, is_short): (MessageId, bool),
+        last_sent: MessageId,
+        is_short: bool,
     ) -> usize {
         let limits = &fx.config.limits;
         self.window.on_poll(fx.now, window_max(limits));

@@ -230,11 +230,12 @@ impl Holders {
         fx: &mut Effects,
         store: &Store,
         from: NodeId,
-        (verdict, ids): (Verdict, &[IdRange]),
+        verdict: Verdict,
+        ids: &[IdRange],
         is_leaving: bool,
     ) {
         if let Some(handover) = &mut self.handover {
-            handover.on_receipt(fx, store, from, (verdict, ids));
+            handover.on_receipt(fx, store, from, verdict, ids);
         } else if verdict == Verdict::Stopping && !is_leaving {
             let kept =
                 handover::stored_among(store, ids).filter(|it| fx.may_forward(it.first_id()));

@@ -57,6 +57,19 @@ pub(crate) struct Recovery {
     pub(crate) too_old: Option<(NodeId, bool)>,
 }
 
+/// A peer's answer that it has stored or refused these messages.
+#[derive(Clone, Copy)]
+pub(super) struct Answer<'a> {
+    pub(super) level: AckLevel,
+    pub(super) ranges: &'a [IdRange],
+}
+
+/// The components that may be about to send a requested message anyway.
+pub(super) struct Outgoing<'a> {
+    pub(super) transport: &'a Transport,
+    pub(super) strategy: &'a Instance,
+}
+
 impl Recovery {
     /// Starts tracking the copies of a run (consecutive messages of one sender) that was just
     /// stored. `is_backlog` is whether the run was not relayed, although the neighbours may lack it.
@@ -114,7 +127,7 @@ impl Recovery {
             links,
             &mut self.probes,
             from.link,
-            (AckLevel::Stored, ranges),
+            Answer { level: AckLevel::Stored, ranges },
         );
         flow.evict(fx, store, links);
 
@@ -145,7 +158,7 @@ impl Recovery {
         links: &mut Links,
         flow: &mut FlowControl,
         from: Sender,
-        answer: (AckLevel, &[IdRange]),
+        answer: Answer<'_>,
     ) {
         let was_probed = probes::on_answer(fx, store, links, from);
         // The answer proves that the link works. If it had timed out, restart flow control's scan
@@ -180,7 +193,7 @@ impl Recovery {
         fx: &mut Effects,
         store: &mut Store,
         links: &mut Links,
-        (transport, strategy): (&Transport, &Instance),
+        Outgoing { transport, strategy }: Outgoing<'_>,
         from: Sender,
         ranges: &[IdRange],
     ) -> Vec<IdRange> {

@@ -220,7 +220,7 @@ impl Node {
         let is_leaving = self.is_leaving();
         if let Some(from) = self.membership.sender(from).filter(|_| self.fx.config.spreading.repair)
         {
-            self.broadcast.on_receipt(&mut self.fx, from, (verdict, ids), is_leaving);
+            self.broadcast.on_receipt(&mut self.fx, from, verdict, ids, is_leaving);
         }
     }
 }

@@ -463,7 +463,7 @@ fn slow_download_from_a_forgotten_sender_causes_no_gap() {
         std::sync::Arc::make_mut(&mut it.spreading).healing = false
     });
     network.run(SECOND);
-    network.node(2).broadcast.store.ledger.horizon_mut().cover((1, 1), 0);
+    network.node(2).broadcast.store.ledger.horizon_mut().cover(1, 1, 0);
     let (bytes_per_ms, queue_max, loss) = (50, SECOND / 2, 0.0);
     network.narrow_paths.insert((1, 2), NarrowPath::new(bytes_per_ms, queue_max, loss));
     let (id, now) = (network.send(1, &"x".repeat(1_000_000)), network.now);

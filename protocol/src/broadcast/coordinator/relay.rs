@@ -414,7 +414,7 @@ impl Broadcast {
         let content = (rumor.id, rumor.payload.len(), rumor.relays);
         let message =
             Message::new(content, (rumor.hops, Duration::ZERO), &copies, (links, links.newest));
-        let cx = &mut context(fx, (links, store), Some(rumor.id), &mut output);
+        let cx = &mut context(fx, links, store, Some(rumor.id), &mut output);
         match from {
             None => strategy.handlers.on_publish(cx, &message),
             Some(from) => strategy.handlers.on_copy(cx, &message, from, CopyKind::First),
@@ -457,7 +457,7 @@ impl Broadcast {
         let message = Message::new(content, arrival, &record.copies, (links, newest));
         let mut output = Output::default();
         let kind = if within_limit { CopyKind::Duplicate } else { CopyKind::Excess };
-        let cx = &mut context(fx, (links, store), Some(record.id), &mut output);
+        let cx = &mut context(fx, links, store, Some(record.id), &mut output);
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
 

@@ -52,11 +52,12 @@ impl Signals {
         &mut self,
         fx: &mut Effects,
         strategy: &dyn Strategy,
-        to: (NodeId, SignalKind),
+        to: NodeId,
+        kind: SignalKind,
         about: Vec<About>,
         data: Vec<u8>,
     ) {
-        self.sender.get_or_insert_default().send(fx, strategy, to, about, data);
+        self.sender.get_or_insert_default().send(fx, strategy, to, kind, about, data);
     }
 
     /// Sends the queued signals and resets `response_bytes` and `initiative_bytes`.
@@ -78,7 +79,7 @@ impl Signals {
             let (to, kind, _) = group[0];
             for batch in group.chunks(ABOUT_MAX) {
                 let about = batch.iter().map(|(.., about)| *about).collect();
-                sender.send(fx, strategy, (to, kind), about, Vec::new());
+                sender.send(fx, strategy, to, kind, about, Vec::new());
             }
         }
         self.queued.clear();
@@ -122,7 +123,8 @@ impl SignalSender {
         &mut self,
         fx: &mut Effects,
         strategy: &dyn Strategy,
-        (to, kind): (NodeId, SignalKind),
+        to: NodeId,
+        kind: SignalKind,
         about: Vec<About>,
         data: Vec<u8>,
     ) {

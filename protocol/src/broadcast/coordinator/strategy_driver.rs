@@ -55,12 +55,12 @@ impl Peers for Links {
 /// about, if any.
 pub(super) fn context<'a>(
     fx: &'a mut Effects,
-    (links, store): (&'a Links, &'a Store),
+    links: &'a Links,
+    store: &'a Store,
     subject: Option<MessageId>,
     output: &'a mut Output,
 ) -> Context<'a> {
-    let mut cx =
-        Context::new((fx.config.node, fx.now()), (links, store), &mut fx.rng, subject, output);
+    let mut cx = Context::new(fx.config.node, fx.now(), links, store, &mut fx.rng, subject, output);
     cx.rtt = fx.sessions.overall_rtt();
     cx.sessions = Some(&fx.sessions);
     cx.repairs = fx.config.spreading.repair;
@@ -126,7 +126,7 @@ impl Broadcast {
         call: impl FnOnce(&mut dyn Strategy, &mut Context<'_>),
     ) {
         let mut output = Output::default();
-        let cx = &mut context(fx, (&self.links, &self.store), None, &mut output);
+        let cx = &mut context(fx, &self.links, &self.store, None, &mut output);
         call(&mut *self.strategy.handlers, cx);
         output.remove_repeats();
         self.execute(fx, cause, &mut output);
@@ -162,7 +162,7 @@ impl Broadcast {
         }
         for (link, kind, about, data) in output.frames.drain(..) {
             if let Some(to) = self.links.node(link) {
-                self.signals.send(fx, &*self.strategy.handlers, (to, kind), about, data);
+                self.signals.send(fx, &*self.strategy.handlers, to, kind, about, data);
             }
         }
     }
@@ -291,7 +291,7 @@ mod tests {
         let others = vec![About::from(second); HISTORY_MAX];
         let Broadcast { signals, strategy, .. } = &mut node.broadcast;
         let to = (NodeId(9), SignalKind::PRUNE);
-        signals.send(&mut node.fx, &*strategy.handlers, to, others, Vec::new());
+        signals.send(&mut node.fx, &*strategy.handlers, to.0, to.1, others, Vec::new());
         let expected = [(one, What::Eager, 1), (three, What::Text, 1)];
         assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: false });
 

@@ -11,7 +11,7 @@
 //! The *relay path* (`relay`) is the code that stores and forwards copies.
 
 use super::Broadcast;
-use crate::broadcast::downloads::Downloads;
+use crate::broadcast::downloads::{Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
@@ -139,8 +139,8 @@ impl Broadcast {
         let repair = &mut self.recovery.repair;
         // With repair off, nothing needs the downloads that are reserved for it.
         let is_requested = repair.wanted.contains_key(&id) || !fx.config.spreading.repair;
-        let is_accepted =
-            downloads.on_manifest(fx, &self.links, from, (id, manifest), copy, is_requested);
+        let revealed = Revealed { id, manifest, copy };
+        let is_accepted = downloads.on_manifest(fx, &self.links, from, revealed, is_requested);
         if let Some(earlier) = IdRange::between(0, id).filter(|_| is_accepted && !is_requested) {
             // The window depends on whether any peer can supply these.
             self.store.ledger.expect(fx.now, &[earlier]);
@@ -320,7 +320,7 @@ impl Broadcast {
     ) {
         let mut run: Option<FetchRun> = None;
         while let Some((id, manifest, source)) = self.downloads.as_mut().and_then(|all| {
-            all.start_next(fx, (&self.store, &self.links, &self.recovery.repair), pushed)
+            all.start_next(fx, &self.store, &self.links, &self.recovery.repair, pushed)
         }) {
             if let Some(to) = source {
                 match &mut run {

@@ -169,7 +169,7 @@ impl Broadcast {
 
         let mut run = Run::new();
         if may_start_run && self.strategy.takes_runs {
-            self.gather_queued(fx, channel, (slot, &on_link), form, &mut run);
+            self.gather_queued(fx, channel, slot, &on_link, form, &mut run);
         }
 
         // Encode the run, or else the single copy, and send it.
@@ -222,7 +222,8 @@ impl Broadcast {
         &'a self,
         fx: &Effects,
         channel: &Channel,
-        (slot, on_link): (Slot, &LinkCopies),
+        slot: Slot,
+        on_link: &LinkCopies,
         form: Form,
         run: &mut Run<'a>,
     ) {

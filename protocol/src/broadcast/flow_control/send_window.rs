@@ -139,9 +139,7 @@ impl SendWindow {
         // Only polling renews the window: a node that sends nothing needs none.
         let mut load = self.meter.get_or_insert_default().measure(fx.now, links);
         load.bytes = counted_bytes(limits, is_short, load.messages, load.bytes);
-        let timeout =
-            IDLE_TIMEOUT.max(fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4);
-        self.renew(limits, fx.now, store, (load, timeout), (backlog, is_short));
+        self.renew(fx, store, load, backlog, is_short);
 
         // An empty link takes any message, however large.
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
@@ -192,16 +190,14 @@ impl SendWindow {
     }
 
     /// Doubles the window once nearly all of it is acknowledged. If that takes longer than
-    /// `timeout`, renews it at the same size, so that undeliverable messages do not block later
+    /// a timeout, renews it at the same size, so that undeliverable messages do not block later
     /// ones.
-    fn renew(
-        &mut self,
-        limits: &Limits,
-        now: Monotonic,
-        store: &Store,
-        (load, timeout): (Load, Duration),
-        (backlog, is_short): (Mark, bool),
-    ) {
+    fn renew(&mut self, fx: &Effects, store: &Store, load: Load, backlog: Mark, is_short: bool) {
+        let limits = &fx.config.limits;
+        let now = fx.now;
+        let timeout =
+            IDLE_TIMEOUT.max(fx.sessions.overall_rtt().smoothed().unwrap_or_default() * 4);
+
         let capacity = self.capacity(limits);
         let Accepted { messages, bytes } = self.accepted;
 

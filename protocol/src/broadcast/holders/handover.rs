@@ -175,7 +175,8 @@ impl Handover {
         fx: &Effects,
         store: &Store,
         from: NodeId,
-        (verdict, ids): (Verdict, &[IdRange]),
+        verdict: Verdict,
+        ids: &[IdRange],
     ) {
         if verdict != Verdict::Refused {
             self.own_stored.extend(stored_among(store, ids));

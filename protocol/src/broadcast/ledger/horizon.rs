@@ -22,7 +22,7 @@ pub(crate) struct Horizon {
 
 impl Horizon {
     /// Extends the horizon over the incarnations from `low` to `high`, and up to `stamp`.
-    pub(crate) fn cover(&mut self, (low, high): (Incarnation, Incarnation), stamp: u64) {
+    pub(crate) fn cover(&mut self, low: Incarnation, high: Incarnation, stamp: u64) {
         self.stamp = self.stamp.max(stamp);
         self.incarnations.insert_range(low, high);
         let ranges = self.incarnations.ranges();

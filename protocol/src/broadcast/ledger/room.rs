@@ -83,7 +83,7 @@ impl Ledger {
         let Some(entry) = self.entries.remove(origin) else { return };
         self.holes -= entry.holes();
         let room = self.room.get_or_insert_default();
-        room.horizon.cover((origin.incarnation, origin.incarnation), entry.stamp);
+        room.horizon.cover(origin.incarnation, origin.incarnation, entry.stamp);
         room.forgotten = room.forgotten.max(entry.version);
     }
 

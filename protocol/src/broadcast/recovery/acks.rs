@@ -7,8 +7,8 @@
 //! For a given message, *upstream* are the neighbours that sent it to this node, and *downstream*
 //! are those to which this node sent it.
 
-use super::IDS_PER_FRAME_MAX;
 use super::probes::Probes;
+use super::{Answer, IDS_PER_FRAME_MAX};
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
@@ -127,7 +127,7 @@ impl Acks {
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        (ack_level, ranges): (AckLevel, &[IdRange]),
+        Answer { level: ack_level, ranges }: Answer<'_>,
     ) -> bool {
         let held = store.held();
         // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.

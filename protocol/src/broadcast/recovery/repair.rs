@@ -323,7 +323,7 @@ impl Repair {
                 0 => self.make_room_for_front(store, node).map_or(0, |()| 1),
                 count => count,
             };
-            let ids = self.take_requests(fx, (store, links, downloads), node, count);
+            let ids = self.take_requests(fx, store, links, downloads, node, count);
 
             let peer = self.sources.entry(node).or_default();
             peer.announces &= !peer.offers.is_empty();
@@ -384,7 +384,9 @@ impl Repair {
     fn take_requests(
         &mut self,
         fx: &Effects,
-        (store, links, downloads): (&Store, &Links, Option<&Downloads>),
+        store: &Store,
+        links: &Links,
+        downloads: Option<&Downloads>,
         from: NodeId,
         count: usize,
     ) -> Vec<MessageId> {

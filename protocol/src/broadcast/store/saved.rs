@@ -122,7 +122,9 @@ impl Store {
         }
 
         let (horizon_stamp, _, unstamped) = horizon;
-        incarnations.into_iter().for_each(|it| self.ledger.horizon_mut().cover(it, horizon_stamp));
+        for (low, high) in incarnations {
+            self.ledger.horizon_mut().cover(low, high, horizon_stamp);
+        }
         self.ledger.gaps.get_or_insert_default().saved = given_up;
 
         // The order of the ledger's entries is not saved, and that of their stamps is close to it.

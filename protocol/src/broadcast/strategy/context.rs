@@ -45,8 +45,10 @@ pub struct Context<'a> {
 
 impl<'a> Context<'a> {
     pub(crate) fn new(
-        (node, now): (NodeId, Now),
-        (peers, messages): (&'a dyn Peers, &'a dyn Messages),
+        node: NodeId,
+        now: Now,
+        peers: &'a dyn Peers,
+        messages: &'a dyn Messages,
         rng: &'a mut Xoshiro256PlusPlus,
         subject: Option<MessageId>,
         output: &'a mut Output,

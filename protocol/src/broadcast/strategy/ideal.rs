@@ -232,8 +232,7 @@ impl IdealNetwork {
         let message =
             Message::new((id, payload_bytes, relays), (hops, age), copies, (links, newest_link));
         let mut output = Output::default();
-        let cx =
-            &mut Context::new((NodeId(node + 1), now), (links, held), rng, Some(id), &mut output);
+        let cx = &mut Context::new(NodeId(node + 1), now, links, held, rng, Some(id), &mut output);
         match from {
             None => strategy.on_publish(cx, &message),
             Some(from) => {
@@ -272,11 +271,12 @@ impl IdealNetwork {
     }
 
     fn run_strategy(&mut self, node: u32, call: impl FnOnce(&mut dyn Strategy, &mut Context<'_>)) {
-        let (node_and_time, mut output) = ((NodeId(node + 1), self.now()), Output::default());
+        let now = self.now();
+        let mut output = Output::default();
         let IdealNode { strategy, links, held, .. } = &mut self.nodes[node as usize];
         call(
             &mut **strategy,
-            &mut Context::new(node_and_time, (links, held), &mut self.rng, None, &mut output),
+            &mut Context::new(NodeId(node + 1), now, links, held, &mut self.rng, None, &mut output),
         );
         for (id, action) in output.stored {
             self.execute(node, id, action);

@@ -38,7 +38,7 @@ fn empty_answer(page: Page, summary: Summary) -> Frame<'static> {
 /// the range of forgotten incarnations, so from then on any unknown message of node 9 may be one
 /// that it has forgotten.
 fn forget_a_sender(fixture: &mut Fixture) {
-    fixture.node().broadcast.store.ledger.horizon_mut().cover((1, 1), 0);
+    fixture.node().broadcast.store.ledger.horizon_mut().cover(1, 1, 0);
 }
 
 /// How many ids the node's summary lists as recent. Recent messages may still be in transit, so
