@@ -51,6 +51,7 @@ mod transfer;
 mod transmit;
 
 pub(crate) use catch_up::{Members, describe_discovery};
+pub(crate) use relay::Draft;
 pub(crate) use relay::run::{RUN_MAX, Run};
 
 /// The broadcast state machine of one node.

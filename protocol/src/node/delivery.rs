@@ -1,7 +1,7 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
 use super::Node;
-use crate::broadcast::Broadcast;
+use crate::broadcast::{Broadcast, Draft};
 use crate::datagram::annotation::Retain;
 use crate::datagram::extension::Verdict;
 use crate::ids::set::IdRange;
@@ -54,8 +54,8 @@ impl Node {
         };
 
         let more = &more[..room.min(more.len())];
-        let label = (topic.as_str(), Retain::No);
-        let ids = self.broadcast.send(&mut self.fx, label, (payload, more), relays);
+        let draft = Draft { topic: topic.as_str(), retain: Retain::No, payload, more, relays };
+        let ids = self.broadcast.send(&mut self.fx, draft);
         // `ids.more` is the number of ids after the first.
         Ok((ids.first_id(), ids.more as usize + 1))
     }
@@ -72,7 +72,7 @@ impl Node {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
-        self.send_as(now, (topic.as_str(), Retain::No), payload, relays)
+        self.send_draft(now, Draft::new(topic.as_str(), Retain::No, payload, relays))
     }
 
     /// Returns the topic of a stored message.

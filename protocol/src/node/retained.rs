@@ -2,6 +2,7 @@
 //! later one replaces it.
 
 use super::Node;
+use crate::broadcast::Draft;
 use crate::datagram::annotation::{MARKER_TOPIC, Retain};
 use crate::ids::MessageId;
 use crate::ids::topic::Topic;
@@ -32,8 +33,11 @@ impl Node {
         Ok(match payload {
             // A message cannot be empty, so a value is cleared by a marker: a message on a reserved
             // topic, whose payload names the topic to clear.
-            [] => self.send_as(now, (MARKER_TOPIC, Retain::Marker), topic.as_bytes(), relays)?,
-            _ => self.send_as(now, (topic, Retain::Value), payload, relays)?,
+            [] => self.send_draft(
+                now,
+                Draft::new(MARKER_TOPIC, Retain::Marker, topic.as_bytes(), relays),
+            )?,
+            _ => self.send_draft(now, Draft::new(topic, Retain::Value, payload, relays))?,
         })
     }
 
@@ -89,20 +93,13 @@ impl Node {
     #[doc(hidden)]
     pub fn resend(&mut self, now: Now, old: &Self, id: MessageId) -> Result<MessageId, Refused> {
         let rumor = old.broadcast.store.get(id).ok_or(Refused::Empty)?.first_copy();
-        self.send_as(now, (rumor.topic(), rumor.retain()), rumor.payload, rumor.relays)
+        self.send_draft(now, Draft::new(rumor.topic(), rumor.retain(), rumor.payload, rumor.relays))
     }
 
-    /// Sends a message regardless of the send window. `label` is its topic and its effect on
-    /// retained values.
-    pub(super) fn send_as(
-        &mut self,
-        now: Now,
-        label: (&str, Retain),
-        payload: &[u8],
-        relays: u8,
-    ) -> Result<MessageId, Refused> {
+    /// Sends a message regardless of the send window.
+    pub(super) fn send_draft(&mut self, now: Now, draft: Draft<'_>) -> Result<MessageId, Refused> {
         self.fx.set_time(now);
-        self.check(payload, relays)?;
-        Ok(self.broadcast.send(&mut self.fx, label, (payload, &[]), relays).first_id())
+        self.check(draft.payload, draft.relays)?;
+        Ok(self.broadcast.send(&mut self.fx, draft).first_id())
     }
 }

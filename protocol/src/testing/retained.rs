@@ -17,6 +17,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
+use crate::broadcast::Draft;
 use crate::datagram::annotation::{Annotation, MARKER_TOPIC, Retain};
 use crate::datagram::frame::{Frame, Offer, Page, Rumor, Summary};
 use crate::datagram::path;
@@ -168,7 +169,7 @@ fn values_beyond_the_byte_limit_are_unknown() {
     let (now, node) = (network.now(), network.node(1));
     for topic in ["a", "b", "c", "d", "e"] {
         node.fx.set_time(now);
-        node.broadcast.send(&mut node.fx, (topic, Retain::Value), (&large, &[]), 1);
+        node.broadcast.send(&mut node.fx, Draft::new(topic, Retain::Value, &large, 1));
     }
     assert_eq!(node.statistics().get("retained_topics_dropped"), Some(1));
     assert_eq!(unknown(&mut network, 1), ["a"]);

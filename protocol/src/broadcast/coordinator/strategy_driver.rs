@@ -290,8 +290,8 @@ mod tests {
         let node = network.node(2);
         let others = vec![About::from(second); HISTORY_MAX];
         let Broadcast { signals, strategy, .. } = &mut node.broadcast;
-        let to = (NodeId(9), SignalKind::PRUNE);
-        signals.send(&mut node.fx, &*strategy.handlers, to.0, to.1, others, Vec::new());
+        let kind = SignalKind::PRUNE;
+        signals.send(&mut node.fx, &*strategy.handlers, NodeId(9), kind, others, Vec::new());
         let expected = [(one, What::Eager, 1), (three, What::Text, 1)];
         assert_eq!(sent(&mut network, 2, first), Sent { list: expected.into(), is_all: false });
 

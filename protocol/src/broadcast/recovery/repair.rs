@@ -93,6 +93,14 @@ pub(in crate::broadcast) struct Offered {
     pub(in crate::broadcast) postponed: Option<MessageId>,
 }
 
+/// Whether a message that has arrived was requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::broadcast) enum Requested {
+    No,
+    AsRepair,
+    InBackfill,
+}
+
 /// An outstanding request for one message.
 #[derive(Debug)]
 pub(crate) struct Wanted {
@@ -516,8 +524,6 @@ impl Repair {
     }
 
     /// Completes the request for a message that has arrived, if there was one.
-    ///
-    /// Returns whether the message is part of a backfill, or `None` if it was not requested.
     pub(in crate::broadcast) fn on_message(
         &mut self,
         fx: &mut Effects,
@@ -525,10 +531,10 @@ impl Repair {
         links: &Links,
         Sender { node: from, link }: Sender,
         rumor: &Rumor<'_>,
-    ) -> Option<bool> {
+    ) -> Requested {
         // Any message may be the front of a window.
         self.may_request = true;
-        let mut wanted = self.wanted.remove(&rumor.id)?;
+        let Some(mut wanted) = self.wanted.remove(&rumor.id) else { return Requested::No };
         fx.counters.repairs_received += u64::from(rumor.repaired);
 
         // A copy from another path says nothing about the requested peer.
@@ -569,7 +575,7 @@ impl Repair {
             }
         }
 
-        Some(self.backfilling)
+        if self.backfilling { Requested::InBackfill } else { Requested::AsRepair }
     }
 
     /// Drops the request for a message that this node refuses.

@@ -11,7 +11,7 @@ use super::rng::Rng;
 use super::signal::{Kind, SignalKind};
 use crate::broadcast::copies::Copies;
 use crate::datagram::extension::SIGNAL_DATA_BYTES_MAX;
-use crate::datagram::frame::{ABOUT_MAX, About};
+use crate::datagram::frame::{ABOUT_MAX, About, Rumor};
 use crate::datagram::sessions::Sessions;
 use crate::ids::link::LinkId;
 use crate::ids::{MessageId, NodeId};
@@ -196,25 +196,36 @@ impl fmt::Debug for Context<'_> {
 
 /// The message that a handler was called for.
 pub struct Message<'a> {
-    id: MessageId,
-    payload_bytes: usize,
-    relays: u8,
-    hops: u32,
-    age: Duration,
-    copies: &'a Copies,
-    peers: &'a dyn Peers,
+    pub(crate) id: MessageId,
+    pub(crate) payload_bytes: usize,
+    pub(crate) relays: u8,
+    pub(crate) hops: u32,
+    pub(crate) age: Duration,
+    pub(crate) copies: &'a Copies,
+    pub(crate) peers: &'a dyn Peers,
     /// The newest link when the message arrived, or `LinkId::NONE` if no link is pending.
-    newest: LinkId,
+    pub(crate) newest: LinkId,
 }
 
 impl<'a> Message<'a> {
+    /// Describes a message whose `first` copy has just arrived.
     pub(crate) fn new(
-        (id, payload_bytes, relays): (MessageId, usize, u8),
-        (hops, age): (u32, Duration),
+        first: &Rumor<'_>,
         copies: &'a Copies,
-        (peers, newest): (&'a dyn Peers, LinkId),
+        peers: &'a dyn Peers,
+        newest: LinkId,
     ) -> Self {
-        Self { id, payload_bytes, relays, hops, age, copies, peers, newest }
+        let Rumor { id, payload, relays, hops, .. } = *first;
+        Self {
+            id,
+            payload_bytes: payload.len(),
+            relays,
+            hops,
+            age: Duration::ZERO,
+            copies,
+            peers,
+            newest,
+        }
     }
 
     /// Returns the message's id, which includes its origin.

@@ -228,9 +228,9 @@ impl IdealNetwork {
         let within_limit = from.is_none_or(|from| copies.on(from).on_received(relays));
         let (arrived, _, copies) = &held.0[&id];
         let age = now.monotonic.since(Monotonic(*arrived));
-        let (payload_bytes, newest_link) = (1, LinkId(u32::MAX));
+        let newest = LinkId(u32::MAX);
         let message =
-            Message::new((id, payload_bytes, relays), (hops, age), copies, (links, newest_link));
+            Message { id, payload_bytes: 1, relays, hops, age, copies, peers: links, newest };
         let mut output = Output::default();
         let cx = &mut Context::new(NodeId(node + 1), now, links, held, rng, Some(id), &mut output);
         match from {

@@ -62,6 +62,7 @@ mod tests {
 
     use proptest::prelude::*;
 
+    use crate::broadcast::Draft;
     use crate::datagram::annotation::Retain;
     use crate::testing::network::TestNetwork;
     use crate::{MessageQuery, Which};
@@ -81,7 +82,8 @@ mod tests {
         node.fx.set_time(now);
         let (mut rest, mut runs) = (payloads, 0);
         while let [first, more @ ..] = rest {
-            let ids = node.broadcast.send(&mut node.fx, (topic, Retain::No), (first, more), relays);
+            let draft = Draft { topic, retain: Retain::No, payload: first, more, relays };
+            let ids = node.broadcast.send(&mut node.fx, draft);
             (rest, runs) = (&more[ids.more as usize..], runs + 1);
         }
         runs
