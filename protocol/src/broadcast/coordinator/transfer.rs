@@ -78,17 +78,7 @@ impl Broadcast {
                 let accepted = self.on_fetch(fx, from, id, chunks);
                 fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted });
             }
-            TransferFrame::FetchRun(ids) => {
-                for id in ids.ids() {
-                    if !self.on_fetch(fx, from, id, &[ChunkRange { first: 0, count: u32::MAX }]) {
-                        fx.send_transfer(
-                            from.node,
-                            &TransferFrame::FetchReply { id, accepted: false },
-                        );
-                    }
-                }
-                fx.send_transfer(from.node, &TransferFrame::RunReply(ids));
-            }
+            TransferFrame::FetchRun(ids) => self.on_fetch_run(fx, from, ids),
             TransferFrame::RunReply(ids) => {
                 if let Some(downloads) = &mut self.downloads {
                     ids.ids()
@@ -146,12 +136,12 @@ impl Broadcast {
             self.store.ledger.expect(fx.now, &[earlier]);
         }
 
-        if self.recovery.acks.are_implicit
+        let origin_may_push = self.recovery.acks.are_implicit
             && manifest.length as usize <= WHOLE_BYTES_MAX
             && downloads.used.messages <= STREAM_ABOVE
             && copy.is_none_or(|copy| !copy.repaired)
-            && self.links.to(id.origin.node).is_some()
-        {
+            && self.links.to(id.origin.node).is_some();
+        if origin_may_push {
             downloads.expect_push(fx, id);
         }
 
@@ -161,15 +151,23 @@ impl Broadcast {
             self.store.set_arriving(id, true);
             // After an announcement, all chunks may have arrived before this copy.
             self.deliver_if_complete(fx, id);
-            while let Some(early) =
-                self.downloads.as_mut().and_then(|it| it.early.take(from.node, id))
-            {
-                self.store_chunk(fx, from, &early.chunk());
-            }
+            self.store_early_chunks(fx, from, id);
         } else if copy.is_some() && !is_requested {
             // The message waits its turn as an offer, which costs no state of its own.
             repair.add_offer(&fx.config.limits, from.node, IdRange::one(id));
         }
+    }
+
+    /// Handles a request for consecutive messages. Refusals go first; one reply confirms the rest.
+    fn on_fetch_run(&mut self, fx: &mut Effects, from: Sender, ids: IdRange) {
+        const ALL_CHUNKS: ChunkRange = ChunkRange { first: 0, count: u32::MAX };
+
+        for id in ids.ids() {
+            if !self.on_fetch(fx, from, id, &[ALL_CHUNKS]) {
+                fx.send_transfer(from.node, &TransferFrame::FetchReply { id, accepted: false });
+            }
+        }
+        fx.send_transfer(from.node, &TransferFrame::RunReply(ids));
     }
 
     /// Returns whether a peer's request for chunks is accepted, and counts a new one in the statistics.
@@ -200,6 +198,11 @@ impl Broadcast {
             return outcome.is_some();
         }
 
+        self.count_fetch(fx, from, id);
+        true
+    }
+
+    fn count_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId) {
         // Count the fetch as a payload sent, unless it follows a repair, which is counted
         // separately. A fetch is presumed to follow a repair if this node has sent a repair of the
         // message, and has sent no copy without the payload on this link.
@@ -216,7 +219,6 @@ impl Broadcast {
             }
             _ => self.count_payload(id, from),
         }
-        true
     }
 
     /// Records, for traces, that a peer has fetched the payload of the copy that was sent to it.
@@ -239,6 +241,14 @@ impl Broadcast {
             }
         }
         self.store_chunk(fx, from, chunk);
+    }
+
+    /// Stores the pushed chunks that arrived before their manifest.
+    fn store_early_chunks(&mut self, fx: &mut Effects, from: Sender, id: MessageId) {
+        while let Some(early) = self.downloads.as_mut().and_then(|it| it.early.take(from.node, id))
+        {
+            self.store_chunk(fx, from, &early.chunk());
+        }
     }
 
     fn store_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {

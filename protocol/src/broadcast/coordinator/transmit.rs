@@ -5,6 +5,7 @@
 //! a *run*; see `relay::run`.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::time::Duration;
 
 use smallvec::SmallVec;
@@ -91,20 +92,13 @@ impl Broadcast {
         let Some(record) = self.store.at(slot) else { return DROP_FIRST };
         let Some(&on_link) = record.copies.get(copy.link) else { return DROP_FIRST };
 
-        let repair = fx.config.spreading.repair;
+        let is_repair_on = fx.config.spreading.repair;
         // Copies are acknowledged only with repair on, and only on real links. A *virtual* link
         // leads to a node that need not be a neighbour.
-        let expects_ack = repair && copy.link.virtual_peer().is_none();
+        let expects_ack = is_repair_on && copy.link.virtual_peer().is_none();
         let has_one_parent = self.strategy.handlers.peer_has_one_parent(copy.link);
         let has_waited = fx.now.since(copy.since) > LATE_AFTER;
-        let is_late = expects_ack
-            && match has_one_parent {
-                true => {
-                    !self.strategy.handlers.is_eager(copy.id, copy.link)
-                        || (has_waited && on_link.ack == Ack::Settled)
-                }
-                false => has_waited,
-            };
+        let is_late = expects_ack && self.is_late(copy, on_link.ack, has_one_parent, has_waited);
 
         // A late copy is still worth sending only if it is the first on its link.
         if is_late && on_link.ack != Ack::Queued {
@@ -112,7 +106,7 @@ impl Broadcast {
         }
         // With repair off, drop a copy for a peer that is not responding. Delivering it when the
         // peer returns would amount to a repair.
-        if !repair && fx.sessions.is_wait_futile(&fx.config, fx.now, to, copy.since) {
+        if !is_repair_on && fx.sessions.is_wait_futile(&fx.config, fx.now, to, copy.since) {
             return DROP_FIRST;
         }
         if !channel.may_send(fx.now) {
@@ -130,15 +124,15 @@ impl Broadcast {
             && bytes <= WHOLE_BYTES_MAX
             && fx.sessions.supports(to, SEARCHES) == Some(true);
 
-        let form = if copy.is_bare || on_link.peer_has_payload(repair) {
+        let preferred_form = if copy.is_bare || on_link.peer_has_payload(is_repair_on) {
             Some(Form::Bare)
         } else {
             Form::for_channel(fx, channel, &rumor, is_repair)
         };
         let is_announced =
             is_late || (expects_ack && channel.duplicates.announces(fx.now, copy.id));
-        let needs_payload = form.is_some_and(Form::has_payload);
-        let form = match form {
+        let needs_payload = preferred_form.is_some_and(Form::has_payload);
+        let form = match preferred_form {
             // The form depends on the peer's features, so wait until they are known.
             None => return None,
             Some(Form::Unsupported) => {
@@ -192,15 +186,37 @@ impl Broadcast {
             channel.push(fx.now, copy.id, bytes);
         }
 
-        // Update each message's record. If this was its first copy on the link, the wait for the
-        // acknowledgement starts now.
-        let is_first = on_link.ack == Ack::Queued;
         let slots = slot.0..slot.0 + count as u64;
+        let is_first = on_link.ack == Ack::Queued;
+        self.record_dequeued(fx, copy.link, slots, &lengths, has_payload, is_first);
+        Some(count)
+    }
+
+    /// Returns whether a copy that expects an acknowledgement is late; see [`LATE_AFTER`].
+    fn is_late(&self, copy: Queued, ack: Ack, has_one_parent: bool, has_waited: bool) -> bool {
+        if !has_one_parent {
+            return has_waited;
+        }
+        let is_pruned = !self.strategy.handlers.is_eager(copy.id, copy.link);
+        is_pruned || (has_waited && ack == Ack::Settled)
+    }
+
+    /// Updates the records of the messages just sent. If these were their first copies on the link,
+    /// the wait for the acknowledgement starts now.
+    fn record_dequeued(
+        &mut self,
+        fx: &mut Effects,
+        link: LinkId,
+        slots: Range<u64>,
+        lengths: &[usize],
+        has_payload: bool,
+        is_first: bool,
+    ) {
         for (index, slot) in slots.clone().enumerate() {
             self.store.update_at(Slot(slot), |record| {
                 // `lengths` is empty for a single frame, whose bytes `encode` has counted.
                 record.bytes_sent += lengths.get(index).map_or(0, |length| *length as u64);
-                let on_link = record.copies.on(copy.link);
+                let on_link = record.copies.on(link);
                 // A queued copy counts as bare until its payload is sent.
                 on_link.sent_bare = on_link.sent_bare.saturating_sub(has_payload.into());
                 if is_first {
@@ -210,10 +226,8 @@ impl Broadcast {
             });
         }
         if is_first {
-            self.recovery.probes.on_dequeued(fx, &mut self.links, copy.link, slots);
+            self.recovery.probes.on_dequeued(fx, &mut self.links, link, slots);
         }
-
-        Some(count)
     }
 
     /// Fills `run` with the messages at the front of the queue that the window admits together. The
