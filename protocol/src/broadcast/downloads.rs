@@ -122,6 +122,42 @@ struct Supplier {
     rate: Option<u64>,
 }
 
+impl Supplier {
+    /// Measures this peer's rate over the `period` of a request that ends now, and begins the next.
+    fn end_period(
+        &mut self,
+        now: Monotonic,
+        request: &mut Request,
+        period: Duration,
+        missing: u32,
+    ) -> Measured {
+        let supplied = self.supplied.saturating_sub(request.supplied_before);
+        let rate = (supplied as f64 / period.as_secs_f64()) as u64;
+
+        // Whether, at this rate, the download ends within two more periods. That is
+        // `missing <= 2 * (missing_before - missing)`, rearranged.
+        let ends_soon = 2 * request.missing_before >= 3 * missing;
+        // A rate that has grown by more than a quarter in every period may still be in slow start.
+        let is_rising = request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4)
+            && !request.has_levelled_off;
+        request.has_levelled_off |= !is_rising && rate > 0;
+
+        self.rate = Some(rate);
+        request.period_began = now;
+        request.missing_before = missing;
+        request.supplied_before = self.supplied;
+        Measured { rate, ends_soon, is_rising }
+    }
+}
+
+/// How a source has performed in one period.
+struct Measured {
+    /// Bytes per second.
+    rate: u64,
+    ends_soon: bool,
+    is_rising: bool,
+}
+
 impl Transfers for Downloads {
     fn iter_from(&self, first: MessageId) -> impl Iterator<Item = (MessageId, usize)> {
         self.by_id.range(first..).map(|(id, download)| (*id, download.manifest.length as usize))
@@ -334,6 +370,32 @@ impl Downloads {
             return None;
         }
 
+        let index = self.find_startable(fx, store, repair, pushed)?;
+        let id = self.waiting.remove(index)?;
+        self.may_start = !self.waiting.is_empty();
+        let download = self.activate(fx.now, id)?;
+        let manifest = download.manifest;
+
+        let first = download.sources.first().map(|source| source.node);
+        let pusher = pushed.filter(|(pushed, _)| *pushed == id).map(|(_, node)| node);
+        let origin = Some(id.origin.node)
+            .filter(|it| download.push_due.is_some() && download.has_source(*it));
+        // This node has not announced the message yet, so no source is fetching it from here. Even
+        // an incomplete source therefore cannot form a cycle.
+        let source = pusher.or(origin).or_else(|| self.fastest_source(fx, id, None)).or(first);
+        source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
+        Some((id, manifest, source.filter(|_| pusher.is_none())))
+    }
+
+    /// Returns the index in `waiting` of the first download that may start. Sets the timer for the
+    /// earlier ones that wait for a push or for the window.
+    fn find_startable(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        repair: &dyn Requests,
+        pushed: Option<(MessageId, NodeId)>,
+    ) -> Option<usize> {
         // Each peer's downloads start in order, or small ones would starve a large one.
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let mut blocked_senders: Vec<Origin> = Vec::new();
@@ -359,33 +421,22 @@ impl Downloads {
                 return false;
             }
 
-            let fits = self.has_memory(fx, download);
-            let length = manifest.length as usize;
-            if !fits {
+            if !self.has_memory(fx, download) {
                 blocked_owners.push(*owner);
-            } else if !is_pushed && !self.is_in_window(fx, &window, *id, length) {
+                return false;
+            }
+            if !is_pushed && !self.is_in_window(fx, &window, *id, manifest.length as usize) {
                 blocked_senders.push(id.origin);
                 timer.at(fx.now + PERIOD_MIN);
                 return false;
             }
-            fits
+            true
         });
-        timer.earliest().into_iter().for_each(|at| self.timer.at(at));
 
-        let id = self.waiting.remove(index?)?;
-        self.may_start = !self.waiting.is_empty();
-        let download = self.activate(fx.now, id)?;
-        let manifest = download.manifest;
-
-        let first = download.sources.first().map(|source| source.node);
-        let pusher = pushed.filter(|(pushed, _)| *pushed == id).map(|(_, node)| node);
-        let origin = Some(id.origin.node)
-            .filter(|it| download.push_due.is_some() && download.has_source(*it));
-        // This node has not announced the message yet, so no source is fetching it from here. Even
-        // an incomplete source therefore cannot form a cycle.
-        let source = pusher.or(origin).or_else(|| self.fastest_source(fx, id, None)).or(first);
-        source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
-        Some((id, manifest, source.filter(|_| pusher.is_none())))
+        if let Some(at) = timer.earliest() {
+            self.timer.at(at);
+        }
+        index
     }
 
     /// Starts a waiting download even if it lies beyond the window, provided that there is memory.
@@ -724,9 +775,8 @@ impl Downloads {
         }
     }
 
-    /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
-    /// repeats the request.
-    fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+    /// Returns whether a download has gone without chunks for so long that it should be abandoned.
+    fn has_stalled(&self, fx: &Effects, id: MessageId) -> bool {
         let waits_for_it = |other: &MessageId| {
             let download = &self.by_id[other];
             let is_behind =
@@ -737,15 +787,22 @@ impl Downloads {
         let blocks_others = self.by_id.get(&id).is_some_and(|it| !it.has_complete_source())
             && self.waiting.iter().any(waits_for_it);
 
-        let Some(download) = self.by_id.get_mut(&id) else { return };
+        let Some(download) = self.by_id.get(&id) else { return false };
         let source = download.request.as_ref().and_then(|request| self.peers.get(&request.node));
         // A source that is busy with other messages will get to this one.
         let alive_at = download.progress_at.max(source.map_or(Monotonic(0), |it| it.supplied_at));
         let stall_timeout = if blocks_others { DISPLACED_AFTER } else { ABANDON_AFTER };
-        if fx.now.since(alive_at) > stall_timeout {
+        fx.now.since(alive_at) > stall_timeout
+    }
+
+    /// Checks one active download: abandons it if it has stalled, switches to a faster source, or
+    /// repeats the request.
+    fn check_progress(&mut self, fx: &mut Effects, links: &Links, id: MessageId) {
+        if self.has_stalled(fx, id) {
             return self.abandon(fx, id);
         }
 
+        let Some(download) = self.by_id.get_mut(&id) else { return };
         let missing = download.missing();
         let Some(request) = download.request.as_mut().filter(|_| missing > 0) else { return };
         let node = request.node;
@@ -768,29 +825,15 @@ impl Downloads {
         let period = fx.now.since(request.period_began);
         if period >= PERIOD_MIN.max(timeout * 2) {
             let supplier = self.peers.entry(node).or_default();
-            let supplied = supplier.supplied.saturating_sub(request.supplied_before);
-            let rate = (supplied as f64 / period.as_secs_f64()) as u64;
-
-            // Whether, at this rate, the download ends within two more periods. That is
-            // `missing <= 2 * (missing_before - missing)`, rearranged.
-            let ends_soon = 2 * request.missing_before >= 3 * missing;
-            // A rate that has grown by more than a quarter in every period may still be in slow start.
-            let is_rising =
-                request.last_rate.replace(rate).is_none_or(|last| rate > last + last / 4)
-                    && !request.has_levelled_off;
-            request.has_levelled_off |= !is_rising && rate > 0;
-            let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
-
-            supplier.rate = Some(rate);
-            request.period_began = fx.now;
-            request.missing_before = missing;
-            request.supplied_before = supplier.supplied;
+            let Measured { rate, ends_soon, is_rising } =
+                supplier.end_period(fx.now, request, period, missing);
 
             // If a confirmed request brought nothing in this period, repeat it. The wait is at least
             // half the time since the last chunk.
             let is_repeat_due = quiet_for >= fx.now.since(download.progress_at) / 2;
             should_repeat |= is_complete && rate == 0 && request.attempts == 0 && is_repeat_due;
 
+            let sources_tried = download.sources.iter().filter(|source| source.was_asked).count();
             let may_change =
                 !ends_soon && !is_rising && (sources_tried < SOURCES_TRIED_MAX || rate == 0);
             // Switch only to a source that is at least twice as fast.
