@@ -145,6 +145,45 @@ impl Wanted {
         // An older message may have been offered since, so a retry's reply must fit the window anew.
         self.reserved_bytes = Some(0);
     }
+
+    /// Returns when the reply is overdue. A peer that keeps replying is working through its queue,
+    /// and gets more time. But a message that holds back stored ones is worth a duplicate.
+    fn reply_due(&self, peer: &Source, wait: Duration, holds_back_stored: bool) -> Monotonic {
+        if holds_back_stored {
+            return self.last_requested + wait * peer.timeout_factor().min(2);
+        }
+        let quiet_since = self.last_requested.max(peer.replied_at);
+        quiet_since + (wait * peer.timeout_factor()).min(wait + QUEUE_WAIT_MAX)
+    }
+
+    /// Returns whether the source that was asked is not a neighbour and has stopped answering.
+    fn awaits_silent_non_neighbour(
+        &self,
+        now: Monotonic,
+        links: &Links,
+        sources: &BTreeMap<NodeId, Source>,
+    ) -> bool {
+        let is_silent = |peer: &Source| {
+            now.since(self.first_requested.max(peer.replied_at)) > NON_NEIGHBOUR_SILENCE_MAX
+        };
+        links.to(self.asked).is_none()
+            && self.attempts >= NON_NEIGHBOUR_RETRIES_MIN
+            && sources.get(&self.asked).is_some_and(is_silent)
+    }
+
+    fn restart_timeout(&mut self, fx: &Effects, links: &Links) {
+        // The timeout depends on the source, and backs off with each attempt.
+        let wait = request_timeout(fx, links, self.asked);
+        self.last_requested = fx.now;
+        self.retry_at = fx.now + back_off(wait, self.attempts).min(WANT_WAIT_MAX.max(wait));
+    }
+
+    /// Returns when to check this request again. Requests that expire close together share a tick.
+    /// The granularity grows while they go unanswered, because retries take bandwidth from replies.
+    fn next_check(&self, now: Monotonic) -> Monotonic {
+        let granularity = (now.since(self.first_requested) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
+        self.retry_at.max(now + granularity)
+    }
 }
 
 impl Requests for Repair {
@@ -609,12 +648,12 @@ impl Repair {
         self.interrupted.iter().for_each(|(_, until)| self.timer.at(*until));
 
         let mut given_up = Vec::new();
-        let mut sender = None;
+        let mut previous_sender = None;
         // The source and time of a request that was probably lost as a whole.
         let mut lost = None;
 
         for (id, wanted) in &mut self.wanted {
-            let is_senders_first = sender.replace(id.origin) != Some(id.origin);
+            let is_senders_first = previous_sender.replace(id.origin) != Some(id.origin);
             if lost == Some((wanted.asked, wanted.last_requested)) && !store.is_arriving(*id) {
                 wanted.retry_at = fx.now;
             } else if wanted.retry_at <= fx.now && store.is_arriving(*id) {
@@ -624,32 +663,19 @@ impl Repair {
                 && !wanted.is_overtaken
                 && let Some(peer) = self.sources.get(&wanted.asked)
             {
-                // A peer that keeps replying is working through its queue. But a message that holds back
-                // stored ones is worth a duplicate.
                 let wait = request_timeout(fx, links, wanted.asked);
                 let mut later = store.held().common_with(IdRange::starting_at(*id));
-                let due = if is_senders_first && later.next().is_some() {
-                    wanted.last_requested + wait * peer.timeout_factor().min(2)
-                } else {
-                    wanted.last_requested.max(peer.replied_at)
-                        + (wait * peer.timeout_factor()).min(wait + QUEUE_WAIT_MAX)
-                };
+                let holds_back_stored = is_senders_first && later.next().is_some();
+                let due = wanted.reply_due(peer, wait, holds_back_stored);
                 if due <= fx.now && fx.now.since(peer.replied_at) >= wait {
                     lost = Some((wanted.asked, wanted.last_requested));
                 }
-                // By then, this may be the one.
+                // By then, this message may be the one that holds back stored ones.
                 wanted.retry_at = due.min(fx.now + wait);
             }
 
             if wanted.retry_at <= fx.now {
-                // Drop a source that is not a neighbour and has stopped answering.
-                let is_silent = |peer: &Source| {
-                    fx.now.since(wanted.first_requested.max(peer.replied_at))
-                        > NON_NEIGHBOUR_SILENCE_MAX
-                };
-                if links.to(wanted.asked).is_none()
-                    && wanted.attempts >= NON_NEIGHBOUR_RETRIES_MIN
-                    && self.sources.get(&wanted.asked).is_some_and(is_silent)
+                if wanted.awaits_silent_non_neighbour(fx.now, links, &self.sources)
                     && let Some(source) = self.sources.remove(&wanted.asked)
                 {
                     self.abandoned.extend(source.offers.ids().iter());
@@ -668,36 +694,33 @@ impl Repair {
                 wanted.asked = wanted.other_sources.remove(next);
                 let peer = self.sources.entry(wanted.asked).or_default();
                 peer.asked += 1;
-                // The timeout depends on the source, and backs off with each attempt.
-                let wait = request_timeout(fx, links, wanted.asked);
-                wanted.last_requested = fx.now;
-                wanted.retry_at =
-                    fx.now + back_off(wait, wanted.attempts).min(WANT_WAIT_MAX.max(wait));
+                wanted.restart_timeout(fx, links);
                 requests.entry(wanted.asked).or_default().push(*id);
             }
 
-            // Requests that expire close together share a tick. The granularity grows while they go
-            // unanswered, because retries take bandwidth from the replies.
-            let granularity =
-                (fx.now.since(wanted.first_requested) / 16).clamp(GRANULARITY, WANT_WAIT_MAX);
-            self.timer.at(wanted.retry_at.max(fx.now + granularity));
+            self.timer.at(wanted.next_check(fx.now));
         }
 
         for id in given_up {
-            let Some(wanted) = self.wanted.remove(&id) else { continue };
-            self.abandoned.push(IdRange::one(id));
-            // If all its sources are at their request limit, request it once they have room.
-            if wanted.attempts <= WANT_ATTEMPTS_MAX {
-                for node in wanted.other_sources {
-                    self.add_offer(&fx.config.limits, node, IdRange::one(id));
-                }
-            }
+            self.give_up_request(&fx.config.limits, id);
         }
 
         for (node, ids) in requests {
             send_request(fx, node, ids);
         }
         self.may_request = true;
+    }
+
+    /// Drops a request that has no attempt or no source left.
+    fn give_up_request(&mut self, limits: &Limits, id: MessageId) {
+        let Some(wanted) = self.wanted.remove(&id) else { return };
+        self.abandoned.push(IdRange::one(id));
+        // If all its sources are at their request limit, request it once they have room.
+        if wanted.attempts <= WANT_ATTEMPTS_MAX {
+            for node in wanted.other_sources {
+                self.add_offer(limits, node, IdRange::one(id));
+            }
+        }
     }
 
     /// Expires the requests to a removed source, so that the next tick sends them elsewhere.
