@@ -166,11 +166,7 @@ pub(super) fn serve(stream: &mut Channel, service: &dyn PayloadService) -> io::R
             }
             PayloadRequest::SendTexts { texts, relays, topic } => {
                 let options = SendOptions { topic, relays, retains };
-                service.send_texts(texts, options).map(|sent| match sent {
-                    Ok(Ok((ids, refused))) => PayloadResponse::SentTexts { ids, refused },
-                    Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
-                    Err(error) => PayloadResponse::NotRetainable(error),
-                })
+                service.send_texts(texts, options).map(texts_response)
             }
             PayloadRequest::Security => {
                 service.inspect(|node| PayloadResponse::Security(node.security_status()))
@@ -337,12 +333,7 @@ fn on_send(
     let upload = Arc::new(upload);
 
     loop {
-        let response = service.send(Arc::clone(&upload), options.clone()).map(|sent| match sent {
-            Ok(Ok((ids, _))) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
-            Ok(Ok((_, refused))) => PayloadResponse::Refused(refused.unwrap_or(Refused::Full)),
-            Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
-            Err(error) => PayloadResponse::NotRetainable(error),
-        });
+        let response = service.send(Arc::clone(&upload), options.clone()).map(send_response);
         if response == Ok(PayloadResponse::Refused(Refused::Full)) {
             frame::write(stream, &PayloadResponse::Held)?;
             // Retry only if the client confirms, so that an interrupted client's message is not
@@ -352,6 +343,25 @@ fn on_send(
             }
         }
         return Ok(response);
+    }
+}
+
+/// The response to [`PayloadRequest::Send`].
+fn send_response(sent: Sent) -> PayloadResponse {
+    match sent {
+        Ok(Ok((ids, _))) if !ids.is_empty() => PayloadResponse::Sent(ids[0]),
+        Ok(Ok((_, refused))) => PayloadResponse::Refused(refused.unwrap_or(Refused::Full)),
+        Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
+        Err(error) => PayloadResponse::NotRetainable(error),
+    }
+}
+
+/// The response to [`PayloadRequest::SendTexts`].
+fn texts_response(sent: Sent) -> PayloadResponse {
+    match sent {
+        Ok(Ok((ids, refused))) => PayloadResponse::SentTexts { ids, refused },
+        Ok(Err(failure)) => PayloadResponse::StorageFailed(failure),
+        Err(error) => PayloadResponse::NotRetainable(error),
     }
 }
 
