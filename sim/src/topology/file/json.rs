@@ -212,21 +212,26 @@ impl<'a> Reader<'a, '_> {
                 };
                 match field {
                     Some(field) => self.item.set(field, rest, text, is_number),
-                    // Some libraries nest attributes under a key such as `data`.
-                    None => match (Meaning::of(name), rest.last()) {
-                        (meaning, None) => {
-                            self.builder.attribute(&mut self.item.link, &meaning, &text);
-                        }
-                        (Meaning::Other(_), Some(last)) => {
-                            self.builder.attribute(&mut self.item.link, &Meaning::of(last), &text);
-                        }
-                        (_, Some(_)) => self.builder.foreign_attribute("list or object", name),
-                    },
+                    None => self.on_link_attribute(name, rest, &text),
                 }
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Reads a value at the path `rest` within the attribute `name`. Some libraries nest attributes
+    /// under a key such as `data`.
+    fn on_link_attribute(&mut self, name: &str, rest: &[Cow<'a, str>], text: &str) {
+        match (Meaning::of(name), rest.last()) {
+            (meaning, None) => {
+                self.builder.attribute(&mut self.item.link, &meaning, text);
+            }
+            (Meaning::Other(_), Some(last)) => {
+                self.builder.attribute(&mut self.item.link, &Meaning::of(last), text);
+            }
+            (_, Some(_)) => self.builder.foreign_attribute("list or object", name),
+        }
     }
 
     fn end_link(&mut self) -> Result<(), ReadError> {
