@@ -180,14 +180,7 @@ impl Sweep {
         let combinations = (0..self.combination_count()).map(|number| self.combination(number));
         let combinations = combinations.collect::<Result<Vec<_>, _>>().map_err(&locate)?;
 
-        let mut generated = BTreeMap::new();
-        for Combination { scenario, topology_key, .. } in &combinations {
-            if !scenario.topology.is_file() {
-                let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
-                generated.insert(topology_key, u64::from(nodes));
-            }
-        }
-        Limit::Nodes.check(generated.values().sum()).map_err(&locate)?;
+        Limit::Nodes.check(generated_nodes(&combinations)).map_err(&locate)?;
         combinations.iter().try_for_each(|it| memory::check_early(&it.scenario))?;
 
         let mut cases = Vec::new();
@@ -258,6 +251,18 @@ struct Combination<'a> {
     values: Vec<String>,
     /// The values that the topology depends on.
     topology_key: Vec<&'a str>,
+}
+
+/// The number of nodes in all generated topologies. A shared topology counts once.
+fn generated_nodes(combinations: &[Combination<'_>]) -> u64 {
+    let mut generated = BTreeMap::new();
+    for Combination { scenario, topology_key, .. } in combinations {
+        if !scenario.topology.is_file() {
+            let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
+            generated.insert(topology_key, u64::from(nodes));
+        }
+    }
+    generated.values().sum()
 }
 
 /// Generates or reads the topology. It is unknown after an error that `inputs` tolerates.
