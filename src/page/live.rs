@@ -94,7 +94,8 @@ impl Live {
     /// `is_named` says whether the commands that the page shows need `--network`.
     pub(crate) fn new(
         state: StateDir,
-        (record, is_named): (&Record, bool),
+        record: &Record,
+        is_named: bool,
         program: PathBuf,
         layout: Layout,
     ) -> Self {
@@ -151,7 +152,8 @@ impl Live {
     pub(crate) fn serve(
         mut self,
         server: &Server,
-        (signals, interrupted): (&Receiver<()>, &AtomicBool),
+        signals: &Receiver<()>,
+        interrupted: &AtomicBool,
     ) -> Result<bool, network::Error> {
         let has_stopped = loop {
             let next_poll = match self.poll(interrupted) {

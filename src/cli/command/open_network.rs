@@ -42,15 +42,15 @@ pub(crate) fn serve(
     let scene = plot::scene(&record);
     let nodes = record.nodes.iter().map(|node| node.node.0);
     let layout = Layout::of(scene.ring, &nodes.collect::<Vec<_>>(), &scene.planned, &scene.labels);
-    let network = (&record, global.network != network_choice::DEFAULT);
-    let mut live = Live::new(state, network, launched::this_program()?, layout);
+    let is_named = global.network != network_choice::DEFAULT;
+    let mut live = Live::new(state, &record, is_named, launched::this_program()?, layout);
     // Nodes record from the first poll on, so whatever follows the address is shown.
     live.poll(&interrupt.seen)?;
 
     let what = format!("network {}", global.network);
     let server = page_server::start(global, options, &what)?;
     output::note("press Ctrl-C to stop serving the page");
-    if live.serve(&server, (&interrupt.signals, &interrupt.seen))? {
+    if live.serve(&server, &interrupt.signals, &interrupt.seen)? {
         output::note(&format!("{what} has stopped"));
     }
     Ok(())
