@@ -1,9 +1,10 @@
 //! The relay path: gossip itself.
 //!
 //! A node that hears a message for the first time passes it on, stores it and delivers it. When it
-//! hears the message again, it only notes the path that this copy took. It still knows the id after
-//! it has evicted the message, so a late copy starts no second wave. The strategy chooses the links
-//! that get a copy; the flood takes all but the one that the copy came from.
+//! hears the message again, it notes the path that this copy took, and passes it on only within the
+//! relay limit. It still knows the id after it has evicted the message, so a late copy starts no
+//! second wave. The strategy chooses the links that get a copy; the flood takes all but the one that
+//! the copy came from.
 //!
 //! Copies enter the outbox before any bookkeeping, so that the next node does not wait for it.
 //!
@@ -149,7 +150,8 @@ impl Broadcast {
             strategy.on_stale_copy(cx, rumor.id, inbound.link);
         });
 
-        // A peer that has fetched the message late holds up the network until it gets an answer.
+        // Normally this node's earlier copy answers the peer, or else the peer probes. But a peer that
+        // has fetched the message late holds up the network until it gets an answer.
         Handled::one(if rumor.repaired { Acknowledge::Explicitly } else { Acknowledge::ByCopy })
     }
 
@@ -184,6 +186,7 @@ impl Broadcast {
         }
         output.remove_repeats();
 
+        // `subject` lists the copies and signals that the strategy wants for this message.
         let components = Components { links, transport, signals, acks: &mut recovery.acks };
         let actions = output.subject.iter().copied();
         let stats = Copier::execute(fx, run, components, actions, &mut copies, |_| ());
@@ -218,8 +221,8 @@ impl Broadcast {
             }
         }
 
-        // A node that has fallen behind must still hold senders for the nodes behind it. That does
-        // not apply to the history from before its start.
+        // In a line A–B–C, B relays nothing during a backfill. It offers the messages to C instead, so
+        // that flow control makes A wait for C too. History from before B's start needs no offer.
         let is_backlog =
             stats.sent == 0 && recovery.repair.is_backfilling() && run[0].age() < fx.running_time();
         recovery.on_stored(fx, store, links, flow, slots, is_backlog);
