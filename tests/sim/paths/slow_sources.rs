@@ -42,7 +42,7 @@ fn joiner_replaces_a_slow_source() {
         println!("{bytes} bytes: {took:?}");
         took
     });
-    times.into_iter().for_each(|took| assert_within(took, secs(5)));
+    times.into_iter().for_each(|took| assert_within(took, secs(2)));
 }
 
 /// Nodes 2 and 3 are 300 ms away, and would each need ten RTTs for a message that node 1 sends in one.

@@ -146,6 +146,12 @@ impl Broadcast {
         }
 
         if is_accepted && copy.is_some() {
+            // Repair has asked only one of the peers that offer the message, and that may be the slowest.
+            for holder in repair.other_holders(id) {
+                if fx.sessions.supports(holder, CHUNKS) == Some(true) {
+                    downloads.on_have(holder, IdRange::one(id));
+                }
+            }
             repair.on_download(fx, id);
             self.release_orphans(fx.now);
             self.store.set_arriving(id, true);

@@ -266,6 +266,18 @@ impl Repair {
             || self.sources.values().any(|peer| peer.offers.ids().contains(id))
     }
 
+    /// Iterates over the peers that have offered a message, and were not asked for it.
+    pub(in crate::broadcast) fn other_holders(
+        &self,
+        id: MessageId,
+    ) -> impl Iterator<Item = NodeId> {
+        let noted = self.wanted.get(&id).map_or(&[][..], |wanted| &wanted.other_sources);
+        self.sources
+            .iter()
+            .filter(move |(node, peer)| noted.contains(node) || peer.offers.ids().contains(id))
+            .map(|(node, _)| *node)
+    }
+
     /// Forgets a source. Returns whether `node` was one.
     pub(super) fn remove_source(&mut self, fx: &Effects, node: NodeId) -> bool {
         let Some(Source { mut offers, .. }) = self.sources.remove(&node) else { return false };
