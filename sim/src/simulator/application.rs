@@ -22,7 +22,7 @@ use super::holders::Holders;
 use super::invariants::Sent;
 use super::member::Member;
 use super::retained::Values;
-use super::subscriber::{Records, Subscriber, describe};
+use super::subscriber::{Reading, Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
 
 /// How long an application waits for the replicas of a message.
@@ -458,8 +458,13 @@ impl Simulation {
             }
             log_event(&mut self.trace, time, || format!("{} reads {}", member.id, describe(item)));
         };
-        let records = Records { sent: &self.checker.sent, tally: &self.allowances };
-        subscriber.read(node, time, member.now(time), behaviour, records, on_item)?;
+        let reading = Reading {
+            filter: behaviour.filter.as_ref(),
+            keeps_items: behaviour.keeps_items,
+            sent: &self.checker.sent,
+            tally: &self.allowances,
+        };
+        subscriber.read(node, time, member.now(time), reading, on_item)?;
 
         gaps.iter().try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
         subscriber.gaps = gaps;

@@ -19,7 +19,6 @@ use super::Simulation;
 use super::allowances::{
     self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
 };
-use super::application::Application;
 use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
@@ -32,9 +31,11 @@ const STAMP_DECAY_DIVISOR: u64 = 1_024;
 
 type AllSent = BTreeMap<MessageId, Sent>;
 
-/// What a subscriber's reading is checked against.
+/// What a subscriber reads and keeps, and what that is checked against.
 #[derive(Clone, Copy)]
-pub(super) struct Records<'a> {
+pub(super) struct Reading<'a> {
+    pub(super) filter: Option<&'a Topic>,
+    pub(super) keeps_items: bool,
     pub(super) sent: &'a AllSent,
     pub(super) tally: &'a Tally,
 }
@@ -252,12 +253,10 @@ impl Subscriber {
         node: &Node,
         at: u64,
         now: Now,
-        behaviour: &Application,
-        records: Records<'_>,
+        reading: Reading<'_>,
         mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
-        let Records { sent, tally } = records;
-        let filter = behaviour.filter.as_ref();
+        let Reading { filter, keeps_items, sent, tally } = reading;
         self.reading_since.get_or_insert(at);
 
         loop {
@@ -312,7 +311,7 @@ impl Subscriber {
                 self.advance(next, position, filter, sent, tally)?;
             }
 
-            if behaviour.keeps_items {
+            if keeps_items {
                 self.items.extend(batch.items);
             }
         }

@@ -33,8 +33,6 @@ pub(super) mod copier;
 mod duplicate;
 mod own;
 pub(crate) mod run;
-#[cfg(test)]
-mod tests;
 mod unknown;
 
 impl Broadcast {
@@ -363,4 +361,323 @@ enum Onward {
 struct Relayed {
     copies: Copies,
     stats: SendStats,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::datagram::frame::Frame;
+    use crate::ids::MessageId;
+    use crate::ids::link::COMPARISONS;
+    use crate::inspect;
+    use crate::testing::network::{TestNetwork, addr, number_of};
+    use crate::{MessageQuery, Outputs, Refused, Wall, Which};
+
+    const SHORT_WAIT: Duration = Duration::from_millis(100);
+
+    /// Returns the link entries examined per copy at a hub that exchanges one copy with each of
+    /// `degree` neighbours.
+    fn comparisons_per_copy(degree: u32) -> u64 {
+        let neighbours = 2..degree + 2;
+        let links: Vec<(u32, u32)> = neighbours.clone().map(|neighbour| (1, neighbour)).collect();
+        let mut network = TestNetwork::with_links(1, &links);
+        COMPARISONS.set(0);
+        for neighbour in neighbours {
+            let mut path = vec![];
+            for node in [9_999, neighbour] {
+                crate::datagram::path::push(&mut path, NodeId(node));
+            }
+            let (id, sent_at, payload) = (MessageId::new(9_999, 1, 1), Wall(1), &b"x"[..]);
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays: 1,
+                repaired: false,
+                hops: 2,
+                path: &path,
+                payload,
+                annotation: &[],
+            };
+            network.feed(1, neighbour, &[Frame::Rumor(rumor)]);
+        }
+        network.flush_all();
+        let counters = network.node(1).status().counters;
+        let copies = u64::from(degree);
+        assert_eq!((counters.rumors_received, counters.rumors_sent), (copies, copies));
+        assert_eq!(network.node(1).in_flight(), 0, "each copy acknowledges the one sent");
+        COMPARISONS.take() / (2 * copies)
+    }
+
+    #[test]
+    fn hub_link_lookup_is_sublinear() {
+        let (few, many) = (comparisons_per_copy(64), comparisons_per_copy(1_024));
+        println!("{few} and {many} entries looked at for each copy");
+        assert!(few > 0 && many <= 2 * few, "{few} and {many}");
+    }
+
+    #[test]
+    fn triangle_delivers_once_per_node() {
+        let (alice, bob, eve) = (1, 2, 3);
+        let mut network = TestNetwork::ring(3);
+        let id = network.send(alice, "banana");
+        network.run(SHORT_WAIT);
+        let delivered = |node| {
+            network.count_events(|at, event| {
+                at == node && matches!(event, Event::Delivered { id: got, .. } if *got == id)
+            })
+        };
+        assert_eq!((delivered(alice), delivered(bob), delivered(eve)), (0, 1, 1));
+        assert_eq!(network.count(|c| c.rumors_sent), 6, "each of three links, both ways");
+        assert_eq!(network.count(|c| c.rumors_duplicate), 4);
+    }
+
+    /// Of the 32 links, 15 carry the payload to a node that lacks it. On the other 17, two payloads
+    /// may cross. That makes 15 to 15 + 2 · 17 = 49 payloads.
+    #[test]
+    fn return_copies_omit_payload() {
+        // A ring of 16 with chords that span five nodes, so each node has four links.
+        let next = |node: u32, by: u32| (node - 1 + by) % 16 + 1;
+        let links: Vec<(u32, u32)> =
+            (1..=16).flat_map(|node| [1, 5].map(|by| (node, next(node, by)))).collect();
+        let mut network = TestNetwork::with_links(16, &links);
+        network.run(Duration::from_secs(1));
+        let before = network.count(|c| c.rumor_bytes_sent);
+        network.send(3, &"x".repeat(60_000));
+        network.run(SHORT_WAIT);
+        assert_eq!((1..=16).filter(|node| network.stored_count(*node) == 1).count(), 16);
+        let texts = network.count(|c| c.rumor_payloads_sent);
+        assert_eq!(network.count(|c| c.rumors_sent), 64, "2·|E|·R copies");
+        assert!((15..=49).contains(&texts), "{texts}");
+        let bytes = network.count(|c| c.rumor_bytes_sent) - before;
+        assert!(bytes < texts * 60_000 + 64 * 100, "{bytes}");
+        assert_eq!(network.count(|c| c.repairs_sent), 0);
+    }
+
+    /// Node 1 has no sessions when it sends. Node 2 answers its handshake, and node 3 never does.
+    #[test]
+    fn copy_counts_only_once_it_has_a_session() {
+        let mut network = TestNetwork::with_links(3, &[]);
+        network.kill(3);
+        network.start(1, 2, &[2, 3]);
+        let id = network.send(1, "apple");
+        network.run(Duration::from_secs(10));
+        network.kill(2);
+        let info = network.node(1).broadcast.store.get(id).unwrap().info(crate::NodeId(1));
+        assert_eq!((info.copies_sent, info.texts_sent), (1, 1));
+        assert_eq!(info.bytes_sent, network.count(|c| c.rumor_bytes_sent + c.repair_bytes_sent));
+    }
+
+    /// A copy without a payload cannot be stored, so node 2 requests the message.
+    #[test]
+    fn unknown_bare_copy_triggers_request() {
+        let mut network = TestNetwork::ring(3);
+        network.run(SHORT_WAIT);
+        let (id, path) = (MessageId::new(1, 1, 7), [1]);
+        let (sent_at, payload) = (Wall(1), &b""[..]);
+        let rumor = Rumor {
+            id,
+            sent_at,
+            relays: 1,
+            repaired: false,
+            hops: 1,
+            path: &path,
+            payload,
+            annotation: &[],
+        };
+        network.feed(2, 1, &[Frame::Rumor(rumor)]);
+        network.flush_all();
+        assert_eq!((network.stored_count(2), network.node(2).status().counters.wants_sent), (0, 1));
+    }
+
+    /// With a relay limit of 2 on a ring of four, node 3 records both direct paths from node 1, and
+    /// a path that went round the ring once more.
+    #[test]
+    fn records_paths_from_origin() {
+        let mut network = TestNetwork::ring(4);
+        let now = network.now();
+        network.node(1).send(now, b"banana", 2).unwrap();
+        network.run(SHORT_WAIT);
+        let query = MessageQuery { which: Which::All, last: None, after: None };
+        let page = network.node(3).messages(&query);
+        let paths: Vec<Vec<u32>> = page.messages[0]
+            .paths
+            .iter()
+            .map(|path| path.path.iter().map(|node| node.unwrap().0).collect())
+            .collect();
+        assert!(paths.contains(&vec![1, 2, 3]) && paths.contains(&vec![1, 4, 3]), "{paths:?}");
+        assert!(paths.contains(&vec![1, 2, 3, 4, 1, 2, 3]), "{paths:?}");
+        assert_eq!(network.count(|c| c.rumors_sent), 2 * 4 * 2);
+    }
+
+    /// `receive_alone` sends the copies of a new message before the flush reports its delivery.
+    #[test]
+    fn fast_path_relays_before_delivery() {
+        let mut network = TestNetwork::ring(3);
+        network.run(SHORT_WAIT);
+        let now = network.now();
+        // Returns the receivers of node 2's immediate copies and of its flush, and the event count.
+        let mut relayed = |from: u32, sequence| {
+            let (id, path) = (MessageId::new(from, 1, sequence), [from as u8]);
+            let (sent_at, payload) = (now.wall, &b"banana"[..]);
+            let rumor = Rumor {
+                id,
+                sent_at,
+                relays: 2,
+                repaired: false,
+                hops: 1,
+                path: &path,
+                payload,
+                annotation: &[],
+            };
+            let bytes = network.sealed(2, from, &[Frame::Rumor(rumor)]);
+            let (mut out, mut at_once) = (Outputs::default(), vec![]);
+            network.node(2).receive_alone(now, addr(from).addr, &bytes, &mut out, &mut |out| {
+                at_once.extend(out.datagrams().map(|(to, _)| number_of(to)));
+                assert!(out.events.is_empty(), "relaying precedes delivery");
+                out.clear_datagrams();
+            });
+            assert!(out.events.is_empty() && out.datagrams().next().is_none());
+            network.node(2).flush(&mut out);
+            let later: Vec<u32> = out.datagrams().map(|(to, _)| number_of(to)).collect();
+            (at_once, later, out.events.len())
+        };
+        assert_eq!(relayed(1, 1), (vec![3], vec![], 1));
+        assert_eq!(relayed(1, 1), (vec![], vec![3], 0), "duplicates wait for the flush");
+        assert_eq!(relayed(3, 1), (vec![1], vec![], 1));
+        assert_eq!((network.stored_count(1), network.stored_count(2)), (0, 2));
+    }
+
+    #[test]
+    fn invalid_send_changes_nothing() {
+        let mut network = TestNetwork::ring(3);
+        let now = network.now();
+        let long = "x".repeat((4 << 20) + 1);
+        let node = network.node(1);
+        assert_eq!(node.send(now, b"", 1), Err(Refused::Empty));
+        assert_eq!(node.send(now, b"x", 0), Err(Refused::Relays { relays: 0 }));
+        assert_eq!(node.send(now, b"x", 17), Err(Refused::Relays { relays: 17 }));
+        let refused = Refused::TooLong { bytes: (4 << 20) + 1, bytes_max: 4 << 20 };
+        assert_eq!(node.send(now, long.as_bytes(), 1), Err(refused));
+        assert_eq!(node.status().counters.limit_text_refused, 1);
+        assert_eq!(network.send(1, "x").sequence, 1);
+    }
+
+    /// A payload of 60,000 bytes and a path of 5 KB arrive at node 2. It shortens the path, and the
+    /// message still reaches node 1.
+    #[test]
+    fn largest_payload_truncates_longest_path() {
+        let mut network = TestNetwork::ring(3);
+        network.send(1, &"x".repeat(60_000));
+        network.run(SHORT_WAIT);
+        assert_eq!((network.stored_count(2), network.stored_count(3)), (1, 1));
+
+        // A path of 1,024 hops, each node 65,536 in its five-byte encoding.
+        let path: Vec<u8> = std::iter::repeat_n([252, 0, 0, 1, 0], 1_024).flatten().collect();
+        let text = "x".repeat(60_000);
+        let rumor = Rumor {
+            id: MessageId::new(65_536, 1, 1),
+            sent_at: network.now().wall,
+            relays: 1,
+            repaired: false,
+            hops: 1_024,
+            path: &path,
+            payload: text.as_bytes(),
+            annotation: &[],
+        };
+        network.feed(2, 3, &[]);
+        let mut path = path.clone();
+        crate::datagram::path::push(&mut path, NodeId(3));
+        network.feed(2, 3, &[Frame::Rumor(Rumor { hops: 1_025, path: &path, ..rumor })]);
+        network.run(SHORT_WAIT);
+        assert_eq!(network.stored_count(1), 2);
+        assert_eq!(network.node(1).status().counters.send_errors, 0);
+        assert!(network.count(|c| c.limit_paths_cut) > 0);
+    }
+
+    #[test]
+    fn evicted_message_is_not_redelivered() {
+        let mut network =
+            TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = 2);
+        for text in ["a", "b", "c"] {
+            network.send(1, text);
+        }
+        network.run(Duration::from_secs(5));
+        assert_eq!((network.stored_count(1), network.stored_count(2)), (2, 2));
+        assert_eq!(network.count_events(|_, event| matches!(event, Event::Delivered { .. })), 3);
+    }
+
+    /// Takes the output of a flush: the frames by receiver, and the events.
+    fn take_output(out: &mut Outputs) -> (BTreeMap<u32, String>, Vec<Event>) {
+        let mut frames: BTreeMap<u32, String> = BTreeMap::new();
+        for (to, bytes) in out.datagrams() {
+            let (_, seen) = inspect::parse(bytes).unwrap();
+            let text = frames.entry(number_of(to)).or_default();
+            seen.iter().for_each(|frame| *text += &format!("{frame:?} "));
+        }
+        let events = std::mem::take(&mut out.events);
+        out.clear();
+        (frames, events)
+    }
+
+    proptest! {
+        /// Feeds the same datagrams to node 2 of two equal networks, through `receive` in one and
+        /// through `receive_alone` in the other. The outputs may differ only in how frames are
+        /// packed into datagrams.
+        #[test]
+        fn fast_path_matches_general_path(
+            emits_messages in any::<bool>(),
+            steps in prop::collection::vec(
+                (any::<bool>(), 1u64..5, 1u8..4, any::<bool>(), 0u64..40, any::<bool>()), 1..40),
+        ) {
+            let mut networks = [TestNetwork::ring(3), TestNetwork::ring(3)];
+            for network in &mut networks {
+                network.run(SHORT_WAIT);
+                network.node(2).tell_messages(emits_messages);
+            }
+            for (from_first, sequence, relays, is_alone, wait, ticks) in steps {
+                let from = if from_first { 1 } else { 3 };
+                let path = [from as u8];
+                let rumor = Frame::Rumor(Rumor {
+                    id: MessageId::new(from, 1, sequence),
+                    sent_at: Wall(1),
+                    relays,
+                    repaired: false,
+                    hops: 1,
+                    path: &path,
+                    payload: b"banana", annotation: &[] });
+                let more = Frame::Have(vec![]);
+                let frames = if is_alone { vec![rumor] } else { vec![rumor, more] };
+                let [general, fast] = &mut networks;
+                let bytes = general.sealed(2, from, &frames);
+                assert_eq!(fast.sealed(2, from, &frames), bytes);
+                general.now = general.now + Duration::from_millis(wait);
+                let now = general.now();
+                let (mut out, from) = (Outputs::default(), addr(from).addr);
+                general.node(2).receive(now, from, &bytes);
+                if ticks {
+                    general.node(2).tick(now);
+                }
+                general.node(2).flush(&mut out);
+                let expected = take_output(&mut out);
+                fast.node(2).receive_alone(now, from, &bytes, &mut out, &mut |_| ());
+                if ticks {
+                    fast.node(2).tick(now);
+                }
+                fast.node(2).flush(&mut out);
+                prop_assert_eq!(take_output(&mut out), expected);
+            }
+            let [general, fast] = networks.map(|mut network| network.node(2).status());
+            prop_assert_eq!(general.messages, fast.messages);
+            prop_assert_eq!(general.unread, fast.unread);
+            prop_assert_eq!(general.retained_bytes, fast.retained_bytes);
+            prop_assert_eq!(general.peers, fast.peers);
+            prop_assert_eq!(general.counters.rumors_sent, fast.counters.rumors_sent);
+            prop_assert_eq!(general.counters.rumors_duplicate, fast.counters.rumors_duplicate);
+        }
+    }
 }
