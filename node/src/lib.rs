@@ -41,6 +41,9 @@
 //! [`Handle::try_send`] give up, and [`Handle::send_all`] is for bursts. A returned id means that
 //! this node has the message. [`Handle::send_confirmed`] also waits until other nodes do.
 //!
+//! For a stream of single messages, use [`Handle::enqueue`], which queues a message without waiting
+//! for its id.
+//!
 //! # Receiving
 //!
 //! A [`Subscription`] is a cursor over the node's store, not a queue. It includes the node's own
