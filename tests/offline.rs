@@ -47,6 +47,18 @@ fn offline_playground_works() {
 }
 
 #[test]
+fn licence_notices_can_be_opened() {
+    let page = Page::open(&offline_url());
+    page.click("#licences summary");
+    page.browser.until("document.querySelector('#licences pre').checkVisibility()");
+
+    for part in [include_str!("../LICENSE"), "\npetgraph ", "Rust Standard Library"] {
+        page.until_text("#licences pre", part);
+    }
+    page.finish();
+}
+
+#[test]
 fn a_story_works_in_firefox() {
     let options = json!({ "args": ["-headless"], "prefs": { "ui.prefersReducedMotion": 1 } });
     let browser = Browser::start_with(

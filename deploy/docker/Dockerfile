@@ -1,6 +1,6 @@
 # An image that contains only the program. `scripts/image` builds it from a context with two
-# directories: `empty`, and `root` with `gossip` and any shared libraries that it needs. See
-# docs/operate/deployment.md.
+# directories: `empty`, and `root` with `gossip`, any shared libraries that it needs, and their
+# notices in `licenses`. See docs/operate/deployment.md.
 FROM scratch
 # A new volume that is mounted at one of these inherits its owner.
 COPY --chown=65532:65532 empty /keys

@@ -153,6 +153,22 @@ def link_static(program: Path) -> None:
     run("rustc", *options, "-Cstrip=symbols", "src/main.rs", "-o", program, timeout_s=600)
 
 
+def check_notices(image: str, directory: Path) -> None:
+    """Copies an image's licence notices to `directory`, and checks that no kind is missing."""
+    container = run("docker", "create", "--network=none", image)
+    try:
+        run("docker", "cp", f"{container}:/licenses", directory)
+    finally:
+        attempt("docker", "rm", container)
+
+    own = (directory / "NOTICES.txt").read_bytes()
+    for part in ((CHECKOUT / "LICENSE").read_bytes(), b"\nplotters ", b"Rust Standard Library"):
+        check(part in own, f"the notices in {image} lack {part!r}")
+    system = b"".join(path.read_bytes() for path in directory.glob("system/*/*"))
+    for part in (b"GNU C Library", b"GNU LESSER GENERAL PUBLIC", b"GCC RUNTIME LIBRARY EXCEPTION"):
+        check(part in system, f"the system's notices in {image} lack {part!r}")
+
+
 @dataclass(frozen=True)
 class Lab:
     """One run's directory, binaries and images. All its Docker objects have `name` as a prefix."""
@@ -202,6 +218,7 @@ class Lab:
                     make(program)
                 stack.callback(attempt, "docker", "rmi", image)
                 run(CHECKOUT / "scripts/image", image, program)
+                check_notices(image, program.with_suffix(".notices"))
             yield lab
 
     def network(self, stack: ExitStack, suffix: str) -> str:
