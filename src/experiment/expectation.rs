@@ -69,7 +69,7 @@ impl Value {
             Self::Number(number) => Ok(*number),
             Self::Text(text) => {
                 let plain = text.parse().ok().filter(|number: &f64| number.is_finite());
-                let micros = || Some(value::simulated_time(text).ok()?.as_nanos() as f64 / 1e3);
+                let micros = || Some(value::event_time(text).ok()?.as_nanos() as f64 / 1e3);
                 let number = plain.or_else(micros).or_else(|| value::fraction(text).ok());
                 number.ok_or_else(|| ExpectationError::InvalidNumber(text.clone()))
             }

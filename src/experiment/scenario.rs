@@ -81,7 +81,7 @@ pub(crate) struct Scenario {
     #[serde(deserialize_with = "origin")]
     pub(crate) from: Option<u32>,
     /// The time between messages.
-    #[serde(deserialize_with = "time")]
+    #[serde(deserialize_with = "interval")]
     pub(crate) interval: Duration,
     /// The most copies of a message that the flood sends on one link.
     #[serde(deserialize_with = "relays")]
@@ -114,6 +114,7 @@ deserializers! {
     messages -> u32 = |text| integer(text, MESSAGES);
     warm_up -> u32 = |text| integer(text, WARM_UP);
     origin -> Option<u32> = |text| integer(text, 1..=u32::MAX).map(Some);
+    interval -> Duration = value::event_time;
     time -> Duration = value::simulated_time;
     relays -> u8 = |text| integer(text, 1..=RELAYS_MAX);
     until -> Until = |text| keyword(text, &[("quiet", Until::Quiet), ("covered", Until::Covered)]);

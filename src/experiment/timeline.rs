@@ -48,7 +48,7 @@ pub(crate) const KEYS: [(&str, Parser); 17] = [
     ("corrupt", |text| value::fraction(text).map(Entry::Corrupt)),
     ("kill", |text| Ok(Entry::Incident(Incident::Kill(value::selection(text)?)))),
     ("start", |text| Ok(Entry::Incident(Incident::Start(value::selection(text)?)))),
-    ("add", |text| Ok(Entry::Incident(Incident::Add(value::integer(text, 1..=ADDED_MAX)?)))),
+    ("add", |text| Ok(Entry::Incident(Incident::Add(value::integer(text, 0..=ADDED_MAX)?)))),
     ("pause", |text| Ok(Entry::Incident(Incident::Pause(value::selection(text)?)))),
     ("resume", |text| Ok(Entry::Incident(Incident::Resume(value::selection(text)?)))),
     ("remove", |text| Ok(Entry::Incident(Incident::Remove(value::selection(text)?)))),
@@ -133,6 +133,7 @@ impl Timeline {
                 Entry::Duplicate(fraction) => effect.duplicate = *fraction,
                 Entry::Reorder(fraction) => effect.reorder = *fraction,
                 Entry::Corrupt(fraction) => effect.corrupt = *fraction,
+                Entry::At(_) | Entry::Incident(Incident::Add(0)) => continue,
                 Entry::Incident(incident) => {
                     if *incident == Incident::Heal {
                         effect = Effect::default();
@@ -147,7 +148,6 @@ impl Timeline {
                     schedule.incidents.push((after, incident.clone()));
                     continue;
                 }
-                Entry::At(_) => continue,
             }
 
             let links = (after, Incident::Links { latency, effect });

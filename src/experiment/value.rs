@@ -112,27 +112,31 @@ pub(crate) fn fraction(text: &str) -> Result<f64, ValueError> {
     }
 }
 
-/// Parses the delay of a datagram: positive, and at most 60 s.
+/// Parses the delay of a datagram: from zero to 60 s.
 pub(crate) fn delay(text: &str) -> Result<Duration, ValueError> {
     duration(text, DELAY_MAX, "60s")
 }
 
 /// Parses a simulated time: positive, and at most 24 hours.
 pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
+    match event_time(text)? {
+        time if time.is_zero() => Err(ValueError::Duration),
+        time => Ok(time),
+    }
+}
+
+/// Parses the time until an event: from zero to 24 hours.
+pub(crate) fn event_time(text: &str) -> Result<Duration, ValueError> {
     duration(text, SIMULATED_MAX, "24 hours")
 }
 
-/// Parses the time of an event: a simulated time, or zero for the start.
-pub(crate) fn event_time(text: &str) -> Result<Duration, ValueError> {
-    let is_start = text == "0" || parse_duration(text).is_ok_and(|time| time.is_zero());
-    if is_start { Ok(Duration::ZERO) } else { simulated_time(text) }
-}
-
+/// Parses a duration of at most `max`. Zero needs no unit.
 fn duration(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
-    match parse_duration(text).ok().filter(|duration| !duration.is_zero()) {
-        Some(duration) if duration <= max => Ok(duration),
-        Some(_) => Err(ValueError::TooLarge(max_text)),
-        None => Err(ValueError::Duration),
+    match parse_duration(text) {
+        Ok(duration) if duration <= max => Ok(duration),
+        Ok(_) => Err(ValueError::TooLarge(max_text)),
+        Err(_) if text == "0" => Ok(Duration::ZERO),
+        Err(_) => Err(ValueError::Duration),
     }
 }
 
@@ -264,9 +268,10 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_is_positive_and_bounded() {
+    fn a_delay_is_bounded() {
+        assert_eq!(["0", "0ms"].map(|text| delay(text).unwrap()), [Duration::ZERO; 2]);
         assert_eq!(delay("200us").unwrap(), Duration::from_micros(200));
-        for text in ["50", "", "ms", "0ms", "-1s", "61s", "1h", "1e99s"] {
+        for text in ["50", "", "ms", "-1s", "61s", "1h", "1e99s"] {
             assert!(delay(text).is_err(), "{text:?}");
         }
     }

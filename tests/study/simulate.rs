@@ -296,3 +296,16 @@ fn writes_capture_and_pictures() {
     lab.run("simulate --messages 2 --dot tree.dot").fails_usage("two trees");
     lab.run("simulate -n 10001 --html page.html").fails_usage("too many nodes for a page");
 }
+
+#[test]
+fn zero_means_none() {
+    let lab = Lab::new();
+    let run = |options| lab.json(&format!("simulate -n 10 -m 3 --seed 1 {options}"));
+    let time = |options| run(options)["everywhere_after_us"].as_f64().unwrap();
+
+    for options in ["--jitter 0ms", "--jitter 0", "--add 0"] {
+        assert_eq!(time(options), time(""), "{options}");
+    }
+    assert!(time("--delay 0ms --interval 0") < time(""));
+    lab.run("simulate --time-limit 0s").fails_usage("no time to run");
+}

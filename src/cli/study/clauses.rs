@@ -322,7 +322,7 @@ impl Writer<'_> {
                 None if case.samples_hop_times => {
                     ("", Some("hop times measured on processes".into()))
                 }
-                None if experiment.latency.is_zero() => ("", None),
+                None if experiment.latency.is_zero() && !timeline.has_delay() => ("", None),
                 None => ("delay", Some(format!("{} per hop", unrounded(experiment.latency)))),
             };
         let otherwise = if in_file.is_some() { "otherwise " } else { "" };

@@ -34,7 +34,7 @@ pub(crate) struct ScenarioOptions {
     #[arg(long, value_name = "N", value_parser = |text: &str| value::integer(text, 1..=u32::MAX))]
     from: Option<u32>,
     /// Time between messages
-    #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = value::simulated_time)]
+    #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = value::event_time)]
     interval: Duration,
     /// Maximum copies of a message that a node sends on each link, 1 to 16 (flood only)
     #[arg(short, long, value_name = "R", default_value_t = 1)]
