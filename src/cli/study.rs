@@ -21,6 +21,7 @@ pub(crate) mod results;
 pub(crate) mod scenario_options;
 pub(crate) mod setup;
 mod sweep_plots;
+mod sweep_scale;
 mod terminal;
 mod theory_notes;
 pub(crate) mod versions;

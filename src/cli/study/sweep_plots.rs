@@ -6,6 +6,7 @@ use gossip_sim::analysis::run_metrics::metric;
 use gossip_sim::analysis::summary::Figure;
 
 use super::grouping::grouped;
+use super::sweep_scale::Scale;
 use super::{cost_plot, metric_format};
 use crate::experiment::Comparison;
 use crate::picture::results_page::{Axis, Block, Plot, Point, Series, Style, Value};
@@ -69,10 +70,7 @@ pub(super) fn blocks(comparison: &Comparison) -> Vec<Block> {
 struct Layout<'a> {
     comparison: &'a Comparison<'a>,
     axis: usize,
-    /// The axis values with their number left out, such as `random …`.
-    pattern: String,
-    /// The number in each case's axis value.
-    numbers: Vec<f64>,
+    scale: Scale,
     line_axis: Option<usize>,
     panels: Vec<Panel>,
 }
@@ -89,7 +87,7 @@ impl<'a> Layout<'a> {
     /// Returns `None` unless the axis is numeric.
     fn of(comparison: &'a Comparison, axis: usize) -> Option<Self> {
         let Comparison { axes, cases, .. } = comparison;
-        let (pattern, numbers) = scale(cases.iter().map(|case| case.values[axis].as_str()))?;
+        let scale = Scale::of(axes, cases, axis)?;
 
         let others = || (0..axes.len()).filter(|other| *other != axis);
         let value_count =
@@ -102,7 +100,7 @@ impl<'a> Layout<'a> {
         });
         let panels = panels.into_iter().map(|(label, cases)| Panel { label, cases }).collect();
 
-        Some(Self { comparison, axis, pattern, numbers, line_axis, panels })
+        Some(Self { comparison, axis, scale, line_axis, panels })
     }
 
     /// Returns `None` if the metric is constant, is known at one axis value only, or is here for a
@@ -117,20 +115,24 @@ impl<'a> Layout<'a> {
         let Comparison { axes, cases, .. } = self.comparison;
         let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].values[at]);
 
+        let numbers = &self.scale.numbers;
         let mut measured = Vec::new();
         let mut predicted = Vec::new();
         for (name, mut line) in grouped(panel.cases.iter().copied(), name) {
             let colour = colours[line[0]];
             let is_mixed = line.iter().any(|case| colours[*case] != colour);
-            let point = |case: usize, y: Value| Point {
-                colour: is_mixed.then_some(colours[case]),
-                ..Point::new(self.numbers[case], y)
+            let point = |case: usize, y: Value| {
+                Some(Point {
+                    colour: is_mixed.then_some(colours[case]),
+                    ..Point::new(numbers[case]?, y)
+                })
             };
 
-            line.sort_by(|a, b| self.numbers[*a].total_cmp(&self.numbers[*b]));
+            let x = |case: &usize| numbers[*case].unwrap_or(f64::INFINITY);
+            line.sort_by(|a, b| x(a).total_cmp(&x(b)));
             let points = line.iter().filter_map(|case| {
                 let summary = self.comparison.summary_of_all(*case, figure.name)?;
-                Some(point(*case, cost_plot::value(&summary)))
+                point(*case, cost_plot::value(&summary))
             });
             measured.push(Series {
                 name: name.into(),
@@ -140,7 +142,7 @@ impl<'a> Layout<'a> {
             });
 
             let prediction =
-                |case: &usize| Some(point(*case, (*theory.get(&(*case, figure.name))?).into()));
+                |case: &usize| point(*case, (*theory.get(&(*case, figure.name))?).into());
             let points: Vec<Point> = line.iter().filter_map(prediction).collect();
             if !points.is_empty() {
                 predicted.push(Series {
@@ -162,15 +164,13 @@ impl<'a> Layout<'a> {
 
         let with = &panel.label;
         let by = self.line_axis.map_or(String::new(), |at| format!(", one line per {}", axes[at]));
-        let x_name = match self.pattern.trim_start_matches('…') {
+        let x_name = match self.scale.pattern.trim_start_matches('…') {
             "" => axes[self.axis].clone(),
             unit => format!("{} ({unit})", axes[self.axis]),
         };
         Some(Plot {
             title: format!("{} by {}{with}{by}", capitalized(figure.title), axes[self.axis]),
-            note: "Bands are 95 % confidence intervals. A case is left out if some of its runs \
-                   lack the value."
-                .into(),
+            note: self.note(),
             x: Axis { name: x_name, write: metric_format::plain, is_log: false },
             y: Axis {
                 name: figure.title.into(),
@@ -180,40 +180,23 @@ impl<'a> Layout<'a> {
             series: measured.into_iter().chain(predicted).collect(),
         })
     }
+
+    /// Explains the bands, and which cases are left out.
+    fn note(&self) -> String {
+        let Comparison { axes, cases, .. } = self.comparison;
+        let note = "Bands are 95 % confidence intervals. A case is left out if some of its runs \
+                    lack the value";
+
+        match self.scale.numbers.iter().position(Option::is_none) {
+            Some(case) => {
+                format!("{note}, or if {} is {}.", axes[self.axis], cases[case].values[self.axis])
+            }
+            None => format!("{note}."),
+        }
+    }
 }
 
 fn capitalized(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or(String::new(), |first| first.to_uppercase().chain(letters).collect())
-}
-
-/// If the values differ only in their first number, and have at least three, returns their common
-/// pattern and each one's number.
-fn scale<'a>(values: impl Iterator<Item = &'a str>) -> Option<(String, Vec<f64>)> {
-    let split = |text: &str| {
-        let (before, rest) = text.split_at(text.find(|c: char| c.is_ascii_digit())?);
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        Some((format!("{before}…{}", &rest[end..]), rest[..end].parse::<f64>().ok()?))
-    };
-    let (mut patterns, numbers): (BTreeSet<String>, Vec<f64>) =
-        values.map(split).collect::<Option<_>>()?;
-    let distinct: BTreeSet<u64> = numbers.iter().map(|number| number.to_bits()).collect();
-    let pattern = patterns.pop_first().filter(|_| patterns.is_empty() && distinct.len() >= 3)?;
-    Some((pattern, numbers))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_differing_in_one_number_form_an_axis() {
-        let is_scale = |texts: &[&str]| scale(texts.iter().copied()).is_some();
-        assert!(is_scale(&["0%", "10%", "20%"]));
-        assert!(is_scale(&["random 3", "random 4", "random 10"]));
-        assert!(is_scale(&["push:fanout=3", "push:fanout=4", "push:fanout=5"]));
-        assert!(!is_scale(&["random 3", "random 4"]));
-        assert!(!is_scale(&["random 3", "grid", "full"]));
-        assert!(!is_scale(&["1ms", "1s", "2s"]));
-    }
 }

@@ -58,3 +58,21 @@ fn metric_at_one_axis_value_has_no_chart() {
     let page = read(&lab, "out/report.html");
     assert!(page.contains("Coverage by loss") && !page.contains("100 % by loss"));
 }
+
+#[test]
+fn mixed_units_and_off_values_have_a_chart() {
+    for (key, values, mention) in [
+        ("size", "['100B', '1kB', '10kB']\nuplink = '10Mbit'", "size (B)"),
+        ("jitter", "['0ms', '5ms', '10ms']", "jitter (ms)"),
+        ("jitter", "[false, '500us', '10ms']", "jitter (us)"),
+        ("delay", "[0, false, '0.1s']", "delay (ms)"),
+        ("batch", "['off', '5ms', '0.1s']\nmessages = 5", "batch (ms)"),
+        ("loss", "[false, 0.2, '40%']", "loss (%)"),
+        ("uplink", "['500kbit', '1Mbit', 'unlimited']\nsize = '10kB'", "uplink is unlimited"),
+    ] {
+        let lab = Lab::new();
+        write(&lab, "a.toml", &format!("num-nodes = 10\nseeds = 2\n{key} = {values}"));
+        lab.ok("run-experiment a.toml --out out");
+        assert_mentions(&read(&lab, "out/report.html"), &[&format!("100 % by {key}"), mention]);
+    }
+}
