@@ -17,6 +17,7 @@ pub(crate) struct Progress {
     template: &'static str,
     what: &'static str,
     since: Monotonic,
+    is_hidden: bool,
     /// `indicatif` draws on stderr, and only if it is a terminal.
     bar: Option<ProgressBar>,
 }
@@ -29,7 +30,7 @@ impl Progress {
 
     /// Counts messages, whose total is unknown.
     pub(crate) fn of_messages() -> Self {
-        Self::new("{spinner} {human_pos} messages, {per_sec}", "")
+        Self::new("{spinner} messages sent: {human_pos}", "")
     }
 
     /// Shows a percentage.
@@ -37,13 +38,19 @@ impl Progress {
         Self::new("{msg} {wide_bar} {percent} %", what)
     }
 
+    /// Draws nothing if `is_hidden`, but still keeps the time.
+    pub(crate) fn hidden_if(mut self, is_hidden: bool) -> Self {
+        self.is_hidden = is_hidden;
+        self
+    }
+
     fn new(template: &'static str, what: &'static str) -> Self {
-        Self { template, what, since: clock::now().monotonic, bar: None }
+        Self { template, what, since: clock::now().monotonic, is_hidden: false, bar: None }
     }
 
     /// Updates the progress. A total of 0 means unknown.
     pub(crate) fn show(&mut self, done: impl Into<u64>, total: impl Into<u64>) {
-        if output::is_quiet() || (self.bar.is_none() && self.time() < DELAY) {
+        if self.is_hidden || output::is_quiet() || (self.bar.is_none() && self.time() < DELAY) {
             return;
         }
         let bar = self.bar.get_or_insert_with(|| {

@@ -94,3 +94,25 @@ fn errors_and_hints_wrap_around_commands() {
     let long = overlong_lines(&lab, 40, "gossip start-network --topology small-world || true");
     assert_eq!(long.concat().trim(), "`gossip start-network small-world`");
 }
+
+#[test]
+#[ignore = "needs Linux and script"]
+fn spinner_does_not_share_the_terminal_with_lines() {
+    let lab = Lab::new();
+    lab.start("line -n 2");
+    // The second line comes after the delay with which a spinner appears.
+    let lines = "(echo a; sleep 2; echo b)";
+
+    for (script, has_spinner) in [
+        (format!("{lines} | script -qec 'gossip send-message 1 - > ids' /dev/null"), false),
+        (format!("script -qec '{lines} | gossip send-message 1 -' /dev/null"), false),
+        (format!("script -qec '{lines} | gossip send-message 1 - > ids' /dev/null"), true),
+    ] {
+        let mut shell = lab.tool("sh");
+        shell.args(["-c", &script]).env("PATH", path_to_program()).env("TERM", "xterm");
+        let shown = finish(shell.spawn().unwrap()).ok(&script);
+
+        // Only a spinner erases its line.
+        assert_eq!(shown.contains("\x1b[2K"), has_spinner, "{script}: {shown:?}");
+    }
+}

@@ -4,6 +4,7 @@
 //! once it has accepted some, which applies backpressure to a fast sender. If the node goes away, the
 //! lines of an unanswered request are *unknown*, and the rest wait for its return.
 
+use std::io::{IsTerminal, stdin, stdout};
 use std::thread;
 use std::time::Duration;
 
@@ -84,6 +85,9 @@ pub(super) fn run(
     // A short line is read to its end in any case, so that the error can give its length.
     let batches = read_stdin(limit.bytes_max().max(EXCERPT_BYTES_MAX))?;
 
+    // A typed line or a printed id would leave a copy of the spinner on the screen.
+    let shares_terminal = stdin().is_terminal() || (stdout().is_terminal() && !global.json);
+
     let mut sending = Sending {
         global,
         choice,
@@ -94,7 +98,7 @@ pub(super) fn run(
         warning: None,
         options,
         interrupt: &interrupt,
-        progress: Progress::of_messages(),
+        progress: Progress::of_messages().hidden_if(shares_terminal),
         count: 0,
         last_line: 0,
         unknown_lines: Vec::new(),
