@@ -37,6 +37,7 @@ mod plot;
 pub(crate) mod program;
 mod progress;
 mod render;
+mod spaced_list;
 mod stop;
 mod stopping;
 mod study;
@@ -75,6 +76,8 @@ pub struct Cli {
     global: GlobalOptions,
     #[command(subcommand)]
     command: Command,
+    #[arg(skip)]
+    list_in_topology: Option<spaced_list::ListInTopology>,
 }
 
 /// Options that every command accepts, before or after its name.
@@ -286,7 +289,13 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
         cluster_view::note_local_only(&global.network, remark);
     }
 
-    let done = dispatch(&cli.command, &global);
+    let done = match &cli.list_in_topology {
+        Some(list) => {
+            list.warn();
+            dispatch(&cli.command, &global).map_err(|error| list.explain(error))
+        }
+        None => dispatch(&cli.command, &global),
+    };
     output::detail(|| {
         format!("the command took {}", render::time::span(clock::monotonic().since(began)))
     });

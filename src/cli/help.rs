@@ -6,6 +6,7 @@ use clap::{Arg, Command, CommandFactory, FromArgMatches};
 use topics::TOPICS;
 
 use super::render::columns::wrap;
+use super::spaced_list::ListInTopology;
 use super::{Cli, Error, output};
 
 mod compact;
@@ -179,8 +180,13 @@ pub(super) fn parse<T: Into<OsString>>(
     if arguments.iter().filter_map(|word| word.to_str()).any(is_help) {
         command = compact::applied(command, output::width().min(WIDTH_MAX));
     }
-    let matches = command.try_get_matches_from_mut(arguments)?;
-    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+
+    let matches = command.try_get_matches_from_mut(&arguments)?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+
+    let words: Vec<String> = arguments.iter().map(|word| word.to_string_lossy().into()).collect();
+    cli.list_in_topology = ListInTopology::find(&command, &matches, &words);
+    Ok(cli)
 }
 
 /// The text of `gossip -h`: command names by group, on one screen.

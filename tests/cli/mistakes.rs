@@ -178,3 +178,64 @@ fn misplaced_words_lead_to_the_right_form() {
     }
     assert!(!lab.run("simulate tree:0").fails_usage("no children").contains("--strateg"));
 }
+
+#[test]
+fn list_with_spaces_is_shown_with_commas() {
+    let lab = Lab::new();
+    for (line, advice) in [
+        ("compare-strategies --strategies flood push", "--strategies flood,push"),
+        ("compare-strategies --strategies flood, push", "--strategies flood,push"),
+        ("compare-strategies random 4 --strat=flood tree", "--strategies flood,tree"),
+        (
+            "compare-strategies --strategies flood tree push mesh",
+            "--strategies flood,tree,push,mesh",
+        ),
+        ("simulate --kill 3 5-7", "--kill 3,5-7"),
+        ("simulate --uplink 1Mbit 1Gbit", "--uplink 1Mbit,1Gbit"),
+        ("simulate file:a.csv --columns 1 2", "--columns 1,2"),
+        ("inject-faults --from 1 2 --loss 5%", "--from 1,2"),
+        ("add-node --peers 1 2", "--peers 1,2"),
+    ] {
+        let error = lab.run(line).fails_usage(line);
+        assert!(error.contains(advice) && !error.contains("--strategy "), "{line}: {error}");
+    }
+}
+
+#[test]
+fn list_item_read_as_topology_gets_a_warning() {
+    let lab = Lab::new();
+    let run =
+        |words| lab.run(&format!("compare-strategies {words} -n 8 --runs 1 --seed 1 --csv -"));
+
+    let doubtful = run("--strategies flood tree");
+    let clear = run("tree --strategies flood");
+    assert!(doubtful.stderr.contains("--strategies flood,tree"), "{doubtful:?}");
+    assert_eq!(clear.stderr, "");
+    assert_eq!(doubtful.ok("topology last"), clear.ok("topology first"));
+
+    assert_eq!(run("--strategies flood random 4").stderr, "");
+}
+
+#[test]
+fn count_as_topology_leads_to_num_nodes() {
+    let lab = Lab::new();
+    for command in [
+        "start-network",
+        "simulate",
+        "compare-strategies",
+        "open-playground",
+        "aggregate-network sum --simulated",
+    ] {
+        for words in ["32", "32 circular", "random:3 32", "random 3 32"] {
+            let line = format!("{command} {words}");
+            let error = lab.run(&line).fails_usage(&line);
+            assert!(error.contains("--num-nodes 32"), "{line}: {error}");
+        }
+    }
+}
+
+#[test]
+fn missing_text_leads_to_stdin() {
+    let error = Lab::new().run("send-message 4").fails_usage("no text");
+    assert!(error.contains("`-`") && error.contains("stdin"), "{error}");
+}

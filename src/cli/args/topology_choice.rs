@@ -193,7 +193,7 @@ impl BuiltTopology {
 }
 
 /// Whether a word starts with the name of a topology.
-fn is_topology(word: &str) -> bool {
+pub(crate) fn is_topology(word: &str) -> bool {
     word.starts_with(FILE_PREFIX) || word.split(':').next().and_then(Entry::named).is_some()
 }
 

@@ -39,13 +39,22 @@ impl Error {
             }
         };
 
-        let next = match strategy_advice(words.split(' ')) {
+        // The advice for a topology without parameters already names --num-nodes.
+        let has_no_parameters = error.meant().is_some_and(|entry| entry.parameters.is_empty());
+        let as_count = words.rsplit(' ').find_map(count_advice).filter(|_| !has_no_parameters);
+        let next = match strategy_advice(words.split(' ')).or(as_count) {
             Some(advice) => format!("{advice}; for a topology, {next}"),
             None => next,
         };
         let what = format!("cannot {verb} a network with topology `{words}`");
         Self::usage(what, error.to_string(), next)
     }
+}
+
+/// Says where the number of nodes goes, if `word`, which stands in place of a topology, may be that.
+pub(super) fn count_advice(word: &str) -> Option<String> {
+    let nodes = word.parse::<u32>().ok().filter(|nodes| *nodes > 1)?;
+    Some(format!("for {nodes} nodes, use `--num-nodes {nodes}`"))
 }
 
 /// Says where strategies go, if some of `words`, which stand in place of a topology, name them.
@@ -60,7 +69,9 @@ pub(super) fn strategy_advice<'a>(words: impl Iterator<Item = &'a str>) -> Optio
     let quoted = shell::word(&list);
     let compare = format!("`gossip compare-strategies --strategies {quoted}`");
     Some(match strategy_options::strategy(&list) {
-        Ok(_) => format!("for a strategy, use `--strategy {quoted}` or {compare}"),
+        Ok(_) => format!(
+            "for a strategy, use {compare}, or `--strategy {quoted}` in commands that run only one"
+        ),
         Err(_) => format!("for strategies, use {compare}"),
     })
 }

@@ -11,9 +11,10 @@ use clap::{Arg, Command};
 use gossip_sim::simulator::experiment::script::command_line;
 
 use super::Error;
-use super::topology::strategy_advice;
+use super::topology::{count_advice, strategy_advice};
 use crate::cli::help;
 use crate::cli::render::shell;
+use crate::cli::spaced_list::SpacedList;
 
 /// Pairs of options that different commands have for the same purpose.
 const SYNONYMS: [[&str; 2]; 2] = [["runs", "seeds"], ["strategy", "strategies"]];
@@ -37,7 +38,7 @@ impl Error {
         let words = at.map_or(&[][..], |at| &words[at + 1..]);
 
         let rejected = Rejected { error, command, words };
-        Some(match error.kind() {
+        let converted = match error.kind() {
             K::InvalidSubcommand => rejected.unknown_command(&root),
             K::MissingSubcommand => Self::usage(
                 "no command was given",
@@ -55,6 +56,11 @@ impl Error {
                 kind.as_str().unwrap_or("the command line could not be parsed"),
                 rejected.help(),
             ),
+        };
+
+        Some(match rejected.spaced_list() {
+            Some(list) => converted.with_usage_advice(list.advice()),
+            None => converted,
         })
     }
 }
@@ -84,6 +90,13 @@ impl Rejected<'_> {
 
     fn name(&self) -> &str {
         self.command.map_or("gossip", Command::get_name)
+    }
+
+    /// The list with spaces that the offending word belongs to, if any.
+    fn spaced_list(&self) -> Option<SpacedList> {
+        let list = SpacedList::find(self.command?, self.words)?;
+        let offending = [ContextKind::InvalidArg, ContextKind::InvalidValue];
+        offending.into_iter().any(|kind| list.contains(&self.context(kind))).then_some(list)
     }
 
     /// A pointer to the relevant help.
@@ -163,15 +176,16 @@ impl Rejected<'_> {
                 let network = shell::word(&typed);
                 format!("select a network with --network: `gossip {name} --network {network}`")
             }
-            _ => self.surplus_advice(),
+            _ => self.surplus_advice(&typed),
         };
         Error::usage(what, format!("too many arguments for {name}"), next)
     }
 
-    /// What to do about a word too many, which may be a strategy.
-    fn surplus_advice(&self) -> String {
+    /// What to do about a word too many, which may be a strategy or a number of nodes.
+    fn surplus_advice(&self, surplus: &str) -> String {
         let words = self.words.iter().map(String::as_str).take_while(|word| !word.starts_with('-'));
-        strategy_advice(words).filter(|_| self.takes_topology()).unwrap_or_else(|| self.help())
+        let advice = strategy_advice(words).or_else(|| count_advice(surplus));
+        advice.filter(|_| self.takes_topology()).unwrap_or_else(|| self.help())
     }
 
     fn takes_topology(&self) -> bool {
@@ -216,12 +230,20 @@ impl Rejected<'_> {
         let argument = self.argument();
         let value = self.context(ContextKind::InvalidValue);
         let what = format!("unexpected value '{value}' for '{argument}'");
-        Error::usage(what, "it was given more values than it takes", self.surplus_advice())
+        Error::usage(what, "it was given more values than it takes", self.surplus_advice(&value))
     }
 
     fn missing_argument(&self) -> Error {
-        let why = format!("{} requires {}", self.name(), self.context(ContextKind::InvalidArg));
-        Error::usage("missing required argument", why, self.example())
+        let missing = self.context(ContextKind::InvalidArg);
+        let why = format!("{} requires {missing}", self.name());
+
+        let lacks_text = self.name() == "send-message" && missing.contains("TEXT");
+        let next = if lacks_text {
+            format!("give a text, or `-` to send each line of stdin; {}", self.example())
+        } else {
+            self.example()
+        };
+        Error::usage("missing required argument", why, next)
     }
 
     fn wrong_value_count(&self) -> Error {
