@@ -243,3 +243,20 @@ fn older_folder_warns_of_changed_latencies() {
     write(&lab, "out/inputs.json", &manifest.to_string());
     assert!(warns());
 }
+
+#[test]
+fn index_column_before_the_names_is_skipped() {
+    let lab = Lab::new();
+    for table in [
+        ",From,eu,us,asia\n0,eu,2,45,110\n1,us,45,2,75\n2,asia,110,75,2\n",
+        "Latencies\nid;region;eu;asia\n7;asia;110;2\n3;eu;2;110\n",
+        ",RTT,eu,asia\n1,eu,,220\n2,asia,220,\n",
+    ] {
+        write(&lab, "table", table);
+        let (time, _) = simulate(&lab, &format!("{ONE_HOP} --placement eu,asia"));
+        assert_eq!(time, 110.0, "{table}");
+    }
+
+    write(&lab, "table", ",From,eu,us,asia\n0,ue,2,45,110\n1,us,45,2,75\n2,asia,110,75,2\n");
+    assert_mentions(&lab.run(ONE_HOP).fails_usage("a misspelt name"), &["line 2", "'ue'"]);
+}

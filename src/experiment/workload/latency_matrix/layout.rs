@@ -98,6 +98,32 @@ impl<'r> Layout<'r> {
 }
 
 pub(super) fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
+    find_plain_matrix(rows).or_else(|| find_indexed_matrix(rows))
+}
+
+/// Finds a matrix whose rows have a number before their name, as pandas and R write them.
+fn find_indexed_matrix(rows: &[Row]) -> Option<Found<'_>> {
+    let with_header = |at: usize, row: &Row| {
+        let header = &rows[at];
+        let (column, index) = row.label();
+        let name = row.cell(column + 1);
+        let first = column + 2;
+
+        let is_indexed = is_numeric(index) && !is_numeric(header.cell(column));
+        let is_region = !is_blank(name)
+            && number(name).is_none()
+            && header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
+        (is_indexed && is_region).then(|| matrix(&rows[..at], header, &rows[at + 1..], first))
+    };
+
+    // The header names the region of the next row or, if that has a mistake, of the one after it.
+    (1..=2).find_map(|distance| {
+        (0..=TITLE_ROWS_MAX).find_map(|at| with_header(at, rows.get(at + distance)?))
+    })
+}
+
+/// Finds a matrix whose rows start with their name.
+fn find_plain_matrix(rows: &[Row]) -> Option<Found<'_>> {
     // The header is the row that names the region of the next one or, if that is misspelt, of one
     // soon after.
     let names_row = |at: usize, row: &Row| {
@@ -127,11 +153,11 @@ pub(super) fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
         && !counts_up(&header.cells[column + 1..]);
     let is_coincidence =
         is_number(name) && (follows_row || is_number(header.cell(column)) || is_latencies);
-    (!is_coincidence).then(|| matrix(&rows[..at], header, &rows[at + 1..]))
+    (!is_coincidence).then(|| matrix(&rows[..at], header, &rows[at + 1..], column + 1))
 }
 
-fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row]) -> Found<'r> {
-    let first = body[0].label().0 + 1;
+/// The latencies start in the column `first`, directly after the names of the rows.
+fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row], first: usize) -> Found<'r> {
     if header.cells.len() - first > REGIONS_MAX {
         return Err(MatrixError::TooManyRegions { line: header.line });
     }
