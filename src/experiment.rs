@@ -19,7 +19,7 @@ mod file;
 pub(crate) mod folder;
 mod inputs;
 mod limits;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod node_options;
 pub(crate) mod node_results;
 pub(crate) mod notice;

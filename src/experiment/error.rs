@@ -43,6 +43,8 @@ pub(crate) enum Error {
     SeedOverflow { first: u64, count: u32 },
     /// One simulated run needs more memory than is available.
     OutOfMemory { nodes: u32, messages: u64, needed_bytes: u64 },
+    /// The nodes and links of a simulated network do not fit in memory.
+    NetworkOutOfMemory { nodes: u32, links: u64, needed_bytes: u64 },
     /// The results of all runs need more memory than is available.
     ResultsOutOfMemory { runs: u64, messages: u64, needed_bytes: u64 },
     /// The job scheduler's variables describe no valid shard. `index` counts from 0.

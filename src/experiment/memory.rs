@@ -1,8 +1,9 @@
 //! Estimates of the memory that a simulated run needs, and that results need.
 
-use gossip_protocol::{Limits, PartnerChoice, PeerAddr, StrategyChoice};
+use gossip_protocol::{Limits, PartnerChoice, PeerAddr};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
+use gossip_sim::topology::Graph;
 
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
@@ -20,6 +21,12 @@ const SHARED_BYTES_MIN: u64 = 512;
 /// Approximate sizes of a session with a peer, and of one message's copy count in it.
 const SESSION_BYTES: u64 = 400;
 const COPIES_BYTES: u64 = 8;
+/// The approximate memory of the offer of a large message to one peer.
+const OFFER_BYTES: u64 = 1_500;
+/// The part of [`LINK_END_BYTES`] that is left for copies in flight.
+const LINK_END_SPARE_BYTES: u64 = 400;
+/// The most copies that are counted on one link, because its congestion window may hold back others.
+const COPIES_PER_LINK_MAX: u32 = 4;
 /// The address space that a thread takes without using it: its stack, and the allocator's arena of
 /// 64 MiB, which is cut from a mapping of twice that size.
 const THREAD_ADDRESS_BYTES: u64 = 130 << 20;
@@ -41,6 +48,15 @@ pub(super) fn check_early(scenario: &Scenario) -> Result<(), Error> {
             check_run(scenario, nodes, nodes_bytes(scenario, nodes) + links_bytes(links))
         }
         None => Ok(()),
+    }
+}
+
+/// Rejects a network whose nodes and links alone do not fit, for a run without a [`Scenario`].
+pub(crate) fn check_network(nodes: u32, links: u64) -> Result<(), Error> {
+    let needed_bytes = u64::from(nodes) * NODE_BYTES + links_bytes(links);
+    match fits(needed_bytes) {
+        true => Ok(()),
+        false => Err(Error::NetworkOutOfMemory { nodes, links, needed_bytes }),
     }
 }
 
@@ -129,16 +145,69 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
     let nodes = u64::from(topology.nodes());
     let messages = messages(scenario, topology.nodes());
-    let is_flood = scenario.strategy == StrategyChoice::default();
     let sessions = match topology.partners {
         PartnerChoice::Neighbours => 0,
-        _ if is_flood => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
+        _ if floods(scenario) => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
         _ => nodes * idle_partners(scenario).min(nodes) * SESSION_BYTES,
     };
     sessions
-        + pushed_bytes(scenario, topology)
+        + pushed_bytes(scenario, topology).max(flooded_bytes(scenario, topology))
         + nodes_bytes(scenario, topology.nodes())
         + links_bytes(topology.graph.edge_count() as u64)
+}
+
+/// Whether a message crosses every link. A tree floods until it has pruned its links.
+fn floods(scenario: &Scenario) -> bool {
+    matches!(scenario.strategy.name(), "flood" | "tree")
+}
+
+/// The memory of the copies or offers in flight at the busiest hop of a flood.
+fn flooded_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
+    let workload = &scenario.workload;
+    let Some(size) = workload.size.filter(|_| floods(scenario)) else { return 0 };
+
+    let per_link = if workload.is_large() {
+        OFFER_BYTES
+    } else if workload.bandwidth_source(topology).is_some() {
+        // A node's first copies arrive before its last ones leave.
+        size as u64 / 2
+    } else {
+        size as u64 * u64::from(copies_per_link(scenario))
+    };
+
+    match topology.partners {
+        PartnerChoice::Everybody => u64::from(topology.nodes()).pow(2) * per_link,
+        PartnerChoice::Neighbours => {
+            busiest_hop(&topology.graph) * per_link.saturating_sub(LINK_END_SPARE_BYTES)
+        }
+    }
+}
+
+/// Roughly how many flooded messages are on a link at once.
+fn copies_per_link(scenario: &Scenario) -> u32 {
+    if scenario.strategy.name() == "tree" && scenario.warm_up > 0 {
+        return 1;
+    }
+    let per_hop = scenario.timeline.delay_max().div_duration_f64(scenario.interval) as u32;
+    per_hop.min(scenario.messages).clamp(1, COPIES_PER_LINK_MAX)
+}
+
+/// The most copies that a flood from the first node sends in one hop. That is nearly one for each
+/// end of a link in a dense random graph, and two in a ring.
+fn busiest_hop(graph: &Graph) -> u64 {
+    let mut is_reached: Vec<bool> = (0..graph.node_count()).map(|index| index == 0).collect();
+    let mut senders: Vec<_> = graph.node_indices().take(1).collect();
+    let mut busiest = 0;
+
+    while !senders.is_empty() {
+        let receivers = || senders.iter().flat_map(|node| graph.neighbors(*node));
+        // No copy returns to the node that it came from.
+        busiest = busiest.max(receivers().count().saturating_sub(senders.len()));
+        senders = receivers()
+            .filter(|node| !std::mem::replace(&mut is_reached[node.index()], true))
+            .collect();
+    }
+    busiest as u64
 }
 
 /// The memory of the datagrams in flight, if each carries a whole large payload. At the peak, about

@@ -22,8 +22,8 @@ use serde::Deserialize;
 
 use super::error::{Error, ReplayError};
 use super::observer::{Observer, unless_cancelled};
-use super::simulator;
 use super::text::{Text, read_file};
+use super::{memory, simulator};
 use crate::compat;
 
 /// The number of simulated runs.
@@ -158,6 +158,8 @@ fn simulate(
     seed: u64,
     observer: &dyn Observer,
 ) -> Result<Vec<RunMetrics>, Error> {
+    memory::check_network(graph.node_count() as u32, graph.edge_count() as u64)?;
+
     let mut simulated = Vec::new();
     for run in 0..RUNS {
         let seeds = Seeds::drawn_from(seed.wrapping_add(run));

@@ -134,7 +134,7 @@ impl TopologySpec {
     }
 
     /// Roughly how many links [`Self::build`] generates; `None` for a file or an invalid topology.
-    pub(super) fn estimate_links(&self, nodes: u32, spreading: &SpreadingSpec) -> Option<u64> {
+    pub(crate) fn estimate_links(&self, nodes: u32, spreading: &SpreadingSpec) -> Option<u64> {
         let kind = self.kind().ok()?;
         let watched = watched(kind, nodes, spreading.partners(kind, nodes), spreading.healing);
         topology::estimate_links(watched, nodes).ok()

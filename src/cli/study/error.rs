@@ -65,7 +65,15 @@ impl From<experiment::Error> for Error {
                     "it needs about {} MB of memory, more than is available",
                     needed_bytes >> 20
                 ),
-                "lower --num-nodes, --messages or --size",
+                "lower --num-nodes, --messages or --size, or use a sparser topology",
+            ),
+            E::NetworkOutOfMemory { nodes, links, needed_bytes } => Self::failed(
+                format!("cannot simulate {} with {}", count(nodes, "node"), count(links, "link")),
+                format!(
+                    "they need about {} MB of memory, more than is available",
+                    needed_bytes >> 20
+                ),
+                "use fewer nodes or a sparser topology",
             ),
             E::ShardEnvironment { index, count } => Self::usage(
                 "cannot determine which shard to run",

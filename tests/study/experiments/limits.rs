@@ -75,6 +75,12 @@ fn experiments_exceeding_memory_are_rejected() {
         "simulate random 36 -n 1000000 --seed 1",
         "simulate random 8 -n 20000 --size 50kB --strategy mesh:large=push",
         "simulate random 8 -n 20000 --size 50kB --limit short-text-bytes-max=60000",
+        "simulate full -n 2000 --size 1kB --seed 1",
+        "compare-strategies full -n 2000 --size 1kB --strategies flood",
+        "simulate full -n 2000 --size 5kB",
+        "simulate full -n 3000 --strategy tree",
+        "simulate full -n 750 --partners neighbours --size 1kB -m 4 --delay 50ms",
+        "aggregate-network sum --simulated random 500 -n 10000",
         "compare-strategies random 36 -n 500000",
         "run-experiment links.toml --out out",
     ] {

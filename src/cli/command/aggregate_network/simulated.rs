@@ -21,8 +21,10 @@ use crate::cli::render::faults::effect_text;
 use crate::cli::render::{count, time};
 use crate::cli::study::error::invariant_violated;
 use crate::cli::study::fault_options::FaultOptions;
+use crate::experiment::memory;
 use crate::experiment::scenario::NODES_DEFAULT;
 use crate::experiment::timeline::Schedule;
+use crate::experiment::topology::BuiltTopology;
 
 /// The upper bound of random values.
 const RANDOM_VALUE_MAX: f64 = 100.0;
@@ -43,6 +45,21 @@ pub(super) struct SimulationOptions {
     faults: FaultOptions,
 }
 
+impl SimulationOptions {
+    /// Builds the topology, unless the network would not fit in memory.
+    fn build_topology(&self, switches: &Switches, seed: u64) -> Result<BuiltTopology, Error> {
+        let nodes = self.num_nodes.unwrap_or(NODES_DEFAULT);
+        if let Some(links) = self.topology.spec().estimate_links(nodes, &switches.spec()) {
+            memory::check_network(nodes, links)?;
+        }
+
+        let built =
+            self.topology.chosen("simulate", self.num_nodes, NODES_DEFAULT, switches, seed)?;
+        memory::check_network(built.nodes(), built.graph.edge_count() as u64)?;
+        Ok(built)
+    }
+}
+
 /// A simulated network.
 pub(super) struct Simulated {
     seed: u64,
@@ -57,12 +74,11 @@ impl Simulated {
         options: &SimulationOptions,
         value_from: Option<impl Fn(NodeId) -> Result<f64, Error>>,
     ) -> Result<Self, Error> {
-        let SimulationOptions { topology, num_nodes, seed, faults } = options;
+        let SimulationOptions { seed, faults, .. } = options;
         let seed = args::seed(*seed)?;
         let seeds = Seeds::drawn_from(seed);
         let spreading = Switches::default();
-        let chosen =
-            topology.chosen("simulate", *num_nodes, NODES_DEFAULT, &spreading, seeds.graph)?;
+        let chosen = options.build_topology(&spreading, seeds.graph)?;
         let Schedule { latency, effect, incidents } =
             faults.timeline.schedule(Some(chosen.nodes()))?;
 
