@@ -171,7 +171,7 @@ fn options(line: &str) -> Result<Options, String> {
 #[test]
 fn invalid_options_are_rejected() {
     for (line, why) in [
-        ("--only growth", "the parts are latency, throughput, stream, encryption"),
+        ("--only bananas", "the parts are latency, throughput, stream, encryption"),
         ("--only latency,latenzy/ring", "invalid value 'latenzy/ring'"),
         ("--rounds many", "invalid value 'many'"),
         ("--compare a b c", "unexpected argument 'c'"),
