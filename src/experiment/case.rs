@@ -131,6 +131,9 @@ impl Case {
         scenario.workload.read_regions()?;
         memory::check_early(&scenario)?;
         let topology = Arc::new(scenario.build_topology(seed)?);
+        if backend == Backend::Simulator {
+            memory::check_flood(&scenario, &topology)?;
+        }
         Self::with_topology(topology, values, scenario, backend, seed)
     }
 

@@ -1,12 +1,13 @@
 //! Estimates of the memory that a simulated run needs, and that results need.
 
-use gossip_protocol::{Limits, PartnerChoice, PeerAddr};
+use gossip_protocol::{Limits, PartnerChoice, PeerAddr, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::topology::Graph;
 
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
+use super::timeline::Entry;
 use super::topology::BuiltTopology;
 use super::workload::{Bandwidths, PUSHED_BYTES_MAX};
 
@@ -27,6 +28,8 @@ const OFFER_BYTES: u64 = 1_500;
 const LINK_END_SPARE_BYTES: u64 = 400;
 /// The most copies that are counted on one link, because its congestion window may hold back others.
 const COPIES_PER_LINK_MAX: u32 = 4;
+/// The hops after which a flood in a dense topology has passed its peak.
+const PEAK_HOPS: u32 = 10;
 /// The address space that a thread takes without using it: its stack, and the allocator's arena of
 /// 64 MiB, which is cut from a mapping of twice that size.
 const THREAD_ADDRESS_BYTES: u64 = 130 << 20;
@@ -37,7 +40,16 @@ const NEGLIGIBLE_BYTES: u64 = 4 << 20;
 
 /// Rejects a run that does not fit in memory, which the kernel would kill without a message.
 pub(super) fn check(scenario: &Scenario, topology: &BuiltTopology) -> Result<(), Error> {
-    check_run(scenario, topology.nodes(), needed_bytes(scenario, topology))
+    check_run(scenario, topology.nodes(), base_bytes(scenario, topology))
+}
+
+/// Rejects a flood whose copies in flight do not fit. Call it only for a run that will be
+/// simulated: a small host may merge or report the results of a large one.
+pub(super) fn check_flood(scenario: &Scenario, topology: &BuiltTopology) -> Result<(), Error> {
+    match floods(scenario) && is_unhindered(scenario, topology) {
+        true => check_run(scenario, topology.nodes(), needed_bytes(scenario, topology)),
+        false => Ok(()),
+    }
 }
 
 /// Like [`check`], but before a topology is generated, which can take many seconds.
@@ -53,7 +65,8 @@ pub(super) fn check_early(scenario: &Scenario) -> Result<(), Error> {
 
 /// Rejects a network whose nodes and links alone do not fit, for a run without a [`Scenario`].
 pub(crate) fn check_network(nodes: u32, links: u64) -> Result<(), Error> {
-    let needed_bytes = u64::from(nodes) * NODE_BYTES + links_bytes(links);
+    let link_bytes = 2 * (LINK_END_BYTES - LINK_END_SPARE_BYTES);
+    let needed_bytes = u64::from(nodes) * NODE_BYTES + links * link_bytes;
     match fits(needed_bytes) {
         true => Ok(()),
         false => Err(Error::NetworkOutOfMemory { nodes, links, needed_bytes }),
@@ -141,17 +154,30 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
     ((spread / scenario.interval.as_secs_f64()).ceil() as u64).min(scenario.messages.into())
 }
 
-/// The approximate memory of one run.
+/// The approximate memory of one run. It is too high for a flood that is not [`is_unhindered`].
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
     let nodes = u64::from(topology.nodes());
+    let tree_sessions = match (scenario.strategy.name(), topology.partners) {
+        ("tree", PartnerChoice::Everybody) => nodes * nodes.saturating_sub(idle_partners(scenario)),
+        _ => 0,
+    };
+    let copies = flooded_bytes(scenario, topology).saturating_sub(pushed_bytes(scenario, topology));
+
+    base_bytes(scenario, topology) + tree_sessions * SESSION_BYTES + copies
+}
+
+/// The approximate memory of one run, without the peak of a flood.
+fn base_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
+    let nodes = u64::from(topology.nodes());
     let messages = messages(scenario, topology.nodes());
+    let is_flood = scenario.strategy == StrategyChoice::default();
     let sessions = match topology.partners {
         PartnerChoice::Neighbours => 0,
-        _ if floods(scenario) => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
+        _ if is_flood => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
         _ => nodes * idle_partners(scenario).min(nodes) * SESSION_BYTES,
     };
     sessions
-        + pushed_bytes(scenario, topology).max(flooded_bytes(scenario, topology))
+        + pushed_bytes(scenario, topology)
         + nodes_bytes(scenario, topology.nodes())
         + links_bytes(topology.graph.edge_count() as u64)
 }
@@ -159,6 +185,23 @@ pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64
 /// Whether a message crosses every link. A tree floods until it has pruned its links.
 fn floods(scenario: &Scenario) -> bool {
     matches!(scenario.strategy.name(), "flood" | "tree")
+}
+
+/// Whether nothing lowers the peak of a flood. With 80 % of its nodes killed, for example, a run
+/// needs a third of the memory.
+fn is_unhindered(scenario: &Scenario, topology: &BuiltTopology) -> bool {
+    let Scenario { workload, timeline, time_limit, .. } = scenario;
+
+    let only_delays = timeline.0.iter().all(|it| matches!(it, Entry::Delay(_) | Entry::Jitter(_)));
+    let all_relay = workload.non_relaying.is_none()
+        && workload.churn_per_second == 0.0
+        && workload.script.is_empty();
+    let has_plain_links = workload.bandwidth_source(topology).is_none()
+        && workload.regions.is_none()
+        && topology.particulars.links.is_empty();
+    let reaches_peak = *time_limit >= timeline.delay_max() * PEAK_HOPS;
+
+    only_delays && all_relay && has_plain_links && reaches_peak
 }
 
 /// The memory of the copies or offers in flight at the busiest hop of a flood.

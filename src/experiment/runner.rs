@@ -3,6 +3,7 @@
 //! A simulated run depends only on its case and seed, so the results do not depend on the number
 //! of cores.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -91,6 +92,11 @@ impl Runner<'_> {
         runs: &[PlannedRun],
         on_run: &mut dyn FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
+        let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
+        for case in pending {
+            memory::check_flood(&cases[case].scenario, &cases[case].topology)?;
+        }
+
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
         let workers = memory::fitting_runs(needed.max().unwrap_or(0), cores().min(runs.len()));
 

@@ -9,6 +9,7 @@ use crate::cli::args::topology_choice::print_notes;
 use crate::cli::render::{count, escape, time};
 use crate::cli::study::{no_effect, notices, results, versions};
 use crate::cli::{Error, Global, interrupt, output};
+use crate::experiment::Error::OutOfMemory;
 use crate::experiment::batch::Batch;
 use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard, value};
 
@@ -107,6 +108,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     batch.save()?;
 
     let executed = batch.execute(&runs, runner);
+    if batch.runs.is_empty() && matches!(executed, Err(OutOfMemory { .. })) {
+        return executed.map_err(Error::from);
+    }
+
     // The completed runs are published before a failure or an interruption is reported.
     let published = match shard {
         Shard::ALL => results::publish(global, &batch),

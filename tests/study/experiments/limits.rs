@@ -92,6 +92,30 @@ fn experiments_exceeding_memory_are_rejected() {
     assert_mentions(&run_limited(&lab, "merge-results part --out out").fails("merge"), &["memory"]);
 }
 
+/// Too little for a flood of 1 kB among 500 nodes, which needs about 350 MB.
+const SMALL_HOST: &str = "ulimit -v 300000";
+
+#[test]
+#[ignore = "slow, and needs ulimit -v"]
+fn stored_floods_need_no_memory_for_copies() {
+    let lab = Lab::new();
+    write(&lab, "dense.toml", "topology = \"full\"\nnum-nodes = 500\nsize = \"1kB\"\nseeds = 1");
+    let run = "run-experiment dense.toml --out out";
+    assert_mentions(&run_with_setup(&lab, SMALL_HOST, run).fails(run), &["memory"]);
+
+    lab.ok(run);
+    for args in [run, "merge-results out --out merged"] {
+        run_with_setup(&lab, SMALL_HOST, args).ok(args);
+    }
+}
+
+#[test]
+#[ignore = "slow, and needs ulimit -v"]
+fn thinned_flood_fits_in_less_memory() {
+    let args = "simulate full -n 500 --size 1kB --non-relaying 95% --seed 1";
+    run_with_setup(&Lab::new(), SMALL_HOST, args).ok(args);
+}
+
 /// The memory limit leaves room for only one run at a time.
 #[test]
 #[ignore = "slow, and needs ulimit -v"]
