@@ -1,4 +1,4 @@
-# An image that contains only the program. `scripts/image` builds it from a context with two
+# An image without an operating system. `scripts/image` builds it from a context with two
 # directories: `empty`, and `root` with `gossip`, any shared libraries that it needs, and their
 # notices in `licenses`. See docs/operate/deployment.md.
 FROM scratch
