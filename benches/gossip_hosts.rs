@@ -59,7 +59,16 @@ impl<'a> Nodes<'a> {
 
     /// Like [`Nodes::start`], for nodes that draw their numbers and neighbours, as deployed ones do.
     pub(crate) fn join(site: &'a Site, testbed: &'a Testbed, arguments: &str) -> Outcome<Self> {
-        Self::start_with(site, testbed, |_| format!("--join {} {arguments}", address(1)))
+        Self::join_with(site, testbed, |_| arguments.to_owned())
+    }
+
+    /// Like [`Nodes::join`], with arguments that depend on the host.
+    pub(crate) fn join_with(
+        site: &'a Site,
+        testbed: &'a Testbed,
+        arguments: impl Fn(u8) -> String,
+    ) -> Outcome<Self> {
+        Self::start_with(site, testbed, |host| format!("--join {} {}", address(1), arguments(host)))
     }
 
     fn start_with(

@@ -6,7 +6,7 @@
 //!
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
-//! `paths` and `hosts` run `gossip_hosts` and a `tcp_flow` on a `testbed` of network namespaces.
+//! `paths`, `hosts` and `growth` run `gossip_hosts` or a `tcp_flow` on a `testbed` of namespaces.
 //! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
 //! `serf_cluster`, and `stream` with a `nats_cluster`. `sites` does so across a `wan`. `page` drives
 //! a `browser`. `confirmed` compares with a `jetstream_cluster`, through a `counting_client`.
@@ -40,6 +40,7 @@ mod parts {
     pub(super) mod datagrams;
     pub(super) mod durable;
     pub(super) mod encryption;
+    pub(super) mod growth;
     pub(super) mod hosts;
     pub(super) mod import;
     pub(super) mod latency;
@@ -65,7 +66,7 @@ use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    api, cluster, confirmed, costs, datagrams, durable, encryption, hosts, import, latency,
+    api, cluster, confirmed, costs, datagrams, durable, encryption, growth, hosts, import, latency,
     libraries, lossy, members, page, paths, retention, serf, simulator, sites, stream, throughput,
 };
 use report::{Outcome, Report};
@@ -96,6 +97,7 @@ fn run(mut options: Options) -> Outcome<()> {
         let measure = match part.as_str() {
             "api" => api::measure,
             "confirmed" => confirmed::measure,
+            "growth" => growth::measure,
             "hosts" => hosts::measure,
             "libraries" => libraries::measure,
             "loss" => lossy::measure,
@@ -148,6 +150,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     cluster::join(site, report)?;
     cluster::queries(site, report)?;
     cluster::idle(site, report)?;
+    growth::measure(site, report)?;
     durable::measure(site, report)?;
     retention::measure(site, report)?;
     lossy::measure(site, report)?;

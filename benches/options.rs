@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 23] = [
+const PARTS: [&str; 24] = [
     "latency",
     "throughput",
     "stream",
@@ -18,6 +18,7 @@ const PARTS: [&str; 23] = [
     "import",
     "page",
     "cluster",
+    "growth",
     "durable",
     "retention",
     "loss",

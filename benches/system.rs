@@ -29,6 +29,12 @@ pub(crate) fn memory(pid: u32) -> Option<f64> {
     Some(number(&format!("/proc/{pid}/smaps_rollup"), "Pss:")? * 1024.0 / 1e6)
 }
 
+/// The resident heap and stacks of a process in MB. Unlike [`memory`], this does not depend on how
+/// many processes share the program's code.
+pub(crate) fn anonymous_memory(pid: u32) -> Option<f64> {
+    Some(number(&format!("/proc/{pid}/smaps_rollup"), "Anonymous:")? * 1024.0 / 1e6)
+}
+
 /// The most memory in bytes that a process has had; nothing is known of one that has ended.
 pub(crate) fn memory_peak(pid: u32) -> Option<f64> {
     Some(number(&format!("/proc/{pid}/status"), "VmHWM:")? * 1024.0)
@@ -37,6 +43,14 @@ pub(crate) fn memory_peak(pid: u32) -> Option<f64> {
 /// The processor time in seconds of the main thread, which is all that works in a node at rest.
 pub(crate) fn processor_time(pid: u32) -> Option<f64> {
     Some(number(&format!("/proc/{pid}/schedstat"), "")? / 1e9)
+}
+
+/// The processor time in seconds of the threads that have not ended. It is exact, while
+/// [`total_processor_time`] counts in ticks of 10 ms.
+pub(crate) fn live_threads_time(pid: u32) -> Option<f64> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
+    let times = threads.filter_map(|thread| number(thread.path().join("schedstat").to_str()?, ""));
+    Some(times.sum::<f64>() / 1e9)
 }
 
 /// The processor time in seconds of all threads, and of the children that have been waited for.

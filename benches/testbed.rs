@@ -42,11 +42,12 @@ impl Path {
     }
 }
 
-/// Bytes on a host's interfaces, including Ethernet, IP and UDP headers.
+/// Bytes and packets on a host's interfaces. Bytes include Ethernet, IP and UDP headers.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Traffic {
     pub(crate) received: u64,
     pub(crate) sent: u64,
+    pub(crate) packets_sent: u64,
 }
 
 pub(crate) struct Testbed {
@@ -136,6 +137,7 @@ impl Testbed {
                 let counts: Vec<&str> = counts.split_whitespace().collect();
                 traffic.received += counts[0].parse::<u64>()?;
                 traffic.sent += counts[8].parse::<u64>()?;
+                traffic.packets_sent += counts[9].parse::<u64>()?;
             }
         }
         Ok(traffic)
@@ -175,14 +177,15 @@ impl Testbed {
         for &host in members {
             // With segmentation offload, the router would drop and queue many packets as one.
             let mut script = vec![
-                format!("ip link set {device} gso_max_segs 1 up"),
-                format!("ip address add {}/32 dev {device}", address(host)),
+                format!("link set {device} gso_max_segs 1 up"),
+                format!("address add {}/32 dev {device}", address(host)),
             ];
             let others = members.iter().filter(|other| **other != host).map(|it| address(*it));
             script.extend(
-                others.map(|to| format!("ip route add {to} via {GATEWAY} dev {device} onlink")),
+                others.map(|to| format!("route add {to} via {GATEWAY} dev {device} onlink")),
             );
-            self.host(host).shell(&script.join("\n"))?;
+            // One process for all, because a star of 144 hosts has 20,000 routes.
+            self.host(host).shell(&format!("echo '{}' | ip -batch -", script.join("\n")))?;
         }
         self.routers.push(router);
         Ok(())
