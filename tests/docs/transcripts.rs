@@ -1,9 +1,10 @@
 //! The transcripts in the documentation run as written, and its links and paths exist.
 //!
 //! A transcript is a block fenced as `console`. Its commands run in order and must print the lines
-//! shown. Values that vary between runs are ignored: seeds, times, pids, and the nodes on a path
-//! (but not its hop count). A line `...` matches any number of lines. Each test has its own ports,
-//! so they are renumbered in the output to start at 7000, as in the documents.
+//! shown. Values that vary between runs are ignored: seeds, times, pids, the order of a message's
+//! paths, and the nodes on a path (but not its hop count). A line `...` matches any number of lines.
+//! Each test has its own ports, so they are renumbered in the output to start at 7000, as in the
+//! documents.
 
 use std::fs;
 use std::path::Path;
@@ -196,6 +197,20 @@ fn normalise_json(mut value: serde_json::Value) -> serde_json::Value {
     value
 }
 
+/// Sorts each message's paths by their hop counts, because scheduling decides which arrives first.
+fn with_sorted_paths(lines: &[String]) -> Vec<String> {
+    let hop_count = |line: &String| {
+        let (_, last_column) = line.strip_prefix("    ")?.rsplit_once("  (")?;
+        last_column.split_once(" hop")?.0.parse::<u32>().ok()
+    };
+
+    let mut lines = lines.to_vec();
+    for paths in lines.split_mut(|line| hop_count(line).is_none()) {
+        paths.sort_by_key(hop_count);
+    }
+    lines
+}
+
 /// Compares output with a transcript, in which `...` matches any number of lines.
 fn matches(actual: &[String], expected: &[String], is_seeded: bool) -> bool {
     match (actual, expected) {
@@ -256,9 +271,10 @@ fn check_transcripts(document: &str, commands_min: usize) {
         // A query for unread messages marks them as read, so it cannot be retried.
         let may_retry = is_query && !command.contains("unread");
         let deadline = clock::now().monotonic + TEST_TIMEOUT;
+        let expected = with_sorted_paths(&output);
         loop {
             let actual = run(&lab, &command);
-            if matches(&actual, &output, is_seeded(&command)) {
+            if matches(&with_sorted_paths(&actual), &expected, is_seeded(&command)) {
                 break;
             }
             assert!(
