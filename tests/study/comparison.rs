@@ -266,14 +266,17 @@ fn warm_up_builds_the_tree_of_each_measured_sender() {
     }
 }
 
-/// A flood that announces duplicates looks cheaper than a plain one, so the table must say why.
+/// Jitter can pass for a full path. The flood then looks cheaper than it is, so the table must say
+/// why, and its advice must bring all duplicates back.
 #[test]
-fn announced_copies_are_explained() {
+fn flood_that_announces_under_jitter_is_explained() {
     let lab = Lab::new();
-    let line = "compare-strategies random 4 -n 8 --from 1 --uplink 1Mbit -m 200 --size 1kB \
-                --delay 40ms --runs 1 --seed 1 --strategies flood";
+    let line = "compare-strategies random 4 -n 8 --from 1 --uplink 1Gbit -m 200 --size 1kB \
+                --delay 40ms --jitter 20ms --runs 1 --seed 1 --strategies flood";
+    let redundancy = |line: &str| mean(&lab.json(line)["cases"][0], "relative_message_redundancy");
+    // The origin sends four payloads, and each of the seven receivers three.
+    let full = 25.0 / 7.0 - 1.0;
 
-    let table = lab.ok(line);
-    assert!(table.contains("announced") && table.contains("--repair off"), "{table}");
-    assert!(!lab.ok(&format!("{line} --repair off")).contains("announced"));
+    assert!(redundancy(line) > full * 0.95 || lab.ok(line).contains("--repair off"));
+    assert!((redundancy(&format!("{line} --repair off")) - full).abs() < 1e-9);
 }
