@@ -266,6 +266,18 @@ fn warm_up_builds_the_tree_of_each_measured_sender() {
     }
 }
 
+/// A flood that announces duplicates looks cheaper than a plain one, so the table must say why.
+#[test]
+fn announced_copies_are_explained() {
+    let lab = Lab::new();
+    let line = "compare-strategies random 4 -n 8 --from 1 --uplink 1Mbit -m 200 --size 1kB \
+                --delay 40ms --runs 1 --seed 1 --strategies flood";
+
+    let table = lab.ok(line);
+    assert!(table.contains("announced") && table.contains("--repair off"), "{table}");
+    assert!(!lab.ok(&format!("{line} --repair off")).contains("announced"));
+}
+
 /// Jitter can pass for a full path. The flood then looks cheaper than it is, so the table must say
 /// why, and its advice must bring all duplicates back.
 #[test]
