@@ -251,6 +251,9 @@ fn index_column_before_the_names_is_skipped() {
         ",From,eu,us,asia\n0,eu,2,45,110\n1,us,45,2,75\n2,asia,110,75,2\n",
         "Latencies\nid;region;eu;asia\n7;asia;110;2\n3;eu;2;110\n",
         ",RTT,eu,asia\n1,eu,,220\n2,asia,220,\n",
+        "From,eu,asia\n1,eu,2,110\n2,asia,110,2\n",
+        "   From   eu  asia\n0    eu    2   110\n1  asia  110     2\n",
+        ",Unnamed: 0,From,eu,asia\n0,0,eu,2,110\n1,1,asia,110,2\n",
     ] {
         write(&lab, "table", table);
         let (time, _) = simulate(&lab, &format!("{ONE_HOP} --placement eu,asia"));

@@ -101,25 +101,34 @@ pub(super) fn find_matrix(rows: &[Row]) -> Option<Found<'_>> {
     find_plain_matrix(rows).or_else(|| find_indexed_matrix(rows))
 }
 
-/// Finds a matrix whose rows have a number before their name, as pandas and R write them.
+/// Finds a matrix whose rows have numbers before their name, as pandas and R write them.
 fn find_indexed_matrix(rows: &[Row]) -> Option<Found<'_>> {
-    let with_header = |at: usize, row: &Row| {
-        let header = &rows[at];
-        let (column, index) = row.label();
-        let name = row.cell(column + 1);
-        let first = column + 2;
-
-        let is_indexed = is_numeric(index) && !is_numeric(header.cell(column));
-        let is_region = !is_blank(name)
-            && number(name).is_none()
-            && header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
-        (is_indexed && is_region).then(|| matrix(&rows[..at], header, &rows[at + 1..], first))
-    };
-
     // The header names the region of the next row or, if that has a mistake, of the one after it.
     (1..=2).find_map(|distance| {
-        (0..=TITLE_ROWS_MAX).find_map(|at| with_header(at, rows.get(at + distance)?))
+        (0..=TITLE_ROWS_MAX).find_map(|at| indexed_matrix(rows, at, rows.get(at + distance)?))
     })
+}
+
+/// Reads the matrix whose header is `rows[at]`, if that names the region after the index of `row`.
+fn indexed_matrix<'r>(rows: &'r [Row], at: usize, row: &Row) -> Option<Found<'r>> {
+    let (column, _) = row.label();
+    let indices = row.cells[column..].iter().take_while(|cell| is_numeric(cell)).count();
+    let name = row.cell(column + indices);
+    if indices == 0 || is_blank(name) || is_numeric(rows[at].cell(column)) {
+        return None;
+    }
+
+    let first = column + indices + 1;
+    let below = |header: &Row| {
+        let is_region = header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
+        is_region.then(|| matrix(&rows[..at], header, &rows[at + 1..], first))
+    };
+
+    // R's `write.table` and a printed data frame have no cell above the index.
+    match below(&rows[at].indented()) {
+        Some(Ok(layout)) => Some(Ok(layout)),
+        _ => below(&rows[at]),
+    }
 }
 
 /// Finds a matrix whose rows start with their name.

@@ -24,6 +24,12 @@ impl Row {
         (column, &self.cells[column])
     }
 
+    /// This row, with an empty cell before its first.
+    pub(super) fn indented(&self) -> Self {
+        let cells = [String::new()].into_iter().chain(self.cells.iter().cloned());
+        Self { line: self.line, cells: cells.collect() }
+    }
+
     fn new<'c>(line: usize, cells: impl Iterator<Item = &'c str>) -> Option<Self> {
         // The CSV reader keeps the quotes of a cell that has a space before them.
         let mut cells: Vec<String> = cells.map(|it| it.trim().trim_matches('"').into()).collect();
