@@ -109,13 +109,15 @@ struct Quantity<'a> {
 impl<'a> Quantity<'a> {
     fn first_in(value: &'a str) -> Option<Self> {
         let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-        let start =
-            if value.starts_with('.') { 0 } else { value.find(|c: char| c.is_ascii_digit())? };
+        let digit = value.find(|c: char| c.is_ascii_digit())?;
+        // `.5` starts at its point, unlike the path `./5.csv`.
+        let start = if &value[..digit] == "." { 0 } else { digit };
+
         let (before, rest) = value.split_at(start);
         let (text, after) = rest.split_at(rest.find([',', ':']).unwrap_or(rest.len()));
         let (number, unit) = text.split_at(text.find(|c| !is_numeric(c)).unwrap_or(text.len()));
 
-        Some(Self { before, text, number: number.parse().ok()?, unit, after })
+        Some(Self { before, text, number: number.parse().ok()?, unit: unit.trim(), after })
     }
 }
 
@@ -155,6 +157,8 @@ mod tests {
             (["push:fanout=3", "push:fanout=4", "push:fanout=5"], "push:fanout=…", [3, 4, 5]),
             (["1s", "1ms", "2s"], "…ms", [1_000, 1, 2_000]),
             (["100B", "1kB", "1KiB"], "…B", [100, 1_000, 1_024]),
+            (["100 B", "1 kB", "10 kB"], "…B", [100, 1_000, 10_000]),
+            (["./r1.csv", "./r2.csv", "./r3.csv"], "./r…csv", [1, 2, 3]),
             (["1Mbit:5%", "9Mbit:5%", "1Gbit:5%"], "…Mbit:5%", [1, 9, 1_000]),
             (["0", "6%/min", "1%/s"], "…%/min", [0, 6, 60]),
         ] {
