@@ -190,6 +190,8 @@ fn list_with_spaces_is_shown_with_commas() {
             "compare-strategies --strategies flood tree push mesh",
             "--strategies flood,tree,push,mesh",
         ),
+        ("compare-strategies --strategies flood tree random 4", "--strategies flood,tree"),
+        ("simulate --kill 3 5 random 4", "--kill 3,5"),
         ("simulate --kill 3 5-7", "--kill 3,5-7"),
         ("simulate --uplink 1Mbit 1Gbit", "--uplink 1Mbit,1Gbit"),
         ("simulate file:a.csv --columns 1 2", "--columns 1,2"),

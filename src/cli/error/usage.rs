@@ -92,11 +92,15 @@ impl Rejected<'_> {
         self.command.map_or("gossip", Command::get_name)
     }
 
-    /// The list with spaces that the offending word belongs to, if any.
+    /// The list with spaces that explains the error, if any. Either the offending word is one of its
+    /// items, or its items took the place of that word.
     fn spaced_list(&self) -> Option<SpacedList> {
         let list = SpacedList::find(self.command?, self.words)?;
+
         let offending = [ContextKind::InvalidArg, ContextKind::InvalidValue];
-        offending.into_iter().any(|kind| list.contains(&self.context(kind))).then_some(list)
+        let is_item = offending.into_iter().any(|kind| list.contains(&self.context(kind)));
+        let is_surplus = self.error.kind() == ErrorKind::TooManyValues;
+        (is_item || is_surplus).then_some(list)
     }
 
     /// A pointer to the relevant help.
