@@ -90,7 +90,7 @@ fn batch(text: &str) -> Result<Duration, ValueError> {
 
 /// Parses a duration above zero.
 pub(crate) fn positive(text: &str) -> Result<Duration, ValueError> {
-    parse_duration(text).ok().filter(|time| !time.is_zero()).ok_or(ValueError::Duration)
+    parse_duration(text).ok().filter(|time| !time.is_zero()).ok_or(ValueError::PositiveDuration)
 }
 
 #[cfg(test)]

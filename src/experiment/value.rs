@@ -27,7 +27,7 @@ pub(crate) enum ValueError {
     Fraction,
     #[error("must be at most 100%")]
     FractionTooLarge,
-    #[error("expected a positive duration with a unit, such as 200us, 50ms, 1.5s or 2min")]
+    #[error("expected a duration with a unit, such as 200us, 50ms, 1.5s or 2min")]
     Duration,
     #[error("must be at most {0}")]
     TooLarge(&'static str),
@@ -67,7 +67,7 @@ pub(crate) enum ValueError {
     Override,
     #[error("unknown name '{0}'")]
     UnknownName(String),
-    #[error("expected a positive duration, such as 250ms or 1.5s")]
+    #[error("expected a positive duration with a unit, such as 250ms or 1.5s")]
     PositiveDuration,
     #[error("expected a positive integer")]
     PositiveInteger,
@@ -120,7 +120,7 @@ pub(crate) fn delay(text: &str) -> Result<Duration, ValueError> {
 /// Parses a simulated time: positive, and at most 24 hours.
 pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
     match event_time(text)? {
-        time if time.is_zero() => Err(ValueError::Duration),
+        time if time.is_zero() => Err(ValueError::PositiveDuration),
         time => Ok(time),
     }
 }
