@@ -3,8 +3,10 @@
 use gossip_protocol::{Limits, PartnerChoice, PeerAddr, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
+use gossip_sim::simulator::experiment::Until;
 use gossip_sim::topology::Graph;
 
+use super::case::Case;
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::timeline::Entry;
@@ -50,6 +52,13 @@ pub(super) fn check_flood(scenario: &Scenario, topology: &BuiltTopology) -> Resu
         true => check_run(scenario, topology.nodes(), needed_bytes(scenario, topology)),
         false => Ok(()),
     }
+}
+
+/// The estimate for a flood that [`check_flood`] admits although it may not fit.
+pub(crate) fn doubtful_bytes(case: &Case) -> Option<u64> {
+    let Case { scenario, topology, .. } = case;
+    let is_unchecked = floods(scenario) && !is_unhindered(scenario, topology);
+    is_unchecked.then(|| needed_bytes(scenario, topology)).filter(|bytes| !fits(*bytes))
 }
 
 /// Like [`check`], but before a topology is generated, which can take many seconds.
@@ -190,18 +199,22 @@ fn floods(scenario: &Scenario) -> bool {
 /// Whether nothing lowers the peak of a flood. With 80 % of its nodes killed, for example, a run
 /// needs a third of the memory.
 fn is_unhindered(scenario: &Scenario, topology: &BuiltTopology) -> bool {
-    let Scenario { workload, timeline, time_limit, .. } = scenario;
+    let Scenario { workload, timeline, time_limit, until, .. } = scenario;
 
-    let only_delays = timeline.0.iter().all(|it| matches!(it, Entry::Delay(_) | Entry::Jitter(_)));
+    let keeps_all_copies = timeline.0.iter().all(|entry| match entry {
+        Entry::At(_) | Entry::Delay(_) | Entry::Jitter(_) | Entry::Duplicate(_) => true,
+        Entry::Loss(rate) | Entry::Corrupt(rate) | Entry::Reorder(rate) => *rate == 0.0,
+        Entry::Incident(_) => false,
+    });
     let all_relay = workload.non_relaying.is_none()
         && workload.churn_per_second == 0.0
         && workload.script.is_empty();
     let has_plain_links = workload.bandwidth_source(topology).is_none()
         && workload.regions.is_none()
         && topology.particulars.links.is_empty();
-    let reaches_peak = *time_limit >= timeline.delay_max() * PEAK_HOPS;
+    let reaches_peak = *until == Until::Quiet && *time_limit >= timeline.delay_max() * PEAK_HOPS;
 
-    only_delays && all_relay && has_plain_links && reaches_peak
+    keeps_all_copies && all_relay && has_plain_links && reaches_peak
 }
 
 /// The memory of the copies or offers in flight at the busiest hop of a flood.
@@ -296,4 +309,17 @@ fn messages(scenario: &Scenario, nodes: u32) -> u64 {
     let is_extended = scenario.warm_up > 0 && scenario.strategy.name() == "tree";
     let senders = if is_extended { scenario.messages.min(nodes) } else { 0 };
     u64::from(scenario.messages) + u64::from(scenario.warm_up.max(senders))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flood_may_end_before_its_peak() {
+        let plain = Scenario::default();
+        let topology = plain.build_topology(1).unwrap();
+        assert!(is_unhindered(&plain, &topology));
+        assert!(!is_unhindered(&Scenario { until: Until::Covered, ..plain }, &topology));
+    }
 }

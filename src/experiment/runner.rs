@@ -93,8 +93,12 @@ impl Runner<'_> {
         on_run: &mut dyn FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
-        for case in pending {
-            memory::check_flood(&cases[case].scenario, &cases[case].topology)?;
+        for case in &pending {
+            memory::check_flood(&cases[*case].scenario, &cases[*case].topology)?;
+        }
+        let doubtful = pending.iter().filter_map(|case| memory::doubtful_bytes(&cases[*case]));
+        if let Some(bytes) = doubtful.max() {
+            self.observer.on_low_memory(bytes);
         }
 
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));

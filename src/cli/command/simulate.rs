@@ -209,6 +209,10 @@ fn run_once(
     let Setup { topology, experiment, .. } = &setup;
     let csv = args.csv.as_deref().map(|path| PlotFile::open(path, "the CSV")).transpose()?;
 
+    if let Some(bytes) = experiment::memory::doubtful_bytes(case) {
+        observer.on_low_memory(bytes);
+    }
+
     let workload = case.workload(experiment);
     let (figures, mut running) = {
         let topology = Arc::clone(&case.topology);

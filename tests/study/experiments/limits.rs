@@ -77,6 +77,7 @@ fn experiments_exceeding_memory_are_rejected() {
         "simulate random 8 -n 20000 --size 50kB --limit short-text-bytes-max=60000",
         "simulate full -n 2000 --size 1kB --seed 1",
         "compare-strategies full -n 2000 --size 1kB --strategies flood",
+        "simulate full -n 2000 --size 1kB --loss 0 --jitter 0",
         "simulate full -n 2000 --size 5kB",
         "simulate full -n 3000 --strategy tree",
         "simulate full -n 750 --partners neighbours --size 1kB -m 4 --delay 50ms",
@@ -111,9 +112,17 @@ fn stored_floods_need_no_memory_for_copies() {
 
 #[test]
 #[ignore = "slow, and needs ulimit -v"]
-fn thinned_flood_fits_in_less_memory() {
-    let args = "simulate full -n 500 --size 1kB --non-relaying 95% --seed 1";
-    run_with_setup(&Lab::new(), SMALL_HOST, args).ok(args);
+fn flood_that_may_fit_runs_with_a_warning() {
+    let lab = Lab::new();
+    for seeds in [1, 2] {
+        let args = format!("simulate full -n 500 --size 1kB --non-relaying 95% --seeds {seeds}");
+        let run = run_with_setup(&lab, SMALL_HOST, &format!("{args} --seed 1"));
+        assert_mentions(&run.stderr, &["memory"]);
+        run.ok(&args);
+    }
+
+    let small = "simulate full -n 50 --size 1kB --non-relaying 95% --seed 1";
+    assert!(!run_with_setup(&lab, SMALL_HOST, small).stderr.contains("memory"));
 }
 
 /// The memory limit leaves room for only one run at a time.
