@@ -6,7 +6,6 @@ use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::Until;
 use gossip_sim::topology::Graph;
 
-use super::case::Case;
 use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::timeline::Entry;
@@ -55,8 +54,7 @@ pub(super) fn check_flood(scenario: &Scenario, topology: &BuiltTopology) -> Resu
 }
 
 /// The estimate for a flood that [`check_flood`] admits although it may not fit.
-pub(crate) fn doubtful_bytes(case: &Case) -> Option<u64> {
-    let Case { scenario, topology, .. } = case;
+pub(crate) fn doubtful_bytes(scenario: &Scenario, topology: &BuiltTopology) -> Option<u64> {
     let is_unchecked = floods(scenario) && !is_unhindered(scenario, topology);
     is_unchecked.then(|| needed_bytes(scenario, topology)).filter(|bytes| !fits(*bytes))
 }

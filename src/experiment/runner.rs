@@ -93,11 +93,13 @@ impl Runner<'_> {
         on_run: &mut dyn FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
-        for case in &pending {
-            memory::check_flood(&cases[*case].scenario, &cases[*case].topology)?;
+        let mut doubtful = None;
+        for case in pending {
+            let Case { scenario, topology, .. } = &cases[case];
+            memory::check_flood(scenario, topology)?;
+            doubtful = doubtful.max(memory::doubtful_bytes(scenario, topology));
         }
-        let doubtful = pending.iter().filter_map(|case| memory::doubtful_bytes(&cases[*case]));
-        if let Some(bytes) = doubtful.max() {
+        if let Some(bytes) = doubtful {
             self.observer.on_low_memory(bytes);
         }
 

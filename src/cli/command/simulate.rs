@@ -209,7 +209,7 @@ fn run_once(
     let Setup { topology, experiment, .. } = &setup;
     let csv = args.csv.as_deref().map(|path| PlotFile::open(path, "the CSV")).transpose()?;
 
-    if let Some(bytes) = experiment::memory::doubtful_bytes(case) {
+    if let Some(bytes) = experiment::memory::doubtful_bytes(&case.scenario, &case.topology) {
         observer.on_low_memory(bytes);
     }
 
