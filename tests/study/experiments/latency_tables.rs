@@ -254,12 +254,34 @@ fn index_column_before_the_names_is_skipped() {
         "From,eu,asia\n1,eu,2,110\n2,asia,110,2\n",
         "   From   eu  asia\n0    eu    2   110\n1  asia  110     2\n",
         ",Unnamed: 0,From,eu,asia\n0,0,eu,2,110\n1,1,asia,110,2\n",
+        // The first column of latencies has no number.
+        ",From,eu,asia,us\n0,eu,-,110,45\n1,asia,-,2,75\n2,us,-,75,2\n",
+        ",From,eu,us,asia\n1,eu,NA,45,110\n2,us,NA,NA,75\n3,asia,NA,NA,NA\n",
+        "From,eu,us,asia\n1,eu,NA,45,110\n2,us,NA,NA,75\n3,asia,NA,NA,NA\n",
+        // No row is longer than the header.
+        "From,eu,us,asia\n1,eu,,,\n2,us,45,,\n3,asia,110,75,\n",
+        // The first name starts with a digit.
+        ",From,10.0.0.1,eu,asia\n0,10.0.0.1,2,9,9\n1,eu,9,2,110\n2,asia,9,110,2\n",
     ] {
         write(&lab, "table", table);
         let (time, _) = simulate(&lab, &format!("{ONE_HOP} --placement eu,asia"));
         assert_eq!(time, 110.0, "{table}");
     }
 
-    write(&lab, "table", ",From,eu,us,asia\n0,ue,2,45,110\n1,us,45,2,75\n2,asia,110,75,2\n");
-    assert_mentions(&lab.run(ONE_HOP).fails_usage("a misspelt name"), &["line 2", "'ue'"]);
+    write(&lab, "table", ",From,1-eu,2-asia\n0,1-eu,2,110\n1,2-asia,110,2\n");
+    assert_eq!(simulate(&lab, &format!("{ONE_HOP} --placement 1-eu,2-asia")).0, 110.0);
+}
+
+#[test]
+fn misspelt_name_after_an_index_is_reported() {
+    let lab = Lab::new();
+    for header in [",From,eu,us,asia", "From,eu,us,asia"] {
+        for (rows, parts) in [
+            ("0,ue,2,45,110\n1,us,45,2,75\n2,asia,110,75,2\n", ["line 2", "'ue'"]),
+            ("0,eu,2,45,110\n1,us,45,2,75\n2,asai,110,75,2\n", ["line 4", "'asai'"]),
+        ] {
+            write(&lab, "table", &format!("{header}\n{rows}"));
+            assert_mentions(&lab.run(ONE_HOP).fails_usage(header), &parts);
+        }
+    }
 }

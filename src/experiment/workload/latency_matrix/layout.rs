@@ -111,24 +111,26 @@ fn find_indexed_matrix(rows: &[Row]) -> Option<Found<'_>> {
 
 /// Reads the matrix whose header is `rows[at]`, if that names the region after the index of `row`.
 fn indexed_matrix<'r>(rows: &'r [Row], at: usize, row: &Row) -> Option<Found<'r>> {
-    let (column, _) = row.label();
-    let indices = row.cells[column..].iter().take_while(|cell| is_numeric(cell)).count();
-    let name = row.cell(column + indices);
-    if indices == 0 || is_blank(name) || is_numeric(rows[at].cell(column)) {
+    let (column, index) = row.label();
+    let more_indices = row.cells[column + 1..].iter().take_while(|it| number(it).is_some()).count();
+    let names = column + 1 + more_indices;
+    let name = row.cell(names);
+    if !is_numeric(index) || is_blank(name) || is_numeric(rows[at].cell(column)) {
         return None;
     }
 
-    let first = column + indices + 1;
-    let below = |header: &Row| {
-        let is_region = header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
-        is_region.then(|| matrix(&rows[..at], header, &rows[at + 1..], first))
+    // R's `write.table` and a printed data frame have no cell above the index. Their header then
+    // has its first region above the names.
+    let body = &rows[at + 1..];
+    let is_first_region = |row: &Row| {
+        is_numeric(row.label().1) && row.cell(names).eq_ignore_ascii_case(rows[at].cell(names))
     };
+    let is_short = !rows[at].cell(names).is_empty() && body.iter().any(is_first_region);
+    let header = if is_short { &rows[at].indented() } else { &rows[at] };
 
-    // R's `write.table` and a printed data frame have no cell above the index.
-    match below(&rows[at].indented()) {
-        Some(Ok(layout)) => Some(Ok(layout)),
-        _ => below(&rows[at]),
-    }
+    let first = names + 1;
+    let is_region = header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
+    is_region.then(|| matrix(&rows[..at], header, body, first))
 }
 
 /// Finds a matrix whose rows start with their name.
