@@ -204,6 +204,15 @@ fn list_with_spaces_is_shown_with_commas() {
 }
 
 #[test]
+fn unrelated_error_gets_no_advice_on_commas() {
+    let lab = Lab::new();
+    for line in ["simulate --kill 3 5 --json=yes", "simulate random 4 100 --kill 3 5"] {
+        let error = lab.run(line).fails_usage(line);
+        assert!(!error.contains("--kill 3,5"), "{line}: {error}");
+    }
+}
+
+#[test]
 fn list_item_read_as_topology_gets_a_warning() {
     let lab = Lab::new();
     let run =

@@ -92,15 +92,24 @@ impl Rejected<'_> {
         self.command.map_or("gossip", Command::get_name)
     }
 
-    /// The list with spaces that explains the error, if any. Either the offending word is one of its
-    /// items, or its items took the place of that word.
+    /// The list with spaces that explains the error, if any. Either the offending word is one of
+    /// its items, or it comes later and its items took the place of that word.
     fn spaced_list(&self) -> Option<SpacedList> {
-        let list = SpacedList::find(self.command?, self.words)?;
+        let command = self.command?;
+        let list = SpacedList::find(command, self.words)?;
 
         let offending = [ContextKind::InvalidArg, ContextKind::InvalidValue];
         let is_item = offending.into_iter().any(|kind| list.contains(&self.context(kind)));
-        let is_surplus = self.error.kind() == ErrorKind::TooManyValues;
-        (is_item || is_surplus).then_some(list)
+        if is_item {
+            return Some(list);
+        }
+        if self.error.kind() != ErrorKind::TooManyValues {
+            return None;
+        }
+
+        let surplus = self.context(ContextKind::InvalidValue);
+        let at = self.words.iter().rposition(|word| *word == surplus)?;
+        SpacedList::find(command, &self.words[..at])
     }
 
     /// A pointer to the relevant help.
