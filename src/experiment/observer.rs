@@ -30,7 +30,7 @@ pub(crate) trait Observer: Sync {
     /// Called when `runs` runs are skipped because `folder` already holds their results.
     fn on_resume(&self, folder: &Path, runs: usize);
 
-    /// Called before simulations that may need `needed_bytes` each, which is more than is available.
+    /// Called before simulations that may each need `needed_bytes`, more than is available.
     fn on_low_memory(&self, needed_bytes: u64);
 
     /// Whether the work was cancelled.

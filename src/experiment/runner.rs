@@ -53,6 +53,33 @@ impl Runner<'_> {
         self,
         cases: &[Case],
         runs: &[PlannedRun],
+        on_run: impl FnMut(Run) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.check_memory(cases, runs)?;
+        self.execute(cases, runs, on_run)
+    }
+
+    /// Refuses simulations that cannot fit into the memory, and warns once if some may not.
+    fn check_memory(self, cases: &[Case], runs: &[PlannedRun]) -> Result<(), Error> {
+        let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
+        let pending = pending.into_iter().map(|case| &cases[case]);
+
+        let mut doubtful = None;
+        for case in pending.filter(|case| case.backend == Backend::Simulator) {
+            memory::check_flood(&case.scenario, &case.topology)?;
+            doubtful = doubtful.max(memory::doubtful_bytes(&case.scenario, &case.topology));
+        }
+
+        if let Some(bytes) = doubtful {
+            self.observer.on_low_memory(bytes);
+        }
+        Ok(())
+    }
+
+    fn execute(
+        self,
+        cases: &[Case],
+        runs: &[PlannedRun],
         mut on_run: impl FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let (simulated, real): (Vec<PlannedRun>, Vec<PlannedRun>) =
@@ -63,6 +90,8 @@ impl Runner<'_> {
 
     /// Estimates how long `runs` take, by timing an evenly spaced sample of them.
     pub(crate) fn estimate(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Duration, Error> {
+        self.check_memory(cases, runs)?;
+
         let mut total = Duration::ZERO;
         for (backend, parallelism) in [(Backend::Simulator, cores()), (Backend::Processes, 1)] {
             let runs: Vec<&PlannedRun> =
@@ -72,7 +101,7 @@ impl Runner<'_> {
             let elapsed = || clock::now().monotonic.since(began);
             let mut trials = 0;
             for run in runs.iter().step_by((runs.len() / TRIAL_RUNS).max(1)) {
-                self.for_each(cases, &[**run], |_| Ok(()))?;
+                self.execute(cases, &[**run], |_| Ok(()))?;
                 trials += 1;
                 if elapsed() > TRIAL_TIME || self.observer.is_cancelled() {
                     break;
@@ -92,17 +121,6 @@ impl Runner<'_> {
         runs: &[PlannedRun],
         on_run: &mut dyn FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
-        let mut doubtful = None;
-        for case in pending {
-            let Case { scenario, topology, .. } = &cases[case];
-            memory::check_flood(scenario, topology)?;
-            doubtful = doubtful.max(memory::doubtful_bytes(scenario, topology));
-        }
-        if let Some(bytes) = doubtful {
-            self.observer.on_low_memory(bytes);
-        }
-
         let needed = cases.iter().map(|case| memory::needed_bytes(&case.scenario, &case.topology));
         let workers = memory::fitting_runs(needed.max().unwrap_or(0), cores().min(runs.len()));
 

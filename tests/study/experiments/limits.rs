@@ -125,6 +125,18 @@ fn flood_that_may_fit_runs_with_a_warning() {
     assert!(!run_with_setup(&lab, SMALL_HOST, small).stderr.contains("memory"));
 }
 
+#[test]
+#[ignore = "slow, and needs ulimit -v"]
+fn check_warns_once_of_floods_that_may_fit() {
+    let lab = Lab::new();
+    let file = "topology = 'full'\nnum-nodes = 500\nsize = '1kB'\nnon-relaying = '99%'\nseeds = 4";
+    write(&lab, "flood.toml", file);
+
+    let run = run_with_setup(&lab, SMALL_HOST, "run-experiment flood.toml --check");
+    assert_eq!(run.stderr.lines().filter(|line| line.contains("memory")).count(), 1, "{run:?}");
+    run.ok("the check");
+}
+
 /// The memory limit leaves room for only one run at a time.
 #[test]
 #[ignore = "slow, and needs ulimit -v"]
