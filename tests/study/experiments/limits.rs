@@ -137,6 +137,19 @@ fn check_warns_once_of_floods_that_may_fit() {
     run.ok("the check");
 }
 
+/// The check times every second one of these cases, which skips the large one.
+#[test]
+#[ignore = "slow, and needs ulimit -v"]
+fn check_rejects_a_flood_that_it_does_not_time() {
+    let lab = Lab::new();
+    let sizes: Vec<u32> = [4, 2_000].into_iter().chain(5..36).collect();
+    let file = format!("topology = 'full'\nnum-nodes = {sizes:?}\nsize = '1kB'\nseeds = 1");
+    write(&lab, "flood.toml", &file);
+
+    let error = run_limited(&lab, "run-experiment flood.toml --check").fails("the check");
+    assert_mentions(&error, &["memory"]);
+}
+
 /// The memory limit leaves room for only one run at a time.
 #[test]
 #[ignore = "slow, and needs ulimit -v"]
