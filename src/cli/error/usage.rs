@@ -93,7 +93,7 @@ impl Rejected<'_> {
     }
 
     /// The list with spaces that explains the error, if any. Either the offending word is one of
-    /// its items, or it comes later and its items took the place of that word.
+    /// its items, or that word follows the list and is surplus because the items took its place.
     fn spaced_list(&self) -> Option<SpacedList> {
         let command = self.command?;
         let list = SpacedList::find(command, self.words)?;

@@ -113,8 +113,8 @@ fn find_indexed_matrix(rows: &[Row]) -> Option<Found<'_>> {
 fn indexed_matrix<'r>(rows: &'r [Row], at: usize, row: &Row) -> Option<Found<'r>> {
     let (column, index) = row.label();
     let more_indices = row.cells[column + 1..].iter().take_while(|it| number(it).is_some()).count();
-    let names = column + 1 + more_indices;
-    let name = row.cell(names);
+    let name_column = column + 1 + more_indices;
+    let name = row.cell(name_column);
     if !is_numeric(index) || is_blank(name) || is_numeric(rows[at].cell(column)) {
         return None;
     }
@@ -122,13 +122,14 @@ fn indexed_matrix<'r>(rows: &'r [Row], at: usize, row: &Row) -> Option<Found<'r>
     // R's `write.table` and a printed data frame have no cell above the index. Their header then
     // has its first region above the names.
     let body = &rows[at + 1..];
-    let is_first_region = |row: &Row| {
-        is_numeric(row.label().1) && row.cell(names).eq_ignore_ascii_case(rows[at].cell(names))
+    let above_names = rows[at].cell(name_column);
+    let has_that_name = |row: &Row| {
+        is_numeric(row.label().1) && row.cell(name_column).eq_ignore_ascii_case(above_names)
     };
-    let is_short = !rows[at].cell(names).is_empty() && body.iter().any(is_first_region);
+    let is_short = !above_names.is_empty() && body.iter().any(has_that_name);
     let header = if is_short { &rows[at].indented() } else { &rows[at] };
 
-    let first = names + 1;
+    let first = name_column + 1;
     let is_region = header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
     is_region.then(|| matrix(&rows[..at], header, body, first))
 }
