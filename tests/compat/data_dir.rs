@@ -15,6 +15,7 @@ const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
 const WITH_SPARED: &[u8] = include_bytes!("stored/data-dir-75a20af1.redb.gz");
 const WITH_PASSED_OVER: &[u8] = include_bytes!("stored/data-dir-9dce3985.redb.gz");
 const WITH_GIVEN_UP: &[u8] = include_bytes!("stored/data-dir-ef19f55b.redb.gz");
+const WITH_MIXED_SIZES: &[u8] = include_bytes!("stored/data-dir-a8b69d2e.redb.gz");
 
 fn unpack(compressed: &[u8], to: &Path) {
     std::io::copy(&mut GzDecoder::new(compressed), &mut File::create(to).unwrap()).unwrap();
@@ -43,6 +44,15 @@ fn history(node: &Handle) -> Vec<String> {
     };
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     items.into_iter().map(text).collect()
+}
+
+#[test]
+fn confirmed_lines_of_mixed_sizes_open_intact() {
+    let lab = Lab::new();
+    let node = open(&lab, WITH_MIXED_SIZES);
+
+    assert_eq!(history(&node), ["red", "apple", &"x".repeat(2_000), &"y".repeat(100_000), "pear"]);
+    assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
 }
 
 #[test]

@@ -63,6 +63,7 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
         ("75a20af1", "0.1.4"),
         ("9dce3985", "0.1.5"),
         ("ef19f55b", "0.1.6"),
+        ("a8b69d2e", "0.1.7"),
     ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));

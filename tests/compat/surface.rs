@@ -68,8 +68,10 @@ struct Output {
     names: BTreeSet<String>,
 }
 
-const RELEASES: [&str; 8] =
-    ["d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985", "ef19f55b"];
+const RELEASES: [&str; 9] = [
+    "d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985", "ef19f55b",
+    "a8b69d2e",
+];
 
 #[test]
 #[ignore = "slow"]

@@ -998,6 +998,7 @@ fn gossip_node_Handle() {
     let _: fn(&Handle, Tags, Vec<String>) -> Result<Tags, gossip_node::Error> = Handle::update_tags;
     { fn f(a0: &Handle, a1: &str, a2: impl AsRef<[u8]>) -> Result<(), gossip_node::Error> { Handle::enqueue(a0, a1, a2) } }
     let _: fn(&Handle) -> Result<(), gossip_node::Error> = Handle::flush;
+    let _: fn(&Handle, &[MessageId], usize, Duration) -> Result<(), gossip_node::Error> = Handle::confirm_all;
 }
 fn gossip_node_Item() {
     let _: fn(gossip_node::Message) -> _ = Item::Message;
@@ -2295,6 +2296,9 @@ fn gossip_sim_analysis_accounting_Accounting() {
     fields!(Accounting { traffic: TrafficCounters, is_complete: bool, payload_load: u64, repaired_share: Option<f64>, idle: Option<IdleRate> } ..);
     fields!(Accounting { traffic: TrafficCounters, is_complete: bool, payload_load: u64, repaired_share: Option<f64>, idle: Option<IdleRate>, queue_drops:
         Option<u64>, misses: Option<Misses>, is_extinct: bool, off_topology_share: Option<f64>, detection: Option<Detection> } ..);
+    fields!(Accounting { traffic: TrafficCounters, is_complete: bool, payload_load: u64, repaired_share: Option<f64>, idle: Option<IdleRate>, queue_drops:
+        Option<u64>, misses: Option<Misses>, is_extinct: bool, off_topology_share: Option<f64>, detection: Option<Detection>, copies_announced: Option<u64> }
+        ..);
 }
 fn gossip_sim_analysis_accounting_Detection() {
     fields!(Detection { first: Option<Duration>, last: Option<Duration>, false_suspicions: u64, false_deaths: u64, undetected_crashes: u64 } ..);
