@@ -3,25 +3,41 @@
 //! A node behind a narrow link accepts far more than the link carries soon. Such a backlog would
 //! delay the node's other senders, and outlast its handover. So the window doubles in each round
 //! trip while confirmations are prompt, and halves while they queue.
+//!
+//! Delay that remains at the smallest window is not this pipe's queue. The replicas may have moved
+//! further away, so it becomes the new *baseline*, against which confirmations are judged.
 
 use std::time::Duration;
 
 /// The first and smallest window.
 const BYTES_MIN: usize = 32 << 10;
-/// A confirmation is prompt if it exceeds the quickest one by at most twice its time, which allows
+/// A confirmation is prompt if it exceeds the baseline by at most twice that time, which allows
 /// for a retransmission. These are the bounds of that margin.
 const MARGIN_MIN: Duration = Duration::from_millis(250);
 const MARGIN_MAX: Duration = Duration::from_secs(1);
+/// The baseline is measured again over this many late bytes in a row, which take four round trips.
+const MEASURED_BYTES: usize = 4 * BYTES_MIN;
+/// It rises no further than this, or pipes that share a link would outbid each other's queues.
+const RAISED_BASELINE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Window {
+    bytes: usize,
+    /// The quickest confirmation since the last measurement.
+    baseline: Duration,
+    measurement: Option<Measurement>,
+}
+
+/// Consecutive confirmations that were late at the smallest window.
+#[derive(Debug)]
+struct Measurement {
     bytes: usize,
     quickest: Duration,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { bytes: BYTES_MIN, quickest: Duration::MAX }
+        Self { bytes: BYTES_MIN, baseline: Duration::MAX, measurement: None }
     }
 }
 
@@ -32,13 +48,31 @@ impl Window {
 
     /// Notes that `confirmed` of the `waiting` bytes were confirmed, after `latency`.
     pub(super) fn on_confirmed(&mut self, confirmed: usize, waiting: usize, latency: Duration) {
-        self.quickest = self.quickest.min(latency);
-        let margin = (self.quickest * 2).clamp(MARGIN_MIN, MARGIN_MAX);
+        self.baseline = self.baseline.min(latency);
+        let margin = (self.baseline * 2).clamp(MARGIN_MIN, MARGIN_MAX);
 
-        if latency > self.quickest + margin {
+        if latency <= self.baseline + margin {
+            self.measurement = None;
+            if waiting * 2 >= self.bytes {
+                self.bytes += confirmed;
+            }
+        } else if self.bytes > BYTES_MIN {
             self.bytes = self.bytes.saturating_sub(confirmed / 2).max(BYTES_MIN);
-        } else if waiting * 2 >= self.bytes {
-            self.bytes += confirmed;
+        } else {
+            self.measure(confirmed, latency);
+        }
+    }
+
+    fn measure(&mut self, confirmed: usize, latency: Duration) {
+        let measurement =
+            self.measurement.get_or_insert(Measurement { bytes: 0, quickest: latency });
+        // A line that exceeds the window is still only one round trip.
+        measurement.bytes += confirmed.min(BYTES_MIN);
+        measurement.quickest = measurement.quickest.min(latency);
+
+        if measurement.bytes >= MEASURED_BYTES {
+            self.baseline = self.baseline.max(measurement.quickest.min(RAISED_BASELINE_MAX));
+            self.measurement = None;
         }
     }
 }
@@ -66,5 +100,37 @@ mod tests {
         let mut window = Window::default();
         window.on_confirmed(1_000, 1_000, Duration::from_millis(1));
         assert_eq!(window.bytes(), BYTES_MIN);
+    }
+
+    #[test]
+    fn window_grows_again_after_failover_to_a_far_replica() {
+        for millis in [280, 600, 1_500] {
+            let mut window = Window::default();
+            window.on_confirmed(BYTES_MIN, BYTES_MIN, Duration::from_millis(1));
+
+            for _ in 0..10 {
+                window.on_confirmed(window.bytes(), window.bytes(), Duration::from_millis(millis));
+            }
+            assert!(window.bytes() >= 1 << 20, "{window:?}");
+        }
+    }
+
+    /// The pipes start one after another, so each finds the queue of the others.
+    #[test]
+    fn eight_pipes_on_one_megabit_stay_within_the_timeout() {
+        let mut windows = Vec::new();
+        for round in 0..1_000 {
+            if round % 3 == 0 && windows.len() < 8 {
+                windows.push(Window::default());
+            }
+
+            let queued: usize = windows.iter().map(Window::bytes).sum();
+            let latency = Duration::from_secs_f64(queued as f64 / 125e3);
+            assert!(latency < super::super::replicas::TIMEOUT, "{windows:?}");
+
+            for window in &mut windows {
+                window.on_confirmed(window.bytes(), window.bytes(), latency);
+            }
+        }
     }
 }
