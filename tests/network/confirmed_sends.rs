@@ -11,7 +11,15 @@ use std::thread;
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse, send_numbers};
-use crate::harness::{Lab, Lines, finish};
+use crate::harness::{Lab, Lines, Run, finish};
+
+/// Runs `send-message` with `input` on stdin.
+fn pipe(lab: &Lab, arguments: &str, input: &str) -> Run {
+    let path = lab.directory().join("input");
+    fs::write(&path, input).unwrap();
+    let mut command = lab.command(&format!("send-message {arguments}"));
+    finish(command.stdin(File::open(path).unwrap()).spawn().unwrap())
+}
 
 #[test]
 #[ignore = "slow"]
@@ -44,10 +52,7 @@ fn reports_too_few_replicas() {
     assert_eq!((run.code, &*run.stdout), (Some(1), "1.1\n"), "{run:?}");
     assert!(run.stderr.contains("1.1") && run.stderr.contains("0 of 1"), "{run:?}");
 
-    fs::write(lab.directory().join("lines"), "pear\nplum\n").unwrap();
-    let mut send = lab.command("send-message 2 - --replicas 2 --timeout 200ms --json");
-    let run =
-        finish(send.stdin(File::open(lab.directory().join("lines")).unwrap()).spawn().unwrap());
+    let run = pipe(&lab, "2 - --replicas 2 --timeout 200ms --json", "pear\nplum\n");
     let sent = parse(&run.stdout);
     assert!(run.code == Some(1) && sent["last"] == "2.2", "{run:?}");
     assert!(sent["replicas"].as_u64().unwrap() < 2, "{sent}");
@@ -59,6 +64,17 @@ fn pipe_confirms_more_lines_than_the_retention_holds() {
     lab.start("circular -n 3 --limit messages-max=400");
     let sent = send_numbers(&lab, "1 --replicas 2 --timeout 60s", 1..=2_000);
     assert!(sent["count"] == 2_000 && sent["replicas"] == 2, "{sent}");
+}
+
+#[test]
+fn short_file_is_sent_whole_despite_too_few_replicas() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    let input = format!("{}\n", "x".repeat(1_000)).repeat(256);
+
+    let run = pipe(&lab, "1 - --replicas 2 --timeout 500ms", &input);
+    assert_eq!((run.code, run.stdout.lines().count()), (Some(1), 256), "{run:?}");
+    lab.until_messages(2, 256);
 }
 
 /// Without confirmations, it sends its first window and then reads no more.

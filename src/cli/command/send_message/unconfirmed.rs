@@ -15,6 +15,10 @@ const RETENTION_DIVISOR: usize = 16;
 const RECORD_BYTES: usize = 512;
 /// A longer pause between requests does not count as waiting, because the node may stop probing.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Release 0.1.6 sent this much before it waited. Scripts rely on such a *batch* reaching the live
+/// nodes even if it cannot be confirmed.
+const BATCH_LINES: usize = 256;
+const BATCH_BYTES: usize = 256 << 10;
 
 /// A line that has been offered to the node.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +39,8 @@ pub(super) struct Unconfirmed {
     pub(super) waited: Duration,
     /// When the node last said that the first line is not confirmed.
     answered_at: Option<Monotonic>,
+    /// When that wait timed out. The command then only completes its batch.
+    pub(super) timed_out_at: Option<Monotonic>,
     /// The known replicas of the first line.
     pub(super) replicas: u64,
 }
@@ -59,6 +65,23 @@ impl Unconfirmed {
             bytes <= bytes_max
         });
         fitting.count().max(usize::from(self.ids.is_empty()))
+    }
+
+    /// Returns whether the waiting lines and all of the `rest` are within one batch.
+    pub(super) fn completes_batch(
+        &self,
+        limits: &Limits,
+        rest: impl Iterator<Item = Line>,
+    ) -> bool {
+        let mut lines = 0;
+        let mut bytes = 0;
+        for line in self.lines.iter().map(|(line, _)| *line).chain(rest) {
+            lines += 1;
+            bytes += line.bytes;
+        }
+
+        lines <= BATCH_LINES.min(limits.messages_max)
+            && bytes <= BATCH_BYTES.min(limits.retained_bytes_max / RETENTION_DIVISOR)
     }
 
     /// Adds the first of the `offered` lines, which the node has accepted under `ids`.
@@ -104,6 +127,7 @@ impl Unconfirmed {
         }
         self.waited = Duration::ZERO;
         self.answered_at = None;
+        self.timed_out_at = None;
         self.replicas = 0;
 
         let rest = self.ids.split_off(count);

@@ -3,6 +3,9 @@
 //! Sends and confirmations share one connection. After each send, the command collects what is
 //! confirmed already, and it waits only while it has nothing to send. A line's id is printed once
 //! it and all earlier lines are confirmed.
+//!
+//! After a timeout, the command still sends the rest of a short input, and fails once it would have
+//! to wait again. Sending that much at the start would make pipes on a narrow link time out.
 
 use std::time::Duration;
 
@@ -21,6 +24,8 @@ use crate::network::Client;
 const IDLE_STEP: Duration = Duration::from_millis(4);
 /// How long the accepted lines may still take after a signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the rest of a short input may take after a timeout.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns whether replicas are wanted, and the node's release confirms ranges.
 pub(super) fn is_pipelined(client: &mut Client, options: &Options) -> bool {
@@ -33,6 +38,9 @@ impl Sending<'_> {
     pub(super) fn room(&self, backlog: &Backlog, count: usize) -> usize {
         if self.is_pipelined && !self.unprinted.is_empty() {
             0
+        } else if self.unconfirmed.timed_out_at.is_some() {
+            let is_short = self.unconfirmed.completes_batch(&self.limit.limits, backlog.lines());
+            if is_short { count } else { 0 }
         } else if self.is_pipelined {
             self.unconfirmed.room(&self.limit.limits, backlog.lines().take(count))
         } else if self.options.replicas.is_some() {
@@ -78,6 +86,11 @@ impl Sending<'_> {
             return Err(self.give_up(wanted, None));
         }
 
+        if let Some(timed_out_at) = self.unconfirmed.timed_out_at {
+            let is_still_sending = step.is_zero() && began < timed_out_at + BATCH_TIMEOUT;
+            return if is_still_sending { Ok(()) } else { Err(self.give_up(wanted, None)) };
+        }
+
         let timeout = self.options.timeout.unwrap_or(replicas::TIMEOUT);
         let step = step.min(timeout.saturating_sub(self.unconfirmed.waited));
         let confirmed = match client.confirmed(self.unconfirmed.ids(), wanted, step) {
@@ -93,7 +106,7 @@ impl Sending<'_> {
 
         self.unconfirmed.on_shortfall(began, clock::monotonic(), confirmed.replicas as u64);
         if self.unconfirmed.waited >= timeout {
-            return Err(self.give_up(wanted, None));
+            self.unconfirmed.timed_out_at = Some(clock::monotonic());
         }
         Ok(())
     }
