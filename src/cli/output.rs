@@ -249,7 +249,9 @@ pub(crate) fn hint(text: &str) {
 
 /// Writes an error to stderr as JSON.
 pub(crate) fn error_document(document: &impl Document) {
-    to_stderr(&escape::json(&document.written()));
+    let text = escape::json(&document.written());
+    stopping::reserve_stderr(text.len());
+    to_stderr(&text);
 }
 
 /// Writes an error to stderr, with `error:` in red if colour is enabled.

@@ -63,6 +63,16 @@ pub(super) fn write_stderr(bytes: &[u8]) -> io::Result<()> {
     write(&mut Unbuffered(io::stderr()), bytes)
 }
 
+/// Makes room for `bytes` if stderr is a pipe, because its reader may first wait for the exit.
+pub(super) fn reserve_stderr(bytes: usize) {
+    let stderr = io::stderr();
+    if let Some(pipe) = platform::pipe(stderr.as_fd())
+        && bytes > certain_room(pipe)
+    {
+        platform::enlarge_pipe(stderr.as_fd(), pipe.capacity_bytes + bytes);
+    }
+}
+
 fn write(stream: &mut (impl Write + AsFd), bytes: &[u8]) -> io::Result<()> {
     // A file is always writable, and one write keeps lines whole if other processes append too.
     if is_file(stream) {

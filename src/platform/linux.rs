@@ -14,7 +14,7 @@ use procfs::process::Stat;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create, syncfs};
 use rustix::io::{Errno, ioctl_fionread};
-use rustix::pipe::fcntl_getpipe_size;
+use rustix::pipe::{fcntl_getpipe_size, fcntl_setpipe_size};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 use super::{Pipe, Process, State, signal_probe};
@@ -118,6 +118,15 @@ pub(crate) fn pipe(descriptor: BorrowedFd<'_>) -> Option<Pipe> {
     let capacity_bytes = fcntl_getpipe_size(descriptor).ok()?;
     let unread_bytes = ioctl_fionread(descriptor).ok()?.try_into().ok()?;
     Some(Pipe { capacity_bytes, unread_bytes })
+}
+
+/// Tries to raise a pipe's capacity to `bytes`, and otherwise as far as the system allows.
+pub(crate) fn enlarge_pipe(descriptor: BorrowedFd<'_>, bytes: usize) {
+    let Ok(capacity_bytes) = fcntl_getpipe_size(descriptor) else { return };
+    let mut bytes = bytes.next_power_of_two();
+    while bytes > capacity_bytes && fcntl_setpipe_size(descriptor, bytes).is_err() {
+        bytes /= 2;
+    }
 }
 
 pub(super) fn empty_unnamed_file() -> io::Result<File> {

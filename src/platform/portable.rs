@@ -131,6 +131,9 @@ pub(crate) fn pipe(_: BorrowedFd<'_>) -> Option<Pipe> {
     None
 }
 
+/// A pipe's capacity is fixed.
+pub(crate) fn enlarge_pipe(_: BorrowedFd<'_>, _: usize) {}
+
 /// Only the owner can open it in the moment before it is unlinked.
 pub(super) fn empty_unnamed_file() -> io::Result<File> {
     tempfile::tempfile()

@@ -7,8 +7,9 @@ use gossip_protocol::{Limits, MessageId, Monotonic};
 
 use super::window::Window;
 
-/// The most lines that wait, which bounds the command's memory.
-const LINES_MAX: usize = 32_768;
+/// The most lines that wait. The JSON error names them all, in up to 43 bytes each, and has to fit
+/// the largest pipe that Linux grants any user: 1 MiB.
+const LINES_MAX: usize = 24_000;
 /// They take at most a sixteenth of the node's retention, so that later messages do not evict them.
 const RETENTION_DIVISOR: usize = 16;
 /// About how many bytes a stored message needs beside its payload.
