@@ -9,9 +9,10 @@ use std::process::Stdio;
 use std::thread;
 
 use rustix::process::Signal;
+use serde_json::json;
 
 use crate::follow::{Background, parse, send_numbers};
-use crate::harness::{Lab, Lines, Run, finish};
+use crate::harness::{Lab, Lines, Run, finish, wait_for};
 
 /// Runs `send-message` with `input` on stdin.
 fn pipe(lab: &Lab, arguments: &str, input: &str) -> Run {
@@ -147,4 +148,69 @@ fn failed_handover_fails_stop() {
         // The node has already exited, so this only collects its exit code.
         assert_eq!(node.end(Signal::KILL), Some(1));
     }
+}
+
+#[test]
+fn confirmed_only_withholds_an_unconfirmed_message() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    lab.run("send-message 1 apple --confirmed-only").fails_usage("no replicas");
+
+    let send = "send-message 1 apple --confirmed-only";
+    assert_eq!(lab.ok(&format!("{send} --replicas 1 --timeout 60s")), "1.1\n");
+    assert!(lab.fails(&format!("{send} --replicas 2 --timeout 200ms")).contains("1.2"));
+
+    let run = lab.run(&format!("{send} --replicas 2 --timeout 200ms --json"));
+    assert_eq!((run.code, &*run.stdout), (Some(1), ""));
+    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.3"]));
+
+    let run = pipe(&lab, "1 - --confirmed-only --replicas 2 --timeout 200ms --json -q", "a\nb\n");
+    let summary = parse(&run.stdout);
+    assert!(summary["count"] == 0 && summary["last"].is_null(), "{run:?}");
+    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.4", "1.5"]));
+}
+
+#[test]
+fn confirmed_only_pipe_prints_no_id_that_a_crash_loses() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    let output = lab.directory().join("ids");
+    let mut command = lab.command("send-message 1 - --replicas 1 --confirmed-only --timeout 60s");
+    command.stdin(Stdio::piped()).stdout(File::create(&output).unwrap());
+    let mut child = command.spawn().unwrap();
+    let mut stdin = child.stdin.take().unwrap();
+    writeln!(stdin, "apple").unwrap();
+    wait_for("the first id", || fs::read_to_string(&output).unwrap() == "1.1\n");
+
+    lab.ok("partition-network 1 2");
+    for accepted in [2, 3] {
+        writeln!(stdin, "pear").unwrap();
+        lab.until("show-network", |reply| reply["totals"]["counters"]["accepted"] == accepted);
+    }
+    lab.ok("kill-node 1");
+
+    let run = finish(child);
+    assert!(run.code == Some(1) && run.stderr.contains("1.2 (line 2)"), "{run:?}");
+    assert_eq!(fs::read_to_string(&output).unwrap(), "1.1\n");
+}
+
+/// The pipe is shrunk to its minimum, so that a few hundred ids overflow it.
+#[test]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn long_error_does_not_wait_for_its_reader() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let node = Background::node(&lab, 1, "1");
+    let (stderr, writer) = std::io::pipe().unwrap();
+    rustix::pipe::fcntl_setpipe_size(&writer, 4_096).unwrap();
+
+    let send = "send-message 1 - --replicas 1 --timeout 200ms --json -q";
+    let mut child = lab.command(send).stdin(Stdio::piped()).stderr(writer).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(&b"apple\n".repeat(256)).unwrap();
+    assert_eq!(finish(child).code, Some(1));
+
+    let error = std::io::read_to_string(stderr).unwrap();
+    assert!(error.len() > 4_096, "{error}");
+    assert_eq!(parse(&error)["message_ids"].as_array().unwrap().len(), 256);
+    node.end(Signal::KILL);
 }

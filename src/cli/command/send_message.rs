@@ -35,6 +35,7 @@ Examples:
   seq 1000 | gossip send-message 4 -
   gossip send-message 4 --file a.png
   gossip send-message local --topic config --replicas 2 colour=blue
+  gossip send-message local - --replicas 2 --confirmed-only < events.txt
   gossip send-message local --topic config/colour --retain blue
   gossip send-message local --topic config/colour --retain --clear
   gossip send-message 8 -- \"-5 degrees\"
@@ -66,7 +67,10 @@ has caught up or is declared dead, or for --timeout, which is checked every two 
 
 With --replicas, the command returns once K other nodes hold the message. Otherwise it still prints
 the id, and exits with 1 and the number reached. For lines of stdin, the timeout starts again with
-each confirmed line, and the first that falls short stops the command.";
+each confirmed line, and the first that falls short stops the command.
+
+With --confirmed-only, each printed id is confirmed, so a program may delete its own copy of that
+message. Only the error names those that were accepted but not confirmed.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -129,13 +133,16 @@ fn send(
     };
 
     let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
+    let confirmed = confirmation.map_or(Ok(()), |confirmation| confirmation.result);
+    if options.confirmed_only && confirmed.is_err() {
+        return confirmed;
+    }
+
     let document = api::MessageSent { id: id.to_string(), replicas, warning };
     let printed = output::answer(global, &document, &format!("{id}\n"));
 
     // Missing replicas matter more than a failure to print.
-    if let Some(confirmation) = confirmation {
-        confirmation.result?;
-    }
+    confirmed?;
     printed.map_err(|error| error.after_sending(&[id]))
 }
 

@@ -29,6 +29,8 @@ const SURVEY_TIMEOUT: Duration = Duration::from_millis(100);
 pub(super) struct Confirmation {
     /// How many other nodes are known to hold the message that has the fewest.
     pub(super) replicas: u64,
+    /// How many messages, from the first on, have enough.
+    pub(super) confirmed: usize,
     pub(super) result: Result<(), Error>,
 }
 
@@ -56,6 +58,7 @@ impl Wait<'_> {
         let mut surveyor = (ids.len() > 1).then(|| self.surveyor(client, wanted)).flatten();
 
         let mut fewest = u64::MAX;
+        let mut confirmed = 0;
         for chunk in ids.chunks(PIPELINE_IDS) {
             // Asking starts the receipts. A failure shows again below.
             let mut start = |id: &MessageId| client.replicas(*id, wanted, Duration::ZERO).map(drop);
@@ -68,17 +71,18 @@ impl Wait<'_> {
                 let waited = self.wait(client, id, wanted, deadline, &mut replicas);
                 if replicas < wanted {
                     let error = self.shortfall(id, None, replicas, wanted, waited.err());
-                    let result = Err(error.with_message_ids(ids));
-                    return Some(Confirmation { replicas, result });
+                    let result = Err(self.name_accepted(error, ids, confirmed));
+                    return Some(Confirmation { replicas, confirmed, result });
                 }
 
                 fewest = fewest.min(replicas);
+                confirmed += 1;
                 // How many lines share a request must not decide whether they time out.
                 deadline = clock::monotonic() + self.options.timeout.unwrap_or(TIMEOUT);
             }
         }
 
-        Some(Confirmation { replicas: fewest, result: Ok(()) })
+        Some(Confirmation { replicas: fewest, confirmed, result: Ok(()) })
     }
 
     /// A connection for surveys, if the neighbours are too few. The node would survey by itself,
@@ -106,6 +110,20 @@ impl Wait<'_> {
             if *replicas >= wanted || clock::monotonic() >= deadline || self.interrupt.seen() {
                 return Ok(());
             }
+        }
+    }
+
+    /// Adds the `accepted` ids to an error. Its text names those that stdout will not show.
+    pub(super) fn name_accepted(
+        &self,
+        error: Error,
+        accepted: &[MessageId],
+        confirmed: usize,
+    ) -> Error {
+        if self.options.confirmed_only {
+            error.after_sending(&accepted[confirmed..])
+        } else {
+            error.with_message_ids(accepted)
         }
     }
 

@@ -54,6 +54,9 @@ struct Sending<'a> {
     options: &'a Options,
     interrupt: &'a Interrupt,
     progress: Progress,
+    /// The lines that the node has accepted.
+    accepted: u64,
+    /// Those of them that the output covers, from `first` to `last`.
     count: u64,
     /// The number of the last line that was accepted or is unknown, or 0.
     last_line: u64,
@@ -99,6 +102,7 @@ pub(super) fn run(
         options,
         interrupt: &interrupt,
         progress: Progress::of_messages().hidden_if(shares_terminal),
+        accepted: 0,
         count: 0,
         last_line: 0,
         unknown_lines: Vec::new(),
@@ -121,13 +125,23 @@ pub(super) fn run(
         (confirmed, sent) => confirmed.and(sent),
     };
 
-    let Sending { node, progress, count, first, last, replicas, unknown_lines, warning, .. } =
-        sending;
+    let Sending {
+        node,
+        progress,
+        accepted,
+        count,
+        first,
+        last,
+        replicas,
+        unknown_lines,
+        warning,
+        ..
+    } = sending;
     let took = progress.time();
     drop(progress);
-    let seconds = took.as_secs_f64();
-    let rate = count as f64 / seconds.max(1e-6);
-    let messages = render::count(count, "message");
+    let seconds = took.as_secs_f64().max(1e-6);
+    let rate = accepted as f64 / seconds;
+    let messages = render::count(accepted, "message");
     output::note(&format!("{messages} accepted in {}: {rate:.0} per second", time::span(took)));
 
     if result.as_ref().is_err_and(Error::is_stdout_closed) {
@@ -139,7 +153,7 @@ pub(super) fn run(
             first: first.map(|id| id.to_string()),
             last: last.map(|id| id.to_string()),
             elapsed_us: time::micros(took),
-            rate,
+            rate: count as f64 / seconds,
             warning,
             replicas,
             unknown_lines: unknown_lines.clone(),
@@ -317,6 +331,7 @@ impl Sending<'_> {
             Err(_) => return Err(Error::unexpected_response(self.node)),
         };
 
+        self.accepted += ids.len() as u64;
         if self.is_pipelined {
             self.unconfirmed.extend(clock::monotonic(), &ids, backlog.lines());
         }
@@ -338,6 +353,15 @@ impl Sending<'_> {
         output::warn(&format!("{} may or may not have been sent", range_text(lines)));
 
         self.confirm_all(client)?;
+        if self.options.confirmed_only {
+            // Its output is a prefix of the input, so that a program can count the safe lines.
+            return Err(Error::failed(
+                format!("lost node {}", self.node),
+                "it went away before it answered",
+                format!("once it has restarted, resend from line {first}"),
+            ));
+        }
+
         self.unprinted.extend(vec![b'\n'; if self.global.json { 0 } else { count }]);
         self.print()
     }
@@ -388,13 +412,11 @@ impl Sending<'_> {
         }
 
         let wait = replicas::Wait { record, node, options, interrupt };
-        let confirmation = wait.confirm(client, ids, began);
-        let printed = self.note(ids);
-        let Some(replicas::Confirmation { replicas, result }) = confirmation else {
-            return printed;
-        };
-        self.note_replicas(replicas);
-        result.and(printed)
+        let Some(confirmation) = wait.confirm(client, ids, began) else { return self.note(ids) };
+
+        let printed = self.note(options.printed(ids, confirmation.confirmed));
+        self.note_replicas(confirmation.replicas);
+        confirmation.result.and(printed)
     }
 
     /// Counts messages that were accepted, and prints their ids.
@@ -413,7 +435,6 @@ impl Sending<'_> {
         }
         self.print().map_err(|error| {
             let later = self.unconfirmed.abandon();
-            self.count += later.len() as u64;
             error.after_sending(&[ids, &later].concat())
         })
     }

@@ -115,7 +115,7 @@ impl Sending<'_> {
         self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
     }
 
-    /// Prints the ids of all unconfirmed lines, and returns the error that names the first.
+    /// Stops waiting for the unconfirmed lines, and returns the error that names the first.
     fn give_up(&mut self, wanted: u64, failure: Option<client::Error>) -> Error {
         let lines = self.unconfirmed.first_line().map(|first| [first, self.last_line]);
         let replicas = self.unconfirmed.replicas;
@@ -123,10 +123,11 @@ impl Sending<'_> {
 
         self.note_replicas(replicas);
         // If stdout fails, the error still has the ids.
-        let _ = self.note(&ids);
+        let _ = self.note(self.options.printed(&ids, 0));
 
         let Self { ref record, node, options, interrupt, .. } = *self;
         let wait = replicas::Wait { record, node, options, interrupt };
-        wait.shortfall(ids[0], lines, replicas, wanted, failure).with_message_ids(&ids)
+        let error = wait.shortfall(ids[0], lines, replicas, wanted, failure);
+        wait.name_accepted(error, &ids, 0)
     }
 }
