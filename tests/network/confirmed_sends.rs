@@ -214,3 +214,16 @@ fn long_error_does_not_wait_for_its_reader() {
     assert_eq!(parse(&error)["message_ids"].as_array().unwrap().len(), 256);
     node.end(Signal::KILL);
 }
+
+#[test]
+fn overwriting_the_retention_warns_once_and_only_on_stderr() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --limit messages-max=100");
+    for (lines, options, warnings) in [(100, "", 0), (350, "", 1), (350, "-q", 0)] {
+        let run = pipe(&lab, &format!("1 - --json {options}"), &"apple\n".repeat(lines));
+        assert_eq!(run.stderr.matches("messages-max").count(), warnings, "{run:?}");
+
+        let summary = parse(&run.ok("the import"));
+        assert!(summary["count"] == lines && summary.get("warning").is_none(), "{summary}");
+    }
+}
