@@ -31,7 +31,7 @@ mod flow_control;
 mod holders;
 pub(crate) mod ledger;
 pub(crate) mod links;
-mod misses;
+pub(crate) mod misses;
 mod receive_window;
 mod recovery;
 pub(crate) mod stamp_clock;

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::Moment;
+use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Slot, Store};
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
@@ -218,6 +219,7 @@ enum Progress {
 struct Merge<'a> {
     now: Now,
     store: &'a Store,
+    misses: Option<&'a Misses>,
     /// A min-heap of what comes next from each sender.
     frontier: BinaryHeap<Reverse<Next>>,
     entries: Vec<Entry<'a>>,
@@ -455,7 +457,7 @@ impl Subscription {
         } else {
             let store = &broadcast.store;
             self.find_pending(store);
-            entries = self.merge(now, store, fill_bytes);
+            entries = self.merge(now, broadcast, fill_bytes);
             self.prune(store, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
@@ -536,8 +538,14 @@ impl Subscription {
     }
 
     /// Reads the pending senders until the batch is full, in a k-way merge by stamp.
-    fn merge<'a>(&mut self, now: Now, store: &'a Store, fill_bytes: usize) -> Vec<Entry<'a>> {
-        let mut merge = self.begin_merge(now, store, fill_bytes);
+    fn merge<'a>(
+        &mut self,
+        now: Now,
+        broadcast: &'a Broadcast,
+        fill_bytes: usize,
+    ) -> Vec<Entry<'a>> {
+        let store = &broadcast.store;
+        let mut merge = self.begin_merge(now, broadcast, fill_bytes);
 
         while let Some(next) = merge.pop() {
             let origin = next.origin();
@@ -550,15 +558,25 @@ impl Subscription {
                 Next::Message { stamp, slot } => self.read_messages(&mut merge, stamp, slot),
             };
 
+            let (Progress::Yielded(position) | Progress::Skipped(position)) = progress;
             self.move_cursor(&mut merge, progress);
-            merge.frontier.extend(self.next_of(now, store, origin).map(Reverse));
+            match self.next_of(now, store, origin) {
+                Some(next) => merge.frontier.push(Reverse(next)),
+                None => self.losses.on_stopped(store, position.id),
+            }
         }
 
         self.finish_merge(merge)
     }
 
     /// Moves the pending senders that have something to read to the frontier of a new merge.
-    fn begin_merge<'a>(&mut self, now: Now, store: &'a Store, fill_bytes: usize) -> Merge<'a> {
+    fn begin_merge<'a>(
+        &mut self,
+        now: Now,
+        broadcast: &'a Broadcast,
+        fill_bytes: usize,
+    ) -> Merge<'a> {
+        let store = &broadcast.store;
         let mut frontier = Vec::new();
         for origin in std::mem::take(&mut self.pending) {
             self.verify_position(store, origin);
@@ -568,6 +586,7 @@ impl Subscription {
         Merge {
             now,
             store,
+            misses: broadcast.misses.as_deref(),
             frontier: BinaryHeap::from(frontier),
             entries: Vec::new(),
             has_unnamed_gap: self.read_version < store.ledger.forgotten_version(),
@@ -582,7 +601,7 @@ impl Subscription {
     fn read_gap(&mut self, merge: &mut Merge<'_>, first: MessageId, last: u64) -> Progress {
         let gap = Gap::new(first.origin, first.sequence, last);
         merge.entries.push(Entry::Gap(gap));
-        self.losses.on_gap(merge.now, merge.store, gap);
+        self.losses.on_gap(merge.now, merge.store, merge.misses, gap);
 
         // After missing an idle sender's last messages, the consumer may have missed those of
         // dropped senders too.
@@ -643,13 +662,13 @@ impl Subscription {
 
     /// Notes where the next batch resumes, and returns the entries of this one.
     fn finish_merge<'a>(&mut self, merge: Merge<'a>) -> Vec<Entry<'a>> {
-        let Merge { now, store, frontier, mut entries, has_unnamed_gap, .. } = merge;
+        let Merge { now, store, misses, frontier, mut entries, has_unnamed_gap, .. } = merge;
         let ledger = &store.ledger;
 
         if has_unnamed_gap {
             self.missed_stamp = None;
             entries.insert(0, Entry::Gap(Gap::unnamed()));
-            self.losses.on_gap(now, store, Gap::unnamed());
+            self.losses.on_gap(now, store, misses, Gap::unnamed());
         }
         if matches!(self.losses.since, Since::New) {
             let began = Moment::before(now.monotonic, Duration::ZERO);

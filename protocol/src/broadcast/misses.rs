@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::ledger::Moment;
 use super::store::Store;
+use crate::ids::MessageId;
 use crate::ids::set::{IdRange, IdSet};
 use crate::time::Now;
 
@@ -22,6 +23,8 @@ pub(crate) struct Misses {
     /// How far the disk reaches back before the start.
     pub(crate) disk_age: Duration,
     counted: IdSet,
+    /// The messages that were still awaited when a consumer read the retained value before them.
+    stopped_readers: IdSet,
 }
 
 impl Misses {
@@ -31,6 +34,16 @@ impl Misses {
         if ids.last_id().and_then(|id| store.last_sent_before(began, now, id)).is_none() {
             self.count(ids);
         }
+    }
+
+    pub(crate) fn on_reader_stopped(&mut self, id: MessageId) {
+        if self.stopped_readers.ranges() < REMEMBERED_MAX {
+            self.stopped_readers.extend([IdRange::one(id)]);
+        }
+    }
+
+    pub(crate) fn has_stopped_reader(&self, id: MessageId) -> bool {
+        self.stopped_readers.ids().contains(id)
     }
 
     /// Counts each message once, however many followers lose it.

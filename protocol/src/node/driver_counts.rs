@@ -14,8 +14,8 @@ impl Node {
     /// reading. Not a stable API.
     #[doc(hidden)]
     pub fn count_losses(&mut self, subscription: &mut Subscription) {
-        for ids in subscription.losses.take() {
-            self.broadcast.misses.get_or_insert_default().count(ids);
+        if !subscription.losses.is_empty() {
+            subscription.losses.move_to(self.broadcast.misses.get_or_insert_default());
         }
     }
 

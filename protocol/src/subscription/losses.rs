@@ -2,6 +2,7 @@
 
 use super::STEPS_MAX;
 use crate::broadcast::ledger::Moment;
+use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Store};
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
@@ -26,26 +27,44 @@ pub(super) enum Since {
 pub(crate) struct Losses {
     pub(super) since: Since,
     uncounted: Vec<IdRange>,
+    /// The awaited messages at which it has stopped directly after a retained value.
+    stopped_at: Vec<MessageId>,
 }
 
 impl Losses {
-    pub(crate) fn take(&mut self) -> Vec<IdRange> {
-        std::mem::take(&mut self.uncounted)
+    pub(crate) fn is_empty(&self) -> bool {
+        self.uncounted.is_empty() && self.stopped_at.is_empty()
     }
 
-    pub(super) fn on_gap(&mut self, now: Now, store: &Store, gap: Gap) {
+    pub(crate) fn move_to(&mut self, misses: &mut Misses) {
+        self.uncounted.drain(..).for_each(|ids| misses.count(ids));
+        self.stopped_at.drain(..).for_each(|id| misses.on_reader_stopped(id));
+    }
+
+    /// Notes that nothing can be read after the message `last` yet.
+    pub(super) fn on_stopped(&mut self, store: &Store, last: MessageId) {
+        let next = MessageId { sequence: last.sequence.saturating_add(1), ..last };
+        if self.stopped_at.len() < STEPS_MAX
+            && store.ledger.awaits_up_to(next)
+            && store.get(last).is_some_and(is_value)
+        {
+            self.stopped_at.push(next);
+        }
+    }
+
+    pub(super) fn on_gap(&mut self, now: Now, store: &Store, misses: Option<&Misses>, gap: Gap) {
         // A driver need not take them.
-        if self.uncounted.len() < STEPS_MAX && self.is_loss(now, store, gap) {
+        if self.uncounted.len() < STEPS_MAX && self.is_loss(now, store, misses, gap) {
             let more = gap.last.sequence - gap.first.sequence;
             self.uncounted.push(IdRange { more, ..IdRange::one(gap.first) });
         }
     }
 
-    fn is_loss(&self, now: Now, store: &Store, Gap { first, last, .. }: Gap) -> bool {
+    fn is_loss(&self, now: Now, store: &Store, misses: Option<&Misses>, gap: Gap) -> bool {
+        let Gap { first, last, .. } = gap;
         let was_here = store.known().contains(first);
         // A retained value outlives the history after it.
         let previous = store.get(MessageId { sequence: first.sequence.saturating_sub(1), ..first });
-        let is_value = |record: &Record| record.first_copy().retained().is_some();
         let follows_value = previous.is_some_and(is_value);
 
         match (self.since, store.ledger.entry(first.origin)) {
@@ -64,8 +83,11 @@ impl Losses {
                     // such values, was following before these messages were evicted.
                     let has_read_value = previous.is_some_and(|value| value.stamp() <= stamp.time);
                     let is_beyond_values = !store.get(stamp.id).is_some_and(is_value);
+                    // Only a node that has just joined yields a value before that gap is due.
+                    let was_early =
+                        !was_here && misses.is_some_and(|it| it.has_stopped_reader(first));
                     is_new
-                        || (is_after_cursor && (is_beyond_values || (was_here && has_read_value)))
+                        || (is_after_cursor && (is_beyond_values || (has_read_value && !was_early)))
                 } else {
                     is_new || is_after_cursor || was_here || first.sequence > 1
                 }
@@ -76,4 +98,8 @@ impl Losses {
             }
         }
     }
+}
+
+fn is_value(record: &Record) -> bool {
+    record.first_copy().retained().is_some()
 }

@@ -83,3 +83,44 @@ fn loss_after_an_unread_value_is_counted() {
     overflow_retention(&mut simulation);
     assert_eq!(read_all(&mut simulation, &mut cursor), (1, 1));
 }
+
+/// Node 2 sets a value, which `cursor` reads. Node 1 then misses a retention, and restarts.
+fn restarted_after_a_value(cursor: &mut Cursor) -> Simulation {
+    let mut simulation = pair();
+    simulation.send_retained(2, &"colour".parse().unwrap(), b"blue").unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    assert_eq!(read_all(&mut simulation, cursor), (0, 0));
+
+    simulation.crash(1);
+    simulation.run_for(secs(10)).unwrap();
+    simulation.feed_bytes(2, 66, 1 << 20);
+    simulation.run_for(secs(30)).unwrap();
+    simulation.start(1);
+    simulation
+}
+
+/// Reads while node 1 catches up, and returns the totals of [`read_all`].
+fn read_during_catch_up(simulation: &mut Simulation, cursor: &mut Cursor) -> (usize, u64) {
+    let mut totals = (0, 0);
+    for _ in 0..300 {
+        simulation.run_for(millis(100)).unwrap();
+        let (gaps, counted) = read_all(simulation, cursor);
+        totals = (totals.0 + gaps, counted);
+    }
+    totals
+}
+
+#[test]
+#[ignore = "slow"]
+fn loss_after_a_value_is_counted_by_a_restarted_node() {
+    let mut cursor = Cursor::default();
+    let mut simulation = restarted_after_a_value(&mut cursor);
+    assert_eq!(read_during_catch_up(&mut simulation, &mut cursor), (1, 1));
+}
+
+#[test]
+#[ignore = "slow"]
+fn history_after_a_value_is_not_counted_by_a_restarted_node() {
+    let mut simulation = restarted_after_a_value(&mut Cursor::default());
+    assert_eq!(read_during_catch_up(&mut simulation, &mut Cursor::default()), (1, 0));
+}
