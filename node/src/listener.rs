@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
+use socket2::{Domain, Socket, Type};
 
 use crate::addresses::reachable;
 
@@ -63,12 +64,27 @@ impl Drop for Listening {
     fn drop(&mut self) {
         self.stop_flag.store(true, Ordering::Release);
         // Connect once to unblock `accept`.
-        if TcpStream::connect_timeout(&self.addr, Duration::from_secs(1)).is_ok()
+        if connect(self.addr, Duration::from_secs(1)).is_ok()
             && let Some(thread) = self.thread.take()
         {
             let _ = thread.join();
         }
     }
+}
+
+/// Connects from a port on which a node can still listen. Node ports may lie in the ephemeral range,
+/// and a plain connection would block its port until a minute after it has closed.
+pub(crate) fn connect(addr: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
+    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.connect_timeout(&addr.into(), timeout)?;
+
+    // If nothing listens on such a port, the socket may get that port and connect to itself.
+    let stream = TcpStream::from(socket);
+    if stream.local_addr()? == addr {
+        return Err(ErrorKind::ConnectionRefused.into());
+    }
+    Ok(stream)
 }
 
 /// Returns a reader that fails once `time` has passed.
@@ -89,5 +105,21 @@ impl<S: Read, T> Read for DeadlineStream<'_, S, T> {
             return Err(ErrorKind::TimedOut.into());
         }
         self.stream.read(buffer)
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connection_does_not_block_its_port() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        // Another program's connection may have the same port, and block it.
+        let is_shared = (0..20).any(|_| {
+            let stream = connect(server.local_addr().unwrap(), Duration::from_secs(60)).unwrap();
+            TcpListener::bind(stream.local_addr().unwrap()).is_ok()
+        });
+        assert!(is_shared);
     }
 }

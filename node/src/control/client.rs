@@ -1,7 +1,7 @@
 //! A blocking client for a node's control port.
 
 use std::io::{self, BufReader, ErrorKind};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::thread;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::channel::Channel;
 use super::frame;
 use super::handshake::{Challenge, Transcript, is_proven};
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
-use crate::listener::timed;
+use crate::listener::{self, timed};
 
 /// The delay before reconnecting to a busy node.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
@@ -143,7 +143,7 @@ impl Client {
     /// Makes one attempt to connect and authenticate.
     fn handshake(addr: SocketAddr, hello: &Hello, timeout: Duration) -> Result<Self, Error> {
         let open_stream = || {
-            let stream = TcpStream::connect_timeout(&addr, timeout)?;
+            let stream = listener::connect(addr, timeout)?;
             stream.set_nodelay(true)?;
             stream.set_read_timeout(Some(timeout))?;
             stream.set_write_timeout(Some(timeout))?;
