@@ -8,7 +8,7 @@ use std::{fs, thread};
 use gossip_node::control::Token;
 use gossip_node::{Builder, read_keys};
 
-use crate::harness::{Lab, Lines, finish};
+use crate::harness::{self, Lab, Lines, finish};
 
 static IS_DONE: AtomicBool = AtomicBool::new(false);
 
@@ -17,7 +17,7 @@ fn forward(listener: &TcpListener, node: SocketAddr) -> Vec<u8> {
     thread::scope(|scope| {
         let mut copies = Vec::new();
         for near in listener.incoming().take_while(|_| !IS_DONE.load(Ordering::SeqCst)) {
-            let (near, far) = (near.unwrap(), TcpStream::connect(node).unwrap());
+            let (near, far) = (near.unwrap(), harness::connect(node).unwrap());
             for (from, to) in [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)] {
                 copies.push(scope.spawn(|| copy(from, to)));
             }
@@ -44,7 +44,7 @@ fn commands_work_without_sending_the_token() {
     let keys = read_keys(lab.directory().join("my.key")).unwrap();
     let far = SocketAddr::from(([127, 0, 0, 1], lab.ports_origin() + 1));
     let _node = Builder::new(keys.clone()).listen(far).control_port().spawn().unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = TcpListener::bind(lab.spare_addr(0)).unwrap();
     let near = listener.local_addr().unwrap();
     let forwarder = thread::Builder::new().spawn(move || forward(&listener, far)).unwrap();
 
@@ -64,7 +64,7 @@ fn commands_work_without_sending_the_token() {
 
     IS_DONE.store(true, Ordering::SeqCst);
     // This wakes the forwarder.
-    let _ = TcpStream::connect(near);
+    let _ = harness::connect(near);
     let (carried, token) = (forwarder.join().unwrap(), Token::of(keys.first()));
     let has = |part: &[u8]| carried.windows(part.len()).any(|window| window == part);
     assert!(has(b"apple") && !has(&gossip_protocol::codec::encode(&token)));

@@ -145,7 +145,7 @@ fn never_kills_unrelated_processes() {
 fn reports_version_mismatch_once() {
     let lab = Lab::new();
     lab.start("circular -n 1");
-    let peers = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let peers = [0, 1].map(|index| UdpSocket::bind(lab.spare_addr(index)).unwrap());
     // A datagram of wire version 1, which d697a66 sends.
     let datagram = [&MAGIC[..], &[1], &[0; 40]].concat();
     for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {

@@ -9,7 +9,7 @@ use gossip_protocol::Statistics;
 use rustix::process::Signal;
 
 use crate::generated;
-use crate::harness::{Lab, TEST_TIMEOUT, finish, path_to_program, signal, wait_for};
+use crate::harness::{self, Lab, TEST_TIMEOUT, finish, path_to_program, signal, wait_for};
 
 /// Returns the response's status and body, or status 0 if the request failed.
 fn get(port: u16, path: &str) -> (u16, String) {
@@ -39,7 +39,7 @@ fn serves_metrics_that_pass_promtool() {
     // The added node, number 4, serves metrics too.
     assert!(get(port + 3, "/metrics").1.contains("\ngossip_delivered_total{node=\"4\"} 1\n"));
     assert_eq!(lab.json("show-network")["nodes"][0]["metrics_addr"], format!("127.0.0.1:{port}"));
-    assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "it must listen on 127.0.0.1 only");
+    assert!(harness::connect(("127.0.0.2", port)).is_err(), "it must listen on 127.0.0.1 only");
 
     let (text, file) = (get(port, "/metrics").1, lab.directory().join("scraped"));
     assert!(text.contains("\ngossip_accepted_total{node=\"1\"} 1\n"), "{text}");
@@ -140,7 +140,7 @@ fn only_a_sole_seed_is_ready_without_neighbours() {
 fn survives_invalid_and_idle_clients() {
     let lab = Lab::new();
     let port = start(&lab, 1);
-    let connect = || TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let connect = || harness::connect(("127.0.0.1", port)).unwrap();
     let answer = |request: &[u8]| {
         let (mut stream, mut answer) = (connect(), String::new());
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();

@@ -10,12 +10,13 @@
 #[cfg(target_os = "linux")]
 pub(crate) mod hosts;
 pub(crate) mod namespace;
+mod ports;
 mod wait;
 
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -27,14 +28,10 @@ use std::time::Duration;
 use gossip::network::{Record, StateDir};
 use gossip_node::control::{Request, Response};
 use gossip_protocol::NodeId;
+pub(crate) use ports::connect;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 pub(crate) use wait::{Lines, TEST_TIMEOUT, pause, pause_until, try_within, wait_for, wait_until};
-
-/// The first port of the first block. All blocks are below the ephemeral range.
-const PORTS_FIRST: u16 = 10_000;
-const PORTS_PER_BLOCK: u16 = 80;
-const BLOCKS: u16 = 280;
 
 /// A `PATH` in which `gossip` is the program under test.
 pub(crate) fn path_to_program() -> String {
@@ -86,7 +83,7 @@ pub(crate) struct Run {
 
 impl Lab {
     pub(crate) fn new() -> Self {
-        let (ports_origin, reserved) = reserve_ports();
+        let (ports_origin, reserved) = ports::reserve();
         Self { directory: make_directory(), ports_origin, _reserved: reserved }
     }
 
@@ -117,6 +114,12 @@ impl Lab {
     /// The value for `--ports-origin`. The 79 ports after this one are reserved for the lab.
     pub(crate) fn ports_origin(&self) -> u16 {
         self.ports_origin
+    }
+
+    /// An address for a socket of the test itself, counted from the end of the block. Port 0 could
+    /// yield a port of another lab.
+    pub(crate) fn spare_addr(&self, index: u16) -> SocketAddr {
+        ([127, 0, 0, 1], self.ports_origin + ports::PER_BLOCK - 1 - index).into()
     }
 
     /// Builds a `gossip` command from arguments separated by whitespace.
@@ -387,24 +390,6 @@ pub(crate) fn make_directory() -> PathBuf {
             Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists, "{error}"),
         }
     }
-}
-
-/// Reserves a block of free ports. The first stays bound as a lock, which also works across users
-/// and checkouts.
-fn reserve_ports() -> (u16, UdpSocket) {
-    // Start at a block that depends on the pid, so that concurrent tests rarely try the same one.
-    let first = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap();
-    let blocks = (0..BLOCKS).map(|offset| (first + offset) % BLOCKS);
-    let reserve = |block: u16| {
-        let origin = PORTS_FIRST + block * PORTS_PER_BLOCK;
-        let reserved = UdpSocket::bind(("127.0.0.1", origin)).ok()?;
-        let is_free = |port| {
-            let addr = ("127.0.0.1", port);
-            UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok()
-        };
-        (origin + 1..origin + PORTS_PER_BLOCK).all(is_free).then_some((origin, reserved))
-    };
-    blocks.into_iter().find_map(reserve).expect("there are free ports")
 }
 
 fn contains(haystack: &[u8], needle: &[u8]) -> bool {

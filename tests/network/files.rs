@@ -5,7 +5,7 @@
 //! last argument of its `send` says whether to keep waiting for a busy node.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::sync::Arc;
 use std::{io, thread};
@@ -228,7 +228,8 @@ impl Service for OldControlPort {
 
 #[test]
 fn older_node_accepts_only_text() {
-    let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let lab = Lab::new();
+    let listener = TcpListener::bind(lab.spare_addr(0)).unwrap();
     let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
     let _server = server::spawn(listener, token, Arc::new(OldControlPort)).unwrap();
     let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
@@ -241,7 +242,8 @@ fn older_node_accepts_only_text() {
 
 #[test]
 fn older_node_refuses_new_features() {
-    let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let lab = Lab::new();
+    let listener = TcpListener::bind(lab.spare_addr(0)).unwrap();
     let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
     let _server = server::spawn(listener, Token::of(&key), Arc::new(OldControlPort)).unwrap();
     // Record the fake as node 1, so that commands connect to it.

@@ -6,13 +6,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::TcpStream;
 
 use gossip_node::control::Token;
 use gossip_node::control::cluster::ClusterClient;
 use gossip_protocol::{MemberInfo, PeerState, Query};
 
-use crate::harness::{Lab, TEST_TIMEOUT, namespace, wait_until};
+use crate::harness::{self, Lab, TEST_TIMEOUT, namespace, wait_until};
 
 /// Starts a ring of four in `lab` that joins through the first node of `seed`, which may be the
 /// same lab. Returns the ring's lowest node number.
@@ -111,7 +110,7 @@ fn later_nodes_join_too() {
         assert_eq!((added.node.0, added.addr.port()), (first + 4, second_lab.ports_origin() + 5));
         let shown = second_lab.json("show-network")["nodes"][4]["metrics_addr"].clone();
         assert_eq!(shown, format!("127.0.0.1:{}", metrics + 5));
-        TcpStream::connect(("127.0.0.1", metrics + 5)).unwrap();
+        harness::connect(("127.0.0.1", metrics + 5)).unwrap();
 
         join(&first_lab, &first_lab, "");
         let members = until_members(&first_lab, 9);

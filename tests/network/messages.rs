@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::net::{TcpStream, UdpSocket};
+use std::net::UdpSocket;
 
-use crate::harness::{Lab, signal};
+use crate::harness::{self, Lab, signal};
 use gossip_node::control::{Request, Response};
 use gossip_protocol::NodeId;
 use rustix::process::Signal;
@@ -351,7 +351,7 @@ fn peers_match_topology() {
 fn delivers_despite_garbage() {
     let lab = Lab::new();
     lab.start("circular -n 4");
-    let udp = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
+    let udp = UdpSocket::bind(lab.spare_addr(0)).unwrap();
     let largest = vec![0xa5; 65_507];
     let garbage: [&[u8]; 5] = [b"", b"x", b"GN", &[0xff; 100], &largest];
     for node in 1..=4 {
@@ -360,7 +360,7 @@ fn delivers_despite_garbage() {
             udp.send_to(bytes, ("127.0.0.1", port)).unwrap();
         }
         for bytes in garbage {
-            let mut tcp = TcpStream::connect(("127.0.0.1", port)).unwrap();
+            let mut tcp = harness::connect(("127.0.0.1", port)).unwrap();
             // The node may hang up before it has read everything.
             let _ = tcp.write_all(bytes);
         }

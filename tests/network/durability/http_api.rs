@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{NodeProcess, addr, command_line, lab, start, texts};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
+use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.
@@ -24,7 +24,7 @@ fn serve(lab: &Lab, options: &str) -> NodeProcess {
 }
 
 fn open(lab: &Lab, line: &str, headers: &str, body: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(addr(lab, API)).unwrap();
+    let mut stream = harness::connect(addr(lab, API)).unwrap();
     stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let headers = format!("{headers}\r\nConnection: close\r\nContent-Length: {}", body.len());
     stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes()).unwrap();
@@ -313,7 +313,7 @@ fn medium_bodies_reserve_little_address_space() {
     let head = format!("POST /v1/messages HTTP/1.1\r\n{AUTHORIZED}\r\nConnection: close");
     let start = format!("{head}\r\nContent-Length: 100000\r\n\r\n{}", "x".repeat(99_999));
     let before = writable_kb();
-    let streams = [(); 20].map(|()| TcpStream::connect(addr(&lab, API)).unwrap());
+    let streams = [(); 20].map(|()| harness::connect(addr(&lab, API)).unwrap());
     streams.iter().for_each(|mut stream| stream.write_all(start.as_bytes()).unwrap());
     for mut stream in streams {
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();

@@ -7,7 +7,7 @@ use std::process::Child;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, signal};
+use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal};
 
 /// A running `open-playground`, `open-network` or `start-network --open`.
 pub(crate) struct Served {
@@ -37,7 +37,7 @@ impl Served {
     }
 
     pub(crate) fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(self.host_and_path().0).unwrap();
+        let stream = harness::connect(self.host_and_path().0).unwrap();
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         stream
     }
