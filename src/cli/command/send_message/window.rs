@@ -11,18 +11,19 @@ use std::time::Duration;
 
 /// The first and smallest window.
 const BYTES_MIN: usize = 32 << 10;
-/// A confirmation is prompt if it exceeds the baseline by at most twice that time, which allows
-/// for a retransmission. These are the bounds of that margin.
+/// A confirmation is prompt if it exceeds the baseline by at most twice the quickest time, which
+/// allows for a retransmission. These are the bounds of that margin.
 const MARGIN_MIN: Duration = Duration::from_millis(250);
 const MARGIN_MAX: Duration = Duration::from_secs(1);
 /// The baseline is measured again over this many late bytes in a row, which take four round trips.
 const MEASURED_BYTES: usize = 4 * BYTES_MIN;
-/// It rises no further than this, or pipes that share a link would outbid each other's queues.
-const RAISED_BASELINE_MAX: Duration = Duration::from_secs(1);
+/// A longer delay counts as a queue, or pipes that share a link would outbid each other.
+const RAISED_BASELINE_MAX: Duration = Duration::from_millis(800);
 
 #[derive(Debug)]
 pub(super) struct Window {
     bytes: usize,
+    quickest: Duration,
     /// The quickest confirmation since the last measurement.
     baseline: Duration,
     measurement: Option<Measurement>,
@@ -37,7 +38,12 @@ struct Measurement {
 
 impl Default for Window {
     fn default() -> Self {
-        Self { bytes: BYTES_MIN, baseline: Duration::MAX, measurement: None }
+        Self {
+            bytes: BYTES_MIN,
+            quickest: Duration::MAX,
+            baseline: Duration::MAX,
+            measurement: None,
+        }
     }
 }
 
@@ -49,7 +55,8 @@ impl Window {
     /// Notes that `confirmed` of the `waiting` bytes were confirmed, after `latency`.
     pub(super) fn on_confirmed(&mut self, confirmed: usize, waiting: usize, latency: Duration) {
         self.baseline = self.baseline.min(latency);
-        let margin = (self.baseline * 2).clamp(MARGIN_MIN, MARGIN_MAX);
+        self.quickest = self.quickest.min(latency);
+        let margin = (self.quickest * 2).clamp(MARGIN_MIN, MARGIN_MAX);
 
         if latency <= self.baseline + margin {
             self.measurement = None;
@@ -71,7 +78,9 @@ impl Window {
         measurement.quickest = measurement.quickest.min(latency);
 
         if measurement.bytes >= MEASURED_BYTES {
-            self.baseline = self.baseline.max(measurement.quickest.min(RAISED_BASELINE_MAX));
+            if measurement.quickest <= RAISED_BASELINE_MAX {
+                self.baseline = measurement.quickest;
+            }
             self.measurement = None;
         }
     }
@@ -104,7 +113,7 @@ mod tests {
 
     #[test]
     fn window_grows_again_after_failover_to_a_far_replica() {
-        for millis in [280, 600, 1_500] {
+        for millis in [280, 600] {
             let mut window = Window::default();
             window.on_confirmed(BYTES_MIN, BYTES_MIN, Duration::from_millis(1));
 
