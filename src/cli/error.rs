@@ -94,14 +94,23 @@ impl Error {
 
     /// Says that these messages were sent, although their ids could not be printed.
     pub(super) fn after_sending(self, ids: &[MessageId]) -> Self {
-        let sent = match ids {
+        self.with_outcome(ids, "sent")
+    }
+
+    /// Says that these messages may or may not be safe.
+    pub(super) fn with_unconfirmed(self, ids: &[MessageId]) -> Self {
+        self.with_outcome(ids, "accepted but not confirmed")
+    }
+
+    fn with_outcome(self, ids: &[MessageId], outcome: &str) -> Self {
+        let subject = match ids {
             [] => return self,
             [id] => format!("message {id} was"),
             [first, .., last] => {
                 format!("{} messages (first {first}, last {last}) were", ids.len())
             }
         };
-        Self { why: format!("{}; {sent} sent", self.why), ..self }.with_message_ids(ids)
+        Self { why: format!("{}; {subject} {outcome}", self.why), ..self }.with_message_ids(ids)
     }
 
     /// Says that `what` may have been sent, because the node's response to it is missing.

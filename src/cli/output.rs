@@ -81,6 +81,13 @@ pub(crate) fn result_in_part(text: &[u8]) -> Result<usize, Error> {
     stopping::write_some_stdout(text).map_err(|error| Error::output(&error))
 }
 
+/// Like [`result_in_part`], but ends with a whole line, if lines are short.
+pub(crate) fn lines_in_part(text: &[u8]) -> Result<usize, Error> {
+    let chunk = &text[..text.len().min(stopping::stdout_chunk_bytes())];
+    let end = chunk.iter().rposition(|byte| *byte == b'\n').map_or(chunk.len(), |index| index + 1);
+    result_in_part(&chunk[..end])
+}
+
 /// Output that survives write errors, such as a full disk or a closed pipe. Lines that cannot be
 /// written are dropped, and their count is reported on stderr.
 #[derive(Debug, Default)]

@@ -227,3 +227,17 @@ fn overwriting_the_retention_warns_once_and_only_on_stderr() {
         assert!(summary["count"] == lines && summary.get("warning").is_none(), "{summary}");
     }
 }
+
+#[test]
+fn closed_stdout_does_not_hide_missing_replicas() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let mut command = lab.command("send-message 1 - --replicas 1 --timeout 200ms --json -q");
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    drop(child.stdout.take());
+    writeln!(child.stdin.take().unwrap(), "apple").unwrap();
+
+    let run = finish(child);
+    assert_eq!(run.code, Some(1));
+    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.1"]));
+}

@@ -188,7 +188,8 @@ fn ctrl_c_interrupts_blocked_stdout() {
     });
     signal(i32::try_from(child.id()).unwrap(), Signal::INT);
     let run = finish(child);
-    drop(stdout);
+    drop((command, writer));
+    assert!(io::read_to_string(stdout).unwrap().ends_with('\n'), "the last id is cut short");
     feed.join().unwrap();
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.stderr.contains("end of stdin"), "{}", run.stderr);

@@ -71,7 +71,8 @@ the id, and exits with 1 and the number reached. For lines of stdin, the timeout
 each confirmed line, and the first that falls short stops the command.
 
 With --confirmed-only, each printed id is confirmed, so a program may delete its own copy of that
-message. Only the error names those that were accepted but not confirmed.";
+message. Only the error names those that were accepted but not confirmed. A line whose id was lost
+with the node stops the command.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

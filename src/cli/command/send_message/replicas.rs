@@ -121,7 +121,7 @@ impl Wait<'_> {
         confirmed: usize,
     ) -> Error {
         if self.options.confirmed_only {
-            error.after_sending(&accepted[confirmed..])
+            error.with_unconfirmed(&accepted[confirmed..])
         } else {
             error.with_message_ids(accepted)
         }

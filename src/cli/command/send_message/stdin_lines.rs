@@ -120,7 +120,7 @@ pub(super) fn run(
 
     let sent = sending.send_all(&mut client, &batches);
     // An unconfirmed line comes before any line that could not be sent.
-    let result = match (sending.confirm_all(&mut client), sent) {
+    let mut result = match (sending.confirm_all(&mut client), sent) {
         (Err(first), Err(later)) if !later.is_stdout_closed() => {
             output::warn(&later.on_one_line());
             Err(first)
@@ -150,7 +150,7 @@ pub(super) fn run(
     if result.as_ref().is_err_and(Error::is_stdout_closed) {
         output::note("stdout was closed, so the rest of stdin was not sent");
     } else if global.json {
-        output::json(&api::LinesSent {
+        let printed = output::json(&api::LinesSent {
             node,
             count,
             first: first.map(|id| id.to_string()),
@@ -160,7 +160,9 @@ pub(super) fn run(
             warning,
             replicas,
             unknown_lines: unknown_lines.clone(),
-        })?;
+        });
+        // A failed line matters more than a failure to print.
+        result = result.and(printed);
     }
 
     if unknown_lines.is_empty() {
@@ -454,7 +456,7 @@ impl Sending<'_> {
         let began = clock::monotonic();
         let mut printed = 0;
         while printed < self.unprinted.len() {
-            let written = output::result_in_part(&self.unprinted[printed..])?;
+            let written = output::lines_in_part(&self.unprinted[printed..])?;
             printed += written;
 
             let is_slow = clock::monotonic().since(began) >= PRINT_TIME_MAX;
