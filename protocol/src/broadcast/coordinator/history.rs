@@ -19,7 +19,7 @@ pub(crate) struct History {
     pub(crate) knows_stamps: bool,
     /// Whether it last caught up by taking itself for the whole cluster.
     pub(crate) was_alone: bool,
-    /// When the node first had a live neighbour, and the end of its store then.
+    /// When the node first had a live neighbour or something to fetch, and the end of its store then.
     began: Option<(Monotonic, Mark)>,
     /// Whether new messages may soon evict what subscriptions are waiting to read.
     is_crowded: bool,
@@ -50,7 +50,8 @@ impl Broadcast {
 
             self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
                 || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
-        } else if self.links.alive().next().is_some() {
+        } else if self.links.alive().next().is_some() || self.has_messages_to_fetch() {
+            // A joiner fetches from its seed before it has a link.
             self.history.began = Some((fx.now, self.store.next()));
         }
     }
@@ -61,6 +62,10 @@ impl Broadcast {
         self.history.end.is_none()
             && !self.history.is_crowded
             && self.history.began.is_some_and(|(began, _)| now.since(began) < wait_max())
-            && (self.recovery.repair.is_waiting() || self.missing() > 0)
+            && self.has_messages_to_fetch()
+    }
+
+    fn has_messages_to_fetch(&self) -> bool {
+        self.recovery.repair.is_waiting() || self.missing() > 0
     }
 }
