@@ -42,6 +42,7 @@ use crate::time::Monotonic;
 mod catch_up;
 mod delivery;
 mod duplicates;
+mod early_gaps;
 mod history;
 mod relay;
 mod search;
@@ -217,6 +218,7 @@ impl Broadcast {
 
     /// Moves what is batched or queued to the outbox, in order of priority. Call before each flush.
     pub(crate) fn flush(&mut self, fx: &mut Effects) {
+        self.check_room_behind_holes(fx);
         if std::mem::take(&mut self.recovery.repair.may_request) {
             self.recovery.repair.flush(fx, &self.store, &self.links, self.downloads.as_deref());
             self.downloads.iter_mut().for_each(|downloads| downloads.may_start = true);

@@ -8,6 +8,7 @@
 //! consecutive slots, or among those that are `kept` after they have left the log.
 
 mod age;
+mod endangered;
 mod eviction;
 mod kept;
 mod large;

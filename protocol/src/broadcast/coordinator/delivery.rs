@@ -35,14 +35,22 @@ impl Broadcast {
 
     /// Returns how long a missing message is awaited before it is reported as a gap.
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
-        let options = self.delivery.as_ref().map(|it| it.options).unwrap_or_default();
+        let timeout = self.configured_gap_timeout().max(self.gap_timeout_min(fx));
+        timeout.saturating_add(self.strategy_delay(fx))
+    }
+
+    pub(super) fn configured_gap_timeout(&self) -> Duration {
+        self.delivery.as_ref().map(|it| it.options).unwrap_or_default().gap_timeout
+    }
+
+    /// Returns the shortest timeout that the RTTs allow.
+    pub(super) fn gap_timeout_min(&self, fx: &Effects) -> Duration {
         // Use the highest RTT of any neighbour. The overall RTT alone is too low for a far
         // neighbour, because samples of a near one pull the average down.
         let rtts = self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|it| fx.sessions.rtt(it.node));
         let rtts = rtts.chain([fx.sessions.overall_rtt()]).filter_map(|rtt| rtt.smoothed());
         let rtt = rtts.max().unwrap_or_default();
-        let timeout = options.gap_timeout.max(GAP_TIMEOUT_MIN).max(rtt * GAP_ROUND_TRIPS);
-        timeout.saturating_add(self.strategy_delay(fx))
+        GAP_TIMEOUT_MIN.max(rtt * GAP_ROUND_TRIPS)
     }
 
     /// Counts the misses among the gaps since the last call, and has those that were given up saved.

@@ -17,7 +17,9 @@ use std::time::Duration;
 
 use super::Broadcast;
 use super::delivery::GAP_NEIGHBOURS_MAX;
+use super::early_gaps::EarlyGaps;
 use crate::broadcast::transport::form::withheld_from;
+use crate::config::DeliveryOptions;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
 use crate::datagram::frame::Frame;
 use crate::datagram::purpose::Purpose;
@@ -61,6 +63,7 @@ pub(super) struct Search {
     pub(super) isolated_since: Option<Monotonic>,
     /// When each neighbour was first asked since its latest echo.
     pub(super) unechoed: BTreeMap<NodeId, Monotonic>,
+    pub(super) early_gaps: EarlyGaps,
     questions: Flooded,
     answers: Flooded,
     /// Each peer's latest *held* answer, and when it came.
@@ -118,8 +121,10 @@ impl Broadcast {
         Some(searched_at.max(first) + self.round(fx))
     }
 
-    fn round(&self, fx: &Effects) -> Duration {
-        (self.search_time(fx) / ROUNDS).max(ROUND_MIN)
+    /// A timeout above the default adds rounds, because a full store may need an answer sooner.
+    pub(super) fn round(&self, fx: &Effects) -> Duration {
+        let timeout = self.configured_gap_timeout().min(DeliveryOptions::default().gap_timeout);
+        (timeout.max(self.gap_timeout_min(fx)) / ROUNDS).max(ROUND_MIN)
     }
 
     fn search_time(&self, fx: &Effects) -> Duration {
@@ -158,6 +163,7 @@ impl Broadcast {
             let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
             self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
         }
+        self.give_up_costly_holes(fx);
         self.send_question(fx, token, sought);
 
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
@@ -166,7 +172,7 @@ impl Broadcast {
 
     /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
     /// holds up a gap timer for a bounded time, because the questions may be getting lost.
-    fn may_answer_be_queued(&self, fx: &Effects) -> bool {
+    pub(super) fn may_answer_be_queued(&self, fx: &Effects) -> bool {
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_add(timeout.max(fx.config.timing.suspect_after));
         let echo_time = self.search_time(fx) / 4;
@@ -264,7 +270,7 @@ impl Broadcast {
         self.first_offered_by(fx, range, is_trusted)
     }
 
-    fn first_offered_by(
+    pub(super) fn first_offered_by(
         &self,
         fx: &Effects,
         range: IdRange,
@@ -327,6 +333,8 @@ impl Broadcast {
                             || !cx.defer_offer(from, range)
                     });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
+                } else {
+                    lacking.iter().for_each(|range| self.on_coming(fx, *range));
                 }
 
                 lacking.retain(|range| self.can_promise(range));

@@ -77,10 +77,42 @@ impl Gaps {
 impl Ledger {
     /// Returns the highest id of each sender that may have awaited messages.
     pub(crate) fn last_awaited(&self) -> Vec<MessageId> {
-        let origins = self.gaps.iter().flat_map(|gaps| &gaps.timers).map(|timer| timer.origin);
+        let origins = self.timers().map(|timer| timer.origin);
         origins
             .filter_map(|origin| Some(MessageId { origin, sequence: self.entry(origin)?.highest }))
             .collect()
+    }
+
+    /// Iterates over each sender's first stored message behind an awaited one.
+    pub(crate) fn first_held_back(&self) -> impl Iterator<Item = MessageId> {
+        self.timers().filter_map(|&Timer { origin, .. }| {
+            Some(MessageId { origin, sequence: self.entry(origin)?.first_held_back()? })
+        })
+    }
+
+    /// Iterates over each waiting sender's last id that has been quiet since `latest` or earlier. Its
+    /// sequence number is 0 if there is none.
+    pub(crate) fn last_quiet(&self, latest: Monotonic) -> impl Iterator<Item = MessageId> {
+        self.timers().map(move |timer| {
+            let sequence = if timer.started <= latest {
+                timer.up_to
+            } else if timer.quiet_since <= latest {
+                timer.was_quiet
+            } else {
+                0
+            };
+            MessageId { origin: timer.origin, sequence: sequence.min(self.quiet_up_to(timer)) }
+        })
+    }
+
+    /// Returns the last sequence number that has been quiet since a timer started.
+    fn quiet_up_to(&self, timer: &Timer) -> u64 {
+        let supplied = self.gaps.as_ref().and_then(|gaps| gaps.supplied.get(&timer.origin));
+        supplied.map_or(timer.up_to, |sequence| timer.up_to.min(sequence - 1))
+    }
+
+    fn timers(&self) -> impl Iterator<Item = &Timer> {
+        self.gaps.iter().flat_map(|gaps| &gaps.timers)
     }
 
     /// Takes [`Gaps::unblocked`].
@@ -115,8 +147,7 @@ impl Ledger {
 
     /// Returns the ids that the timers cover, if their wait began by `latest`.
     pub(crate) fn timed_ranges(&self, latest: Monotonic) -> Vec<IdRange> {
-        let timers = self.gaps.iter().flat_map(|gaps| &gaps.timers);
-        timers.filter(|timer| timer.quiet_since <= latest).map(Timer::ids).collect()
+        self.timers().filter(|timer| timer.quiet_since <= latest).map(Timer::ids).collect()
     }
 
     /// Returns the awaited ids in `range` that precede the first supplied one.

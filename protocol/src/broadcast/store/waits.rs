@@ -66,7 +66,8 @@ impl Store {
         self.unprotect_all();
     }
 
-    fn arrived(&self) -> Usage {
+    /// Returns all that has ever arrived.
+    pub(crate) fn arrived(&self) -> Usage {
         Usage { messages: self.messages.end, bytes: self.left_log_bytes + self.log_bytes as u64 }
     }
 }

@@ -1,0 +1,96 @@
+//! Which [held-back](super::waits) messages the store may soon evict unread.
+//!
+//! Protection saves only a sixteenth of the retention, and expiry spares nothing. So a sender's
+//! held-back messages are *endangered* in either of two cases:
+//!
+//! - They take over half of their part of that sixteenth, and the first is near eviction.
+//! - The first is about to expire.
+//!
+//! Both leave subscriptions time to read the messages, if the wait for the missing one ends now.
+
+use std::time::Duration;
+
+use super::waits::held_back_share;
+use super::{RECENT_DIVISOR, Slot, Store, Usage};
+use crate::config::Limits;
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, Origin};
+use crate::time::Monotonic;
+
+impl Store {
+    /// Returns the senders whose held-back messages may not fit the store for much longer.
+    pub(crate) fn crowded_senders(&self, limits: &Limits) -> Vec<Origin> {
+        let half_share = held_back_share(limits) / 2;
+        let mut total = Usage::default();
+        let mut senders = Vec::new();
+        for first in self.ledger.first_held_back() {
+            let usage = sum_beyond(self.usages_from(first), half_share);
+            total = total + usage;
+            senders.push((first, usage));
+        }
+        if !total.exceeds(half_share) {
+            return Vec::new();
+        }
+
+        // A full share evicts from its busiest sender, which uses more than an equal part.
+        let part = half_share / senders.len() as u64;
+        senders.retain(|(_, usage)| usage.exceeds(part));
+
+        // The earliest arrival decides for all, which keeps this to one scan of the store.
+        let slots = senders.iter().filter_map(|(first, _)| self.slot(*first));
+        let earliest = slots.min_by_key(|slot| slot.0);
+        if !earliest.is_some_and(|slot| self.is_near_eviction(limits, slot)) {
+            return Vec::new();
+        }
+        senders.into_iter().map(|(first, _)| first.origin).collect()
+    }
+
+    /// Returns the senders whose first held-back message is older than `age`.
+    pub(crate) fn senders_held_back_beyond(&self, now: Monotonic, age: Duration) -> Vec<Origin> {
+        let is_old =
+            |id: &MessageId| self.slot(*id).and_then(|slot| self.age(slot, now)) > Some(age);
+        self.ledger.first_held_back().filter(is_old).map(|id| id.origin).collect()
+    }
+
+    /// Iterates over the room that a sender's stored messages take, from `first` on.
+    fn usages_from(&self, first: MessageId) -> impl Iterator<Item = Usage> {
+        let ids = self.held().known_in(IdRange::starting_at(first));
+        ids.filter_map(|id| self.get(id)).map(Usage::of)
+    }
+
+    /// A message is safe while it is among the latest arrivals, or a quarter of the retention is
+    /// free or would be [evicted](super::eviction) before it.
+    fn is_near_eviction(&self, limits: &Limits, slot: Slot) -> bool {
+        let Some(stamp) = self.at(slot).map(|record| record.stamp()) else { return false };
+        let quarter = Usage::fraction(limits, RECENT_DIVISOR);
+
+        let since = self.retention_from(slot.0).map(|(_, record)| Usage::of(record));
+        if !sum_beyond(since, quarter / 2).exceeds(quarter / 2) {
+            return false;
+        }
+
+        let safe_max = Usage::fraction(limits, 1) - quarter;
+        let mut remaining = Usage::new(self.len(), self.bytes());
+        for (_, earlier) in self.retention_from(0).take_while(|(other, _)| other.0 < slot.0) {
+            if !remaining.exceeds(safe_max) {
+                break;
+            }
+            if earlier.stamp() <= stamp {
+                remaining = remaining - Usage::of(earlier);
+            }
+        }
+        remaining.exceeds(safe_max)
+    }
+}
+
+/// Adds up `usages`, but stops once the sum exceeds `limit`.
+fn sum_beyond(usages: impl Iterator<Item = Usage>, limit: Usage) -> Usage {
+    let mut sum = Usage::default();
+    for usage in usages {
+        sum = sum + usage;
+        if sum.exceeds(limit) {
+            break;
+        }
+    }
+    sum
+}
