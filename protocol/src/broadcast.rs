@@ -39,5 +39,7 @@ pub(crate) mod store;
 pub mod strategy;
 mod transport;
 
-pub(crate) use coordinator::{Broadcast, Draft, Members, RUN_MAX, Run, describe_discovery};
+pub(crate) use coordinator::{
+    Broadcast, Draft, Members, Presence, RUN_MAX, Reachability, Run, describe_discovery,
+};
 pub(crate) use flow_control::send_window::window_max;

@@ -47,9 +47,9 @@ use crate::datagram::frame::Frame;
 use crate::datagram::members::TableFrame;
 use crate::datagram::outbox::is_loopback;
 use crate::effects::Effects;
-use crate::ids::NodeId;
 use crate::ids::link::LinkChange;
 use crate::ids::set::mix;
+use crate::ids::{Incarnation, NodeId};
 use crate::members::{Changes, Cursor, MEMBERS_MAX, Table, Tags};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -151,6 +151,17 @@ pub(crate) enum Linkage {
     CutOff,
 }
 
+/// Why a member is gone, even if readers do not see that yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Departure {
+    /// A verdict that takes effect at this time.
+    Failed(Monotonic),
+    /// It has left, or was replaced.
+    Ended,
+    /// It was removed without either.
+    Forgotten,
+}
+
 impl MemberTable {
     pub(crate) fn new(fx: &Effects, cluster: Option<&ClusterOptions>) -> Self {
         let me = fx.me();
@@ -201,6 +212,27 @@ impl MemberTable {
 
     pub(crate) fn has_failed_members(&self) -> bool {
         self.records.failed > 0
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.records.iter().map(|record| record.node)
+    }
+
+    pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
+        Some(self.records.get(node)?.incarnation)
+    }
+
+    pub(crate) fn departure(&self, node: NodeId) -> Option<Departure> {
+        let record = self.records.get(node)?;
+        match record.status {
+            Status::Alive => None,
+            Status::Failed(at) => {
+                let TableTime { value, advanced_at } = self.table_time;
+                Some(Departure::Failed(advanced_at + Duration::from_millis(at) - value))
+            }
+            Status::Forgotten(_) if record.ending().is_none() => Some(Departure::Forgotten),
+            Status::Left(_) | Status::Forgotten(_) => Some(Departure::Ended),
+        }
     }
 
     pub(crate) fn set_caught_up(&mut self, is_caught_up: bool) {

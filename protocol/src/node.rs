@@ -47,6 +47,7 @@ mod members;
 mod options;
 mod persistence;
 pub(crate) mod queries;
+mod reachability;
 mod replicas;
 mod report_once;
 mod retained;
@@ -526,7 +527,7 @@ impl Node {
         self.sync_layers();
         self.send_summaries(SummaryCause::Periodic);
 
-        self.broadcast.tick(&mut self.fx, membership_ticked);
+        self.tick_broadcast(membership_ticked);
         self.aggregation.tick(&mut self.fx, &self.broadcast.links);
         self.sync_layers();
         if let Some(surveys) = &mut self.surveys {

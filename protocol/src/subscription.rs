@@ -339,7 +339,7 @@ impl Subscription {
 
     /// Returns the connectivity to report after the last batch, if it has changed.
     /// [`Connectivity::CaughtUp`] is held back until the consumer has been given all messages and
-    /// gaps of the catch-up.
+    /// gaps of the catch-up, except those that wait for a partition to heal.
     pub(crate) fn take_change(
         &mut self,
         broadcast: &Broadcast,
@@ -353,8 +353,11 @@ impl Subscription {
 
         if state == Connectivity::CaughtUp {
             let mut awaited = awaited.unwrap_or_else(|| store.ledger.last_awaited());
-            let is_awaited =
-                |id: &MessageId| self.next_value_slot.is_none() && store.ledger.awaits_up_to(*id);
+            let is_awaited = |id: &MessageId| {
+                self.next_value_slot.is_none()
+                    && store.ledger.awaits_up_to(*id)
+                    && !broadcast.is_parked(id.origin)
+            };
             awaited.truncate(awaited.iter().rposition(is_awaited).map_or(0, |index| index + 1));
             if !self.is_drained || !awaited.is_empty() {
                 self.awaited = Some(awaited);

@@ -44,6 +44,7 @@ mod delivery;
 mod duplicates;
 mod early_gaps;
 mod history;
+mod partition_wait;
 mod relay;
 mod search;
 mod signals;
@@ -52,6 +53,7 @@ mod transfer;
 mod transmit;
 
 pub(crate) use catch_up::{Members, describe_discovery};
+pub(crate) use partition_wait::{Presence, Reachability};
 pub(crate) use relay::Draft;
 pub(crate) use relay::run::{RUN_MAX, Run};
 
@@ -151,7 +153,12 @@ impl Broadcast {
 
     /// Runs the timers that have expired. `membership_ticked` is whether a membership timer just
     /// fired.
-    pub(crate) fn tick(&mut self, fx: &mut Effects, membership_ticked: bool) {
+    pub(crate) fn tick(
+        &mut self,
+        fx: &mut Effects,
+        membership_ticked: bool,
+        members: Option<&dyn Reachability>,
+    ) {
         let Self { store, links, recovery, flow, transport, .. } = self;
         let Recovery { probes, repair, replies, .. } = recovery;
         // `watched` counts the copies that still use the short probe timeout after a loss. Count it
@@ -186,7 +193,7 @@ impl Broadcast {
             downloads.tick(fx, &self.links);
             self.release_orphans(fx.now);
         }
-        self.tick_gaps(fx);
+        self.tick_gaps(fx, members);
 
         if membership_ticked {
             // The front of a window may have been given up.

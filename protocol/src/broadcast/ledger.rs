@@ -35,6 +35,7 @@ mod room;
 
 pub(crate) use date::{Date, Moment};
 pub(crate) use entry::{Entry, Slot};
+pub(crate) use gaps::QuietSender;
 pub(crate) use horizon::Horizon;
 
 /// One [`Entry`] per sender. The boxes are allocated on first use, to keep simulated nodes small.

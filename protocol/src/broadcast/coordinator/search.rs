@@ -18,6 +18,7 @@ use std::time::Duration;
 use super::Broadcast;
 use super::delivery::GAP_NEIGHBOURS_MAX;
 use super::early_gaps::EarlyGaps;
+use super::partition_wait::{PartitionWaits, Reachability, Times};
 use crate::broadcast::transport::form::withheld_from;
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
@@ -26,7 +27,7 @@ use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::set::{self, IdRange, IdSet};
-use crate::ids::{MessageId, NodeId};
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::{Monotonic, round_trip};
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
@@ -36,7 +37,7 @@ const ROUND_MIN: Duration = Duration::from_millis(2);
 /// A node floods the same news once per round. The nodes behind it may have shorter timeouts, so it
 /// waits no longer than this, or half an RTT.
 const REPEAT_AFTER_MAX: Duration = Duration::from_millis(250);
-/// A node without a live neighbour waits this many gap timeouts for one.
+/// A node waits this many gap timeouts for a neighbour, or for a partition to heal.
 const TIMEOUTS_MAX: u32 = 60;
 /// A supplied message may make no progress for as long, and at least for this time, because a short
 /// timeout shortens no queue.
@@ -64,6 +65,7 @@ pub(super) struct Search {
     /// When each neighbour was first asked since its latest echo.
     pub(super) unechoed: BTreeMap<NodeId, Monotonic>,
     pub(super) early_gaps: EarlyGaps,
+    partition_waits: PartitionWaits,
     questions: Flooded,
     answers: Flooded,
     /// Each peer's latest *held* answer, and when it came.
@@ -144,7 +146,7 @@ impl Broadcast {
     }
 
     /// Runs a round if it is due, and gives up on the messages that have timed out.
-    pub(super) fn tick_gaps(&mut self, fx: &mut Effects) {
+    pub(super) fn tick_gaps(&mut self, fx: &mut Effects, members: Option<&dyn Reachability>) {
         let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
@@ -159,15 +161,35 @@ impl Broadcast {
         };
 
         let (token, sought) = self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
-        if !self.may_answer_be_queued(fx) {
+        let may_answer_be_queued = self.may_answer_be_queued(fx);
+
+        // Suspicion, the probes and the grace period.
+        let detection = fx.config.timing.suspect_after * 5 / 2;
+        let times = Times { now: fx.now, gap_timeout: timeout, wait_max, detection };
+        let waits = &mut self.search.get_or_insert_default().partition_waits;
+        waits.update(times, &self.store.ledger, members.filter(|_| fx.config.spreading.repair));
+
+        if !may_answer_be_queued {
+            let is_postponed = |origin| waits.postpones(origin);
             let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
-            self.store.ledger.tick(fx.now, timeout, wait_max.max(STALL_MIN), progress_at);
+            self.store.ledger.tick(
+                fx.now,
+                timeout,
+                wait_max.max(STALL_MIN),
+                progress_at,
+                is_postponed,
+            );
         }
         self.give_up_costly_holes(fx);
         self.send_question(fx, token, sought);
 
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.tick(&mut cx);
+    }
+
+    /// Whether a sender's missing messages only wait for a partition to heal.
+    pub(crate) fn is_parked(&self, origin: Origin) -> bool {
+        self.search.as_ref().is_some_and(|search| search.partition_waits.is_parked(origin))
     }
 
     /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
@@ -202,7 +224,7 @@ impl Broadcast {
             if let Some(ids) = if could_ask { offered } else { Some(*range) } {
                 self.store.ledger.on_supplied(ids);
             }
-            self.store.ledger.unsupplied(*range).next().is_some()
+            self.store.ledger.unsupplied(*range).next().is_some() && !self.is_parked(range.origin)
         });
 
         // Senders that do not fit in one packet take turns.

@@ -73,7 +73,7 @@ impl Model {
             Input::Evict => self.evict_down_to(self.stored.len().saturating_sub(1)),
             Input::Timeout => {
                 self.now = self.now + TIMEOUT;
-                self.ledger.tick(self.now, TIMEOUT, Duration::MAX, |_| None);
+                self.ledger.tick(self.now, TIMEOUT, Duration::MAX, |_| None, |_| false);
             }
         }
         if self.fault == Some(Fault::ForgetsStoredSender) && !self.ledger.fits(self.limit) {

@@ -7,6 +7,8 @@
 //! has one timer of half the timeout. The messages that were awaited at its start are *quiet*, as far
 //! as the first one that was *supplied* meanwhile: some node showed that it can still be had. Those
 //! that are quiet twice in a row are given up. If none is quiet, the timer starts again at once.
+//!
+//! The caller may *postpone* a sender's gaps. Its timer goes on, so they follow as soon as that ends.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -49,11 +51,21 @@ pub(super) struct Timer {
     pub(super) up_to: u64,
     /// The last sequence number that was quiet during the previous timer.
     was_quiet: u64,
-    /// The start of that timer if any such message is still awaited, and otherwise of this one.
+    /// The last sequence number that has been quiet for a whole timeout.
+    timed_out: u64,
+    /// Since when the first awaited message has been quiet.
     quiet_since: Monotonic,
     /// The lowest sequence number that was awaited then, and since when it has made no progress.
     first: u64,
     stalled_since: Monotonic,
+}
+
+/// A sender whose messages nobody has supplied `since` this time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QuietSender {
+    pub(crate) origin: Origin,
+    pub(crate) since: Monotonic,
+    pub(crate) has_timed_out: bool,
 }
 
 impl Timer {
@@ -109,6 +121,20 @@ impl Ledger {
     fn quiet_up_to(&self, timer: &Timer) -> u64 {
         let supplied = self.gaps.as_ref().and_then(|gaps| gaps.supplied.get(&timer.origin));
         supplied.map_or(timer.up_to, |sequence| timer.up_to.min(sequence - 1))
+    }
+
+    /// Iterates over the senders that have quiet messages which no peer is known to have evicted.
+    pub(crate) fn quiet_senders(&self) -> impl Iterator<Item = QuietSender> {
+        self.timers().filter_map(|timer| {
+            let origin = timer.origin;
+            let after_evicted = self.entry(origin)?.date.sequence.checked_add(1)?;
+            let ids = self.awaited(origin, after_evicted, self.quiet_up_to(timer)).next()?;
+            Some(QuietSender {
+                origin,
+                since: timer.quiet_since,
+                has_timed_out: ids.first <= timer.timed_out,
+            })
+        })
     }
 
     fn timers(&self) -> impl Iterator<Item = &Timer> {
@@ -170,37 +196,53 @@ impl Ledger {
     ///
     /// Being supplied stops counting if a sender's
     /// first awaited message makes no progress for `stall_max`. `progress_at` returns when a part of
-    /// a message last arrived.
+    /// a message last arrived. `is_postponed` spares a sender's messages that no peer has evicted.
     pub(crate) fn tick(
         &mut self,
         now: Monotonic,
         timeout: Duration,
         stall_max: Duration,
         progress_at: impl Fn(MessageId) -> Option<Monotonic>,
+        is_postponed: impl Fn(Origin) -> bool,
     ) {
         let Some(gaps) = &mut self.gaps else { return };
         let mut timers = std::mem::take(&mut gaps.timers);
 
         timers.retain(|timer| {
-            let Timer { origin, first, up_to, .. } = *timer;
+            let Timer { origin, first, .. } = *timer;
             let id = timer.ids().first_id();
             let stalled_since = timer.stalled_since.max(progress_at(id).unwrap_or_default());
             if now.since(stalled_since) >= stall_max && !self.known().contains(id) {
                 self.gaps.get_or_insert_default().supplied.remove(&origin);
             }
 
-            if now < timer.started + timeout / 2 && self.unsupplied(timer.ids()).next().is_some() {
+            let is_running =
+                now < timer.started + timeout / 2 && self.unsupplied(timer.ids()).next().is_some();
+            let quiet = self.quiet_up_to(timer);
+            let timed_out = if is_running {
+                quiet.min(timer.timed_out)
+            } else if now < timer.started + timeout {
+                quiet.min(timer.was_quiet)
+            } else {
+                quiet
+            };
+
+            let evicted = self.entry(origin).map_or(0, |entry| entry.date.sequence);
+            self.give_up(
+                origin,
+                if is_postponed(origin) { timed_out.min(evicted) } else { timed_out },
+            );
+            if is_running {
                 return true;
             }
 
-            let supplied = self.gaps.get_or_insert_default().supplied.remove(&origin);
-            let quiet = supplied.map_or(up_to, |sequence| up_to.min(sequence - 1));
-            let ran_both_halves = now >= timer.started + timeout;
-            self.give_up(origin, if ran_both_halves { quiet } else { quiet.min(timer.was_quiet) });
-
+            self.gaps.get_or_insert_default().supplied.remove(&origin);
             if let Some(next) = self.start_timer(now, origin) {
                 next.was_quiet = quiet;
-                if next.first <= quiet {
+                next.timed_out = timed_out;
+                if next.first <= quiet.min(timer.was_quiet) {
+                    next.quiet_since = timer.quiet_since;
+                } else if next.first <= quiet {
                     next.quiet_since = timer.started;
                 }
                 if next.first == first {
@@ -226,6 +268,7 @@ impl Ledger {
             started,
             up_to: entry.highest,
             was_quiet: 0,
+            timed_out: 0,
             quiet_since: started,
             first: first?,
             stalled_since: started,
@@ -297,7 +340,13 @@ mod tests {
         ledger.expect(Monotonic(0), &[ids]);
         ledger.on_supplied(ids);
         let given_up = [1, 2, 3, 4, 5, 6].map(|seconds| {
-            ledger.tick(Monotonic(0) + second * seconds, second * 4, Duration::MAX, |_| None);
+            ledger.tick(
+                Monotonic(0) + second * seconds,
+                second * 4,
+                Duration::MAX,
+                |_| None,
+                |_| false,
+            );
             ledger.entry(ids.origin).unwrap().given_up
         });
         assert_eq!(given_up, [0, 0, 0, 1, 1, 2]);

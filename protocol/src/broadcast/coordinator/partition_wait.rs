@@ -1,0 +1,188 @@
+//! Waits through a partition for a message that may have been confirmed.
+//!
+//! A confirmed message has at least two holders. If it goes missing as one member fails, it had no
+//! other holder, and its gap is due. But if two or more members become unreachable *together*, they
+//! may be running behind a partition. The gap is then postponed until they are back or forgotten, plus
+//! one gap timeout for the search, within the bound that a node without neighbours has too.
+//!
+//! A node that has no member table cannot tell, and postpones nothing.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::broadcast::ledger::{Ledger, QuietSender};
+use crate::ids::{NodeId, Origin};
+use crate::time::Monotonic;
+
+/// The most absent members that one wait remembers. One is enough to continue it.
+const ABSENT_MAX: usize = 32;
+/// A failure that only the roll call or a cut link reveals takes up to this many detection times.
+const SLOW_DETECTIONS: u32 = 4;
+
+/// What membership and the member table know about other members.
+pub(crate) trait Reachability {
+    fn presence(&self, node: NodeId) -> Presence;
+    /// Whether the table has no other start of this sender's node.
+    fn is_current(&self, origin: Origin) -> bool;
+    /// The members that are unreachable, and since when.
+    fn unreachable(&self) -> Vec<(NodeId, Monotonic)>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// It is this node or a live neighbour.
+    Linked,
+    /// It is listed as alive, which may be out of date.
+    Listed,
+    /// It is listed as alive, but this node's link to it has not worked since this time.
+    Unlinked(Monotonic),
+    /// It has a verdict, which takes effect at this time.
+    Failed(Monotonic),
+    /// It has left, or was replaced.
+    Ended,
+    /// An operator has removed it.
+    Forgotten,
+    /// Its record has expired, or never arrived.
+    Unknown,
+}
+
+impl Presence {
+    pub(crate) fn unreachable_since(self) -> Option<Monotonic> {
+        match self {
+            Self::Unlinked(at) | Self::Failed(at) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Whether a member that was unreachable still is. Its record may expire meanwhile.
+    fn is_still_absent(self) -> bool {
+        self.unreachable_since().is_some() || self == Self::Unknown
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Times {
+    pub(super) now: Monotonic,
+    pub(super) gap_timeout: Duration,
+    pub(super) wait_max: Duration,
+    /// How long it takes until a neighbour's failure is listed.
+    pub(super) detection: Duration,
+}
+
+/// The senders whose gaps are postponed.
+#[derive(Debug, Default)]
+pub(super) struct PartitionWaits(BTreeMap<Origin, Wait>);
+
+#[derive(Debug, Default)]
+struct Wait {
+    /// The possible holders besides the sender that have yet to return.
+    absent: Vec<NodeId>,
+    /// One gap timeout after `absent` was last not empty.
+    until: Monotonic,
+    has_timed_out: bool,
+}
+
+impl PartitionWaits {
+    pub(super) fn postpones(&self, origin: Origin) -> bool {
+        self.0.contains_key(&origin)
+    }
+
+    /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
+    pub(super) fn is_parked(&self, origin: Origin) -> bool {
+        self.0.get(&origin).is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
+    }
+
+    /// Begins and ends the waits. Call this in each round of the search.
+    pub(super) fn update(
+        &mut self,
+        times: Times,
+        ledger: &Ledger,
+        members: Option<&dyn Reachability>,
+    ) {
+        let mut waits = std::mem::take(&mut self.0);
+        let Some(members) = members else { return };
+        let unreachable = LazyCell::new(|| members.unreachable());
+
+        for sender in ledger.quiet_senders() {
+            let presence = match members.presence(sender.origin.node) {
+                Presence::Linked | Presence::Listed if !members.is_current(sender.origin) => {
+                    Presence::Ended
+                }
+                presence => presence,
+            };
+            let silence = Silence { times, sender, presence };
+
+            let mut wait = waits.remove(&sender.origin).unwrap_or_default();
+            wait.has_timed_out = sender.has_timed_out;
+            wait.absent.retain(|node| members.presence(*node).is_still_absent());
+            if !silence.may_be_partition() {
+                wait.absent.clear();
+            } else if wait.absent.is_empty() {
+                wait.absent = silence.lost_together(&unreachable);
+            }
+
+            if !wait.absent.is_empty() {
+                wait.until = times.now + times.gap_timeout;
+            }
+            if times.now < wait.until || silence.awaits_verdicts() {
+                self.0.insert(sender.origin, wait);
+            }
+        }
+    }
+}
+
+/// A sender whose messages nobody supplies, and what is known of its node.
+struct Silence {
+    times: Times,
+    sender: QuietSender,
+    presence: Presence,
+}
+
+impl Silence {
+    /// By this time, any failure that caused the silence is listed.
+    fn verdicts_due(&self) -> Monotonic {
+        self.sender.since + self.times.detection * SLOW_DETECTIONS
+    }
+
+    fn may_be_partition(&self) -> bool {
+        let Times { now, gap_timeout, wait_max, .. } = self.times;
+        let may_be_away = match self.presence {
+            Presence::Linked | Presence::Forgotten => false,
+            Presence::Listed => now < self.verdicts_due(),
+            _ => true,
+        };
+        may_be_away && now.since(self.sender.since) < wait_max - gap_timeout
+    }
+
+    /// Returns the members besides the sender that were lost with it, or as the silence began.
+    fn lost_together(&self, unreachable: &[(NodeId, Monotonic)]) -> Vec<NodeId> {
+        let mut group = Vec::new();
+        for &(node, at) in unreachable {
+            // The node may have learned of the message only later.
+            let is_with_sender = matches!(self.presence.unreachable_since(), Some(sender_at)
+                if at.since(sender_at).max(sender_at.since(at)) <= self.times.detection / 2);
+            if is_with_sender || (self.sender.since..=self.verdicts_due()).contains(&at.min(self.times.now)) {
+                group.push(node);
+            }
+        }
+        if group.len() < 2 {
+            return Vec::new();
+        }
+
+        group.into_iter().filter(|node| *node != self.sender.origin.node).take(ABSENT_MAX).collect()
+    }
+
+    /// A reachable sender would have answered, so its verdict is on the way, and others may come with
+    /// it. A timeout below the detection time asks for gaps that do not wait for verdicts.
+    fn awaits_verdicts(&self) -> bool {
+        let Times { now, gap_timeout, detection, .. } = self.times;
+        let may_be_pending = match self.presence {
+            Presence::Listed | Presence::Unlinked(_) => true,
+            // A crash is detected promptly. A slow verdict points to a one-way partition.
+            Presence::Failed(at) => now <= at || at > self.sender.since + detection * 3 / 2,
+            _ => false,
+        };
+may_be_pending && gap_timeout >= detection && now < self.verdicts_due()
+    }
+}

@@ -1,0 +1,63 @@
+//! Tells broadcast which members are unreachable, so that it can wait through a partition.
+
+use super::Node;
+use crate::broadcast::{Presence, Reachability};
+use crate::ids::{NodeId, Origin};
+use crate::member_table::{Departure, MemberTable};
+use crate::membership::Membership;
+use crate::membership::peers::PeerStatus;
+use crate::time::Monotonic;
+
+impl Node {
+    pub(super) fn tick_broadcast(&mut self, membership_ticked: bool) {
+        let Self { fx, membership, broadcast, member_table, .. } = self;
+        let view = member_table.as_deref().map(|table| View {
+            me: fx.config.node,
+            now: fx.now,
+            table,
+            membership,
+        });
+        broadcast.tick(fx, membership_ticked, view.as_ref().map(|view| view as &dyn Reachability));
+    }
+}
+
+struct View<'a> {
+    me: NodeId,
+    now: Monotonic,
+    table: &'a MemberTable,
+    membership: &'a Membership,
+}
+
+impl Reachability for View<'_> {
+    /// The links count too. They fail before the verdict, and a one-way partition may cause none.
+    fn presence(&self, node: NodeId) -> Presence {
+        let link = self.membership.peers.get(node).map(|peer| peer.status);
+        if node == self.me || link == Some(PeerStatus::Alive) {
+            return Presence::Linked;
+        }
+
+        match (self.table.departure(node), link) {
+            (Some(Departure::Failed(at)), _) => Presence::Failed(at),
+            (Some(Departure::Ended), _) => Presence::Ended,
+            (Some(Departure::Forgotten), _) => Presence::Forgotten,
+            _ if self.table.incarnation_of(node).is_none() => Presence::Unknown,
+            (None, Some(PeerStatus::Lost { since, .. })) => Presence::Unlinked(since),
+            (None, Some(PeerStatus::Suspected { .. })) => Presence::Unlinked(self.now),
+            (None, _) => Presence::Listed,
+        }
+    }
+
+    fn is_current(&self, origin: Origin) -> bool {
+        self.table.incarnation_of(origin.node).is_none_or(|listed| listed == origin.incarnation)
+    }
+
+    fn unreachable(&self) -> Vec<(NodeId, Monotonic)> {
+        let mut unreachable = Vec::new();
+        for node in self.table.nodes() {
+            if let Some(since) = self.presence(node).unreachable_since() {
+                unreachable.push((node, since));
+            }
+        }
+        unreachable
+    }
+}
