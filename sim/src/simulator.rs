@@ -52,6 +52,7 @@ mod invariants;
 mod member;
 mod member_tables;
 mod observed;
+mod outages;
 mod pcapng;
 mod quiescence;
 mod readiness;
@@ -710,6 +711,7 @@ impl Simulation {
     /// Replaces the network's fault rules. An empty list removes them.
     pub fn set_faults(&mut self, rules: Vec<FaultRule>) {
         self.network.rules = rules;
+        self.observe_outages();
     }
 
     /// Takes latencies from regions, except on links that have their own. `None` removes them.

@@ -158,6 +158,10 @@ impl Simulation {
             Action::Rubbish { node, bytes } => self.send_garbage(*node, *bytes),
             Action::Replay { back, from, to } => self.replay(*back, *from, *to),
         }
+
+        if !matches!(action, Action::Send { .. } | Action::Rubbish { .. } | Action::Replay { .. }) {
+            self.observe_outages();
+        }
     }
 
     /// Schedules an action to be applied after a delay.
@@ -264,6 +268,7 @@ impl Simulation {
         self.members[index].node = Some(Box::new(started));
         self.live_nodes += 1;
         self.start_application(index);
+        self.observe_outages();
         self.arm(index);
     }
 
@@ -288,6 +293,7 @@ impl Simulation {
         if self.members[node as usize - 1].is_alive() {
             self.detections.on_crash(self.at, &self.members, &self.members[node as usize - 1]);
             self.end(node as usize - 1, Life::Crashed);
+            self.observe_outages();
         }
     }
 

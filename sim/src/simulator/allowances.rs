@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use gossip_protocol::{Limits, MessageId, NodeOptions, StrategyChoice, Topic, Wall};
@@ -30,6 +31,7 @@ macro_rules! allowances {
 allowances! {
     /// delivery.md, of gaps: "their holders had evicted them, had crashed or were cut off".
     /// [`evictions`](super::evictions) checks that they had to evict them.
+    /// Neither this nor the next covers a confirmed message that [a partition](super::outages) explains.
     NoHolder,
     /// tests/README.md: "A gap is accepted if no holder was connected to the node by working links
     /// throughout the wait."
@@ -43,10 +45,15 @@ allowances! {
     /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB and 6,250
     /// messages by default) to hold any one burst".
     EvictedOnArrival,
-    /// delivery.md: "and all that arrives while an earlier message is missing."
+    /// delivery.md: "and all that arrives while an earlier message is on its way."
     ///
     /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
     HeldBackFull,
+    /// delivery.md: "If nobody can supply it, the wait ends early, before the node would evict the
+    /// messages behind it."
+    EarlyGap,
+    /// delivery.md: "If two or more members become unreachable together, the node waits for them".
+    PartitionWait,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// retained.md: "A node that cannot have the current value of a topic marks the topic as
@@ -127,6 +134,8 @@ pub(super) const STALL_MIN: Duration = Duration::from_secs(300);
 /// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
 /// them, for at most 5 s from its first link."
 pub(super) const GRACE: Duration = Duration::from_secs(5);
+/// protocol.md: "Verdicts can take up to 20 s".
+pub(super) const VERDICTS_MAX: Duration = Duration::from_secs(20);
 /// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
 /// and the topic, for one message.
 const RECORD_OVERHEAD_BYTES: usize = 1_000;
@@ -292,6 +301,7 @@ impl Simulation {
         // Whoever uses the most of a full share uses more than an equal part.
         if self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16)
             && self.exceed_retention(of_sender.map(|id| &sent[id]), member, 16 * senders.len())
+            && !self.waited_only_for_lost(member, id, stay.clone())
         {
             return Some(Allowance::HeldBackFull);
         }
@@ -305,6 +315,62 @@ impl Simulation {
         };
         let burst = sent.iter().filter(is_burst).map(|(_, sent)| sent);
         self.exceed_retention(burst, member, 16).then_some(Allowance::EvictedOnArrival)
+    }
+
+    /// Whether all that held a message back at the end of its `stay` had been without a holder for long
+    /// enough to find that out.
+    fn waited_only_for_lost(
+        &self,
+        member: &Member,
+        id: MessageId,
+        stay: RangeInclusive<u64>,
+    ) -> bool {
+        let observed = &self.checker.observed;
+        let search_time = nanos(self.gap_timeout_max(&NodeOptions::default()));
+        let earlier =
+            self.checker.sent.range(MessageId { sequence: 0, ..id }..id).map(|(id, _)| *id);
+        let mut holes =
+            earlier.filter(|id| observed.wait_ended_at(member, *id) > Some(*stay.end())).peekable();
+
+        holes.peek().is_some()
+            && holes.all(|hole| {
+                let lost_at = observed.released_at(hole).unwrap_or(self.at).max(*stay.start());
+                lost_at + search_time / 2 <= *stay.end()
+                    && !self.members.iter().any(|other| other.holds(hole))
+            })
+    }
+
+    /// Whether the messages behind a hole that ends at `last` may be in danger.
+    ///
+    /// protocol.md: they "take over half of the protected share", in a store that is "three quarters
+    /// full", or the first has "at most a quarter of its retention age" left.
+    pub(super) fn may_give_up_early(&self, member: &Member, last: MessageId) -> bool {
+        let observed = &self.checker.observed;
+        let sent = &self.checker.sent;
+
+        // Each sender's messages from its first one that was missing until now.
+        let mut held_back = Vec::new();
+        let mut blocked = None;
+        for id in sent.keys() {
+            let ended_at = observed.wait_ended_at(member, *id);
+            if ended_at.is_none_or(|at| at == self.at) && !member.holds(*id) {
+                blocked = Some(id.origin);
+            } else if blocked == Some(id.origin) && member.holds(*id) {
+                held_back.push(*id);
+            }
+        }
+        let Some(first) = held_back.iter().find(|id| id.origin == last.origin) else {
+            return false;
+        };
+
+        let is_crowded = self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 32)
+            && self.exceed_retention(observed.held(member).map(|id| &sent[&id]), member, 2);
+        let is_expiring = self.may_seem_expired(&sent[first])
+            || self
+                .node_options
+                .retention_age
+                .is_some_and(|age| sent[first].at + nanos(age * 3 / 4) <= self.at);
+        self.allowances.grant(Allowance::EarlyGap, is_crowded || is_expiring)
     }
 
     /// protocol.md: "Behind the first message that it is fetching, it requests at most a sixteenth of

@@ -180,6 +180,8 @@ impl Simulation {
     /// high is a violation, which the next step returns.
     pub fn replicas(&mut self, node: u32, id: MessageId, wanted: usize) -> usize {
         let count = self.ask(node, |node, now| node.replicas(now, id, wanted)).unwrap_or(0);
+        self.checker.outages.confirmed.extend((count > 0).then_some(id));
+
         let index = node as usize - 1;
         if self.applications.is_some()
             && let Err(what) =
@@ -231,7 +233,11 @@ impl Simulation {
 
             let mut open =
                 checker.sent.iter().filter(|(id, it)| !subscriber.has_accounted_for(**id, it));
-            let (id, _) = open.find(|(id, sent)| sent.at <= nanos(mark) && is_owed(**id, sent))?;
+            let (id, _) = open.find(|(id, sent)| {
+                sent.at <= nanos(mark)
+                    && is_owed(**id, sent)
+                    && !subscriber.waits_for_partition(self, member, id.origin)
+            })?;
             Some(format!("node {me} has neither delivered {id} nor reported a gap"))
         })
     }
@@ -381,6 +387,9 @@ impl Simulation {
             self.check_evictions(index)?;
         }
 
+        let confirmed = all.of(index).replica_counts.iter().filter(|(_, count)| *count > 0);
+        self.checker.outages.confirmed.extend(confirmed.map(|(id, _)| *id));
+
         let Self { ref members, ref checker, ref out, .. } = *self;
         let member = &members[index];
         let Some(node) = member.node.as_deref() else { return Ok(()) };
@@ -499,6 +508,8 @@ impl Simulation {
         {
             self.checker.violated(self.at, member.id, what);
         }
+
+        self.checker.observed.on_end(self.at, member.id);
 
         let running = all.of(index);
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {

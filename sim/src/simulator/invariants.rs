@@ -16,6 +16,7 @@ use gossip_protocol::{
 use super::bounds::{Bound, Miss, Misses};
 use super::member::Member;
 use super::observed::Observed;
+use super::outages::Outages;
 use super::secrecy::Secrecy;
 use super::virtual_network::{Addresses, node_at};
 use crate::analysis::misses::Cause;
@@ -187,6 +188,7 @@ pub(super) struct Checker {
     addresses: Addresses,
     pub(super) sent: BTreeMap<MessageId, Sent>,
     pub(super) observed: Observed,
+    pub(super) outages: Outages,
     /// The links that rewiring has replaced, in both directions. They work until the new ones do.
     pub(super) former_links: BTreeSet<(u32, u32)>,
     /// Whether faults make nodes duplicate or corrupt their datagrams, so that copies cannot be
@@ -222,6 +224,7 @@ impl Checker {
             addresses,
             sent: BTreeMap::new(),
             observed: Observed::default(),
+            outages: Outages::default(),
             former_links: BTreeSet::new(),
             nodes_duplicate_or_corrupt: false,
             is_flood: strategy == StrategyChoice::default(),

@@ -10,7 +10,9 @@ use gossip_protocol::{
     Event, Gap, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, PeerState, Which,
 };
 
+use super::allowances::GRACE;
 use super::member::Member;
+use super::nanos;
 
 #[derive(Debug, Default)]
 pub(super) struct Observed {
@@ -26,6 +28,8 @@ pub(super) struct Observed {
     pub(super) transit_max: Duration,
     /// When each datagram in transit was flushed, by the end of its tag.
     flushed_at: HashMap<[u8; 8], u64>,
+    /// When a member last evicted each message, or was last known to have stopped with it.
+    released_at: BTreeMap<MessageId, u64>,
     /// Empty unless the members have applications.
     members: BTreeMap<NodeId, Storage>,
 }
@@ -117,12 +121,38 @@ impl Observed {
         let evicted: Vec<_> =
             storage.held.extract_if(.., |(id, _)| !member.holds(*id)).map(|(id, _)| id).collect();
         storage.evicted.extend(evicted.iter().map(|id| (*id, at)));
+        for id in &evicted {
+            let released_at = self.released_at.entry(*id).or_default();
+            *released_at = at.max(*released_at);
+        }
+
         let stayed = storage.held.iter().filter(|(_, stored_at)| *stored_at < since);
         Some(Evictions {
             evicted,
             stayed: stayed.map(|(id, _)| *id).collect(),
             limits: storage.limits.clone(),
         })
+    }
+
+    /// Its offers stand until its peers have noticed.
+    pub(super) fn on_end(&mut self, at: u64, member: NodeId) {
+        let held = self.members.get(&member).into_iter().flat_map(|storage| &storage.held);
+        self.released_at.extend(held.map(|(id, _)| (*id, at + nanos(GRACE))));
+    }
+
+    pub(super) fn released_at(&self, id: MessageId) -> Option<u64> {
+        self.released_at.get(&id).copied()
+    }
+
+    /// Whether any member has evicted this message, or a later one of its sender.
+    pub(super) fn has_any_evicted_from(&self, id: MessageId) -> bool {
+        let ids = id..=MessageId { sequence: u64::MAX, ..id };
+        self.members.values().any(|storage| storage.evicted.range(ids.clone()).next().is_some())
+    }
+
+    /// Iterates over the messages that a member held at its last audit, or has stored since.
+    pub(super) fn held(&self, member: &Member) -> impl Iterator<Item = MessageId> + Clone {
+        self.members[&member.id].held.iter().map(|(id, _)| *id)
     }
 
     pub(super) fn on_flush(&mut self, at: u64, out: &Outputs) {

@@ -15,13 +15,13 @@ use gossip_protocol::{
     Subscription, Topic, Wall,
 };
 
-use super::Simulation;
 use super::allowances::{
     self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
 };
 use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
+use super::{Simulation, nanos};
 
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
 /// that is up to 100 ms ahead of the wall clock waits for it to catch up, and 1 ms covers rounding.
@@ -173,6 +173,21 @@ impl Subscriber {
         self.has_passed(id)
             || self.pruned.get(&id.origin).is_some_and(|last| id.sequence <= *last)
             || self.late.is_some_and(|late| sent.at <= late.since)
+    }
+
+    /// Whether a sender's next message may be behind a partition. [`Subscriber::check_delay`] bounds
+    /// that wait.
+    pub(super) fn waits_for_partition(
+        &self,
+        simulation: &Simulation,
+        member: &Member,
+        origin: Origin,
+    ) -> bool {
+        let id = MessageId { origin, sequence: self.position(origin) + 1 };
+        let usual = nanos(self.timeout * GAP_TIMEOUTS);
+        self.delayed.get(&origin).is_some_and(|delay| delay.since + usual < simulation.at)
+            && !member.holds(id)
+            && simulation.may_wait_for_partition(member, id)
     }
 
     /// Checks that a late subscription does not yield an item from before it began.
@@ -399,6 +414,9 @@ impl Subscriber {
             let id = MessageId { origin, sequence: last + 1 };
             let waited = since(delay.since);
             if simulation.may_arrive(member, id) {
+                delay.extended_at = at;
+            } else if simulation.may_wait_for_partition(member, id) {
+                simulation.allowances.grant(Allowance::PartitionWait, waited > usual + GRACE);
                 delay.extended_at = at;
             }
             if since(delay.extended_at) > usual + GRACE {

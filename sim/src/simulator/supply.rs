@@ -4,6 +4,7 @@
 //! pauses, or the scenario makes it lose datagrams. Neither a full queue nor a node's belief that
 //! its peer has failed ends that: load must only make delivery slower.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -19,16 +20,25 @@ impl Simulation {
     /// Checks that a gap which a node has just reported is neither early nor needless.
     pub(super) fn check_reported(&self, member: &Member, gap: &Gap) -> Result<(), String> {
         let mut messages = self.checker.sent.range(gap.first..=gap.last);
-        messages.try_for_each(|(id, _)| self.check_given_up(member, *id))
+        let is_costly = LazyCell::new(|| self.may_give_up_early(member, gap.last));
+        messages.try_for_each(|(id, _)| self.check_given_up(member, *id, || *is_costly))
     }
 
-    fn check_given_up(&self, member: &Member, id: MessageId) -> Result<(), String> {
+    /// A hole `is_costly` if the messages behind it are in danger.
+    fn check_given_up(
+        &self,
+        member: &Member,
+        id: MessageId,
+        is_costly: impl Fn() -> bool,
+    ) -> Result<(), String> {
         let sent = &self.checker.sent[&id];
         let known_at = self.checker.observed.could_know_at(member, sent.at).unwrap_or(self.at);
         let waited = Duration::from_nanos(self.at - known_at);
 
-        let error = if waited < gap_timeout(member) {
+        let error = if waited < gap_timeout(member) && !is_costly() {
             format!("gave up {id} after at most {waited:?}")
+        } else if let Some(holder) = self.separated_holder(member, id).filter(|_| !is_costly()) {
+            format!("gave up the confirmed {id}, although node {holder} was lost with its sender")
         } else {
             match self.supplier(member, id) {
                 Ok(holder) => format!("gave up {id}, which node {holder} could supply"),
@@ -207,7 +217,7 @@ impl Simulation {
     }
 
     /// The fraction of datagrams that the scenario's faults destroy in one direction.
-    fn loss(&self, from: NodeId, to: NodeId) -> f64 {
+    pub(super) fn loss(&self, from: NodeId, to: NodeId) -> f64 {
         if self.network.is_cut(from, to) {
             return 1.0;
         }
@@ -257,7 +267,7 @@ mod tests {
         let mut judge = |action, seconds| {
             simulation.act(&action);
             simulation.run_for(Duration::from_secs(seconds)).unwrap();
-            simulation.check_given_up(&simulation.members[2], id)
+            simulation.check_given_up(&simulation.members[2], id, || false)
         };
         assert!(judge(Action::Heal, 4).unwrap_err().contains("after at most"));
         assert!(judge(Action::Heal, 4).unwrap_err().contains("node 2 could supply"));
