@@ -14,6 +14,8 @@ mod clocks;
 mod confirmations;
 mod gaps;
 mod holders;
+mod holes;
+mod partitions;
 mod stamps;
 
 /// Gives a node a simulated application, which subscribes to the node and records the messages and

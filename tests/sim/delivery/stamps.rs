@@ -12,6 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::{set_application, take_delivered, texts};
 use crate::cluster::settled_cluster;
+use crate::cluster::unstarted_cluster;
 use crate::harness::{RANDOM_3, SimulationExt, await_delivery, loss, millis, secs, started};
 
 /// How many copies of a message a node may send on each link.
@@ -142,5 +143,28 @@ fn last_writer_wins_map_converges() {
                 assert!(is_in_gap || live.get(key) >= Some(stamp), "seed {seed}: {key} at {node}");
             }
         }
+    }
+}
+
+/// A joiner fetches from its seed before it has a link.
+#[test]
+fn joiner_reads_its_history_in_stamp_order() {
+    for seed in 1..=3 {
+        let mut simulation = unstarted_cluster(3, seed, |options| options.latency = millis(15));
+        simulation.set_seeds(&[1, 2]);
+        simulation.start(1);
+        simulation.start(2);
+        simulation.run_for(secs(15)).unwrap();
+        simulation.feed(1, 500);
+        simulation.run_for(secs(5)).unwrap();
+        simulation.send(2, "newest", 1).unwrap();
+        simulation.run_for(secs(2)).unwrap();
+
+        set_application(&mut simulation, 3, |_| ());
+        simulation.start(3);
+        simulation.run_for(secs(10)).unwrap();
+        let (messages, _) = take_delivered(&mut simulation, 3);
+        assert_eq!(messages.len(), 501);
+        assert!(messages.is_sorted_by_key(|message| message.stamp), "seed {seed}");
     }
 }

@@ -1,0 +1,183 @@
+//! With default settings, a follower waits through a partition for a confirmed message, but not
+//! after a single crash.
+
+use std::time::Duration;
+
+use gossip_protocol::{Connectivity, FaultRule, MessageId, NodeId, NodeOptions, StartAt};
+use gossip_sim::simulator::{Hosts, Options, Shaper, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{set_application, take_delivered};
+use crate::harness::{cut, graph, millis, partition, secs};
+use crate::members::keep_tables;
+
+/// The sender and its replica. All other nodes follow from behind narrow links.
+const HOLDERS: &[(u32, u32)] = &[(1, 2)];
+const FOLLOWERS: &[(u32, u32)] = &[(3, u32::MAX)];
+
+fn cluster(kind: Kind, nodes: u32, seed: u64) -> Simulation {
+    let mut hosts = Hosts::default();
+    for node in 3..=nodes {
+        hosts.exceptions.entry(node).or_default().downlink = Some(Shaper::new(1_000_000, 15_000));
+    }
+    let mut options = Options::new(&graph(kind, nodes, seed), seed);
+    if !options.neighbours[0].contains(&2) {
+        options.neighbours[0].push(2);
+        options.neighbours[1].push(1);
+    }
+
+    let mut simulation = Simulation::on_hosts(options, hosts);
+    keep_tables(&mut simulation, true);
+    for node in 1..=nodes {
+        set_application(&mut simulation, node, |_| ());
+        simulation.start(node);
+    }
+    simulation.run_for(secs(15)).unwrap();
+    simulation
+}
+
+/// Sends a file and a short message from node 1. The followers get only the short one for now.
+fn send_both(simulation: &mut Simulation) -> MessageId {
+    let file = simulation.send_bytes(1, &[7; 200_000], 1).unwrap();
+    simulation.send(1, "short", 1).unwrap();
+    simulation.run_for(millis(500)).unwrap();
+    file
+}
+
+fn send_confirmed(simulation: &mut Simulation) {
+    let file = send_both(simulation);
+    simulation.replicas(1, file, 1);
+    simulation.run_for(millis(10)).unwrap();
+    assert_eq!((simulation.replicas(1, file, 1), simulation.reached(file)), (1, 2));
+}
+
+/// Five nodes, of which both holders have just crashed.
+fn after_double_crash(change: impl FnOnce(&mut Simulation)) -> Simulation {
+    let mut simulation = cluster(Kind::Full, 5, 1);
+    change(&mut simulation);
+    send_both(&mut simulation);
+    simulation.crash(1);
+    simulation.crash(2);
+    simulation
+}
+
+/// Runs until node 3 reads the gap and the message behind it.
+fn time_to_gap(simulation: &mut Simulation) -> Duration {
+    let has_gap = |s: &Simulation| s.node(3).unwrap().delivery_status().gaps > 0;
+    let took = simulation.run_until(secs(400), millis(100), has_gap).unwrap().unwrap();
+    let (messages, gaps) = take_delivered(simulation, 3);
+    assert_eq!((messages.len(), gaps.len()), (1, 1));
+    took
+}
+
+fn assert_nothing_skipped(mut simulation: Simulation, faults: Vec<FaultRule>, outage: Duration) {
+    send_confirmed(&mut simulation);
+    simulation.set_faults(faults.clone());
+    simulation.run_for(outage).unwrap();
+    simulation.set_faults(Vec::new());
+    simulation.run_for(secs(40)).unwrap();
+
+    for node in 3..=simulation.nodes() {
+        let (messages, gaps) = take_delivered(&mut simulation, node);
+        assert_eq!((messages.len(), gaps), (2, vec![]), "node {node}, {outage:?} of {faults:?}");
+    }
+}
+
+#[test]
+fn confirmed_message_outlasts_a_partition() {
+    assert_nothing_skipped(cluster(Kind::Full, 5, 1), partition(HOLDERS, FOLLOWERS), secs(12));
+}
+
+/// In the larger networks, most followers have no link to a holder.
+#[test]
+#[ignore = "slow"]
+fn confirmed_message_outlasts_any_kind_of_partition() {
+    let networks = [(Kind::Full, 4), (Kind::Circular, 8), (Kind::Random { degree: Some(4) }, 16)];
+    for (kind, nodes) in networks {
+        for seconds in [4, 5, 7, 14, 30, 90, 260] {
+            let one_way = [vec![cut(HOLDERS, FOLLOWERS)], vec![cut(FOLLOWERS, HOLDERS)]];
+            for faults in [partition(HOLDERS, FOLLOWERS)].into_iter().chain(one_way) {
+                println!("{kind:?}, {seconds} s of {faults:?}");
+                assert_nothing_skipped(cluster(kind, nodes, seconds), faults, secs(seconds));
+            }
+        }
+    }
+}
+
+#[test]
+fn one_crash_beside_an_earlier_one_postpones_no_gap() {
+    for earlier in [secs(7), secs(60)] {
+        let [with_table, without] = [true, false].map(|has_table| {
+            let mut simulation = cluster(Kind::Full, 5, 1);
+            keep_tables(&mut simulation, has_table);
+            simulation.crash(2);
+            simulation.run_for(earlier).unwrap();
+
+            send_both(&mut simulation);
+            simulation.crash(1);
+            time_to_gap(&mut simulation)
+        });
+        assert!(with_table.abs_diff(without) <= millis(400), "{with_table:?}, {without:?}");
+    }
+}
+
+#[test]
+fn double_crash_postpones_the_gap_for_sixty_timeouts() {
+    let took = time_to_gap(&mut after_double_crash(|_| ()));
+    assert!((secs(295)..secs(310)).contains(&took), "{took:?}");
+}
+
+#[test]
+fn node_without_a_table_postpones_no_gap() {
+    let took = time_to_gap(&mut after_double_crash(|simulation| keep_tables(simulation, false)));
+    assert!(took < secs(10), "{took:?}");
+}
+
+#[test]
+fn forgetting_either_member_ends_the_wait() {
+    for member in [1, 2] {
+        let mut simulation = after_double_crash(|_| ());
+        simulation.run_for(secs(30)).unwrap();
+        assert_eq!(simulation.take_items(3), []);
+
+        simulation.ask(4, |node, now| node.forget_member(now, NodeId(member)).unwrap());
+        assert!(time_to_gap(&mut simulation) < secs(6));
+    }
+}
+
+#[test]
+fn crash_loop_does_not_prolong_the_wait() {
+    let mut simulation = after_double_crash(|_| ());
+    simulation.run_for(secs(30)).unwrap();
+    simulation.start(2);
+    simulation.run_for(secs(2)).unwrap();
+    simulation.crash(2);
+    assert!(time_to_gap(&mut simulation) < secs(6));
+}
+
+#[test]
+fn wait_ends_before_the_next_message_expires() {
+    let mut options = NodeOptions::default();
+    options.member_table = Some(true);
+    options.retention_age = Some(secs(60));
+    let took =
+        time_to_gap(&mut after_double_crash(|simulation| simulation.set_node_options(options)));
+    assert!((secs(50)..secs(58)).contains(&took), "{took:?}");
+}
+
+#[test]
+fn wait_delays_neither_other_senders_nor_catching_up() {
+    let mut simulation = after_double_crash(|_| ());
+    simulation.run_for(secs(12)).unwrap();
+    let other = simulation.send(4, "other", 1).unwrap();
+    simulation.run_for(secs(1)).unwrap();
+    let (messages, gaps) = take_delivered(&mut simulation, 3);
+    assert_eq!((messages.len(), messages[0].id, gaps), (1, other, vec![]));
+
+    let connectivity = simulation.ask(3, |node, now| {
+        let mut subscription = node.subscribe(None, StartAt::Beginning);
+        subscription.report_connectivity();
+        node.read(now, &mut subscription).connectivity
+    });
+    assert_eq!(connectivity, Some(Some(Connectivity::CaughtUp)));
+}
