@@ -14,6 +14,7 @@ use super::harness::{
     started_with,
 };
 
+mod late_follower;
 mod seeds;
 
 /// How many copies of a message a node may send on each link.

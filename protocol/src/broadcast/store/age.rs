@@ -15,6 +15,10 @@ use crate::ids::MessageId;
 use crate::ids::set::IdRange;
 use crate::time::{Monotonic, Now};
 
+/// The most messages behind an awaited one that are examined to date it. Each read of a waiting
+/// subscription repeats that, so this is about the work of one batch.
+const DATED_BEHIND_MAX: usize = 512;
+
 impl Store {
     /// Returns the age of a stored message.
     pub(crate) fn age(&self, slot: Slot, now: Monotonic) -> Option<Duration> {
@@ -53,7 +57,7 @@ impl Store {
         (last_evicted.sequence > 0).then_some(last_evicted)
     }
 
-    /// Returns the last sequence number of `id`'s sender that is known to have been sent before
+    /// Returns a sequence number up to which `id`'s sender is known to have sent its messages before
     /// `moment`, or `None` if that would be below `id`.
     pub(crate) fn last_sent_before(&self, moment: Moment, now: Now, id: MessageId) -> Option<u64> {
         let stored = self.held().common_with(IdRange::starting_at(id)).next();
@@ -65,9 +69,19 @@ impl Store {
         [next_stored, last_evicted]
             .into_iter()
             .flatten()
+            .chain(self.dates_behind(id))
             .filter(|date| date.sequence >= id.sequence && date.is_before(moment, now))
             .map(|date| date.sequence)
             .max()
+    }
+
+    /// Iterates over the dates of the stored messages behind `id`, if that is awaited. Ages are lower
+    /// bounds that depend on the path, so 8.3 may prove 8.1 old although 8.2 seems new.
+    fn dates_behind(&self, id: MessageId) -> impl Iterator<Item = Date> {
+        let awaited = self.ledger.awaited(id.origin, id.sequence, id.sequence).next();
+        let entry = awaited.and_then(|_| self.ledger.entry(id.origin));
+        let slots = entry.into_iter().flat_map(move |entry| entry.slots_from(id.sequence));
+        slots.take(DATED_BEHIND_MAX).filter_map(|(_, slot)| self.date_at(slot))
     }
 
     /// Marks the messages that are next in line and older than `age_max` for eviction.
