@@ -15,6 +15,7 @@ use super::harness::{
 };
 
 mod late_follower;
+mod new_neighbour;
 mod seeds;
 
 /// How many copies of a message a node may send on each link.

@@ -79,7 +79,7 @@ pub(crate) struct Attempt<I: Items> {
     pub(super) lead_at: Option<Monotonic>,
     /// When somebody was last known to be fetching each item.
     pub(super) hearsay: BTreeMap<I::Item, Monotonic>,
-    /// The live neighbours that take part in repair.
+    /// The live neighbours.
     neighbours: BTreeMap<NodeId, Neighbour<I>>,
 }
 
@@ -103,7 +103,7 @@ pub(super) enum Wait<'a, I> {
     Discovery(Duration),
     Lead(Duration),
     Hearsay,
-    /// No neighbour takes part in repair yet.
+    /// No neighbour is recorded yet.
     Neighbour,
 }
 

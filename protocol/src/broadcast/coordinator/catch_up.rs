@@ -43,7 +43,11 @@ impl Broadcast {
         members: &dyn Members,
     ) -> Vec<NodeId> {
         let owed = self.owed.take().filter(|_| self.catch_up.attempt().is_some());
-        let Self { catch_up, store, anti_entropy, .. } = self;
+        let Self { catch_up, store, anti_entropy, links, .. } = self;
+        if let Some(attempt) = catch_up.attempt_mut() {
+            // A neighbour's first summary can come an RTT after its first heartbeat, or be lost.
+            links.alive().for_each(|link| attempt.on_neighbour(link.node));
+        }
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.store.spares = fx.config.spreading.repair;
 
