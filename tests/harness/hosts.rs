@@ -128,6 +128,11 @@ impl Hosts {
         ));
     }
 
+    /// Removes all rules of [`Hosts::drop_routed`], if there are any.
+    pub(crate) fn heal_routed(&self) {
+        self.shell("nft 'add table ip path; flush table ip path'");
+    }
+
     /// Makes `name` resolve to `addrs`. No other host name resolves afterwards.
     pub(crate) fn resolve(&self, name: &str, addrs: impl IntoIterator<Item = String>) {
         let lines: String = addrs.into_iter().map(|addr| format!("{addr} {name}\n")).collect();
