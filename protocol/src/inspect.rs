@@ -131,6 +131,10 @@ pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
     pub made: Vec<MessageId>,
+    /// Those of `made` that are requested as repairs.
+    pub repairs: Vec<MessageId>,
+    /// The messages of which the datagram carries chunks.
+    pub served: Vec<MessageId>,
     pub declined: Vec<std::ops::RangeInclusive<MessageId>>,
 }
 
@@ -139,19 +143,21 @@ pub struct Requests {
 #[must_use]
 pub fn requests(bytes: &[u8]) -> Requests {
     let Some((header, frames)) = parse(bytes) else { return Requests::default() };
-    let Requests { mut made, mut declined } = Requests::default();
+    let Requests { mut made, mut repairs, mut served, mut declined } = Requests::default();
     for frame in &frames {
         match (frame, transfer_in(&header, frame)) {
-            (Frame::Want(ranges), _) => made.extend(ranges.iter().flat_map(|range| range.ids())),
+            (Frame::Want(ranges), _) => repairs.extend(ranges.iter().flat_map(|range| range.ids())),
             (Frame::Lacks(ranges), _) => {
                 declined.extend(ranges.iter().filter_map(|it| Some(it.first_id()..=it.last_id()?)));
             }
             (_, Some(TransferFrame::FetchRun(range))) => made.extend(range.ids()),
             (_, Some(TransferFrame::Fetch { id, chunks })) if !chunks.is_empty() => made.push(id),
+            (_, Some(TransferFrame::Chunk(chunk))) => served.push(chunk.id),
             _ => {}
         }
     }
-    Requests { made, declined }
+    made.extend(&repairs);
+    Requests { made, repairs, served, declined }
 }
 
 /// Decodes `frame` as a transfer frame, if it is one.

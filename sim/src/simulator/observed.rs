@@ -65,6 +65,8 @@ struct Storage {
     /// When it first requested each message since its latest start, and whom it asked last, unless that
     /// peer has declined.
     requested: BTreeMap<MessageId, (u64, NodeId)>,
+    /// The messages whose chunks a peer has sent unasked since then, unless it later requested a repair.
+    pushed: BTreeSet<MessageId>,
     /// The number of gaps since its latest start.
     gaps: u64,
     started_at: u64,
@@ -185,6 +187,16 @@ impl Observed {
         members: &[Member],
         requests: &Requests,
     ) {
+        for id in &requests.served {
+            let receiver = self.members.entry(to).or_default();
+            if !receiver.requested.contains_key(id) {
+                receiver.pushed.insert(*id);
+            }
+        }
+        for id in &requests.repairs {
+            self.members.entry(from).or_default().pushed.remove(id);
+        }
+
         for id in &requests.made {
             let requested = &mut self.members.entry(from).or_default().requested;
             let (since, asked) = requested.entry(*id).or_insert((at, to));
@@ -202,10 +214,12 @@ impl Observed {
 
     /// Returns what a member had fetched ahead of its turn once it had fetched `id`: the messages up
     /// to that one, behind an earlier one that it had requested before and that was yet to come.
+    ///
+    /// Asking for the lost chunks of a pushed message is no fetch: the sender chose when it came.
     pub(super) fn fetched_ahead(&self, member: &Member, id: MessageId) -> Vec<MessageId> {
-        let Storage { requested, since_start, given_up, .. } = &self.members[&member.id];
-        let Some(((requested_at, _), stored_at)) = requested.get(&id).zip(since_start.get(&id))
-        else {
+        let Storage { requested, since_start, given_up, pushed, .. } = &self.members[&member.id];
+        let fetched = |id: &MessageId| requested.get(id).filter(|_| !pushed.contains(id));
+        let Some(((requested_at, _), stored_at)) = fetched(&id).zip(since_start.get(&id)) else {
             return Vec::new();
         };
         let mut earlier = since_start.range(MessageId { sequence: 0, ..id }..=id);
@@ -214,7 +228,7 @@ impl Observed {
                 && requested.get(hole).is_some_and(|(at, _)| at <= requested_at)
                 && !given_up.contains_key(hole)
         });
-        let ahead = earlier.filter(|(id, at)| *at <= stored_at && requested.contains_key(id));
+        let ahead = earlier.filter(|(id, at)| *at <= stored_at && fetched(id).is_some());
         ahead.map(|(id, _)| *id).collect()
     }
 
@@ -228,6 +242,7 @@ impl Observed {
         storage.gaps = 0;
         storage.links.clear();
         storage.requested.clear();
+        storage.pushed.clear();
         storage.restored.clear();
         storage.held.clear();
         storage.evicted.clear();
