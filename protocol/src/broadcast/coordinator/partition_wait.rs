@@ -162,7 +162,9 @@ impl Silence {
             // The node may have learned of the message only later.
             let is_with_sender = matches!(self.presence.unreachable_since(), Some(sender_at)
                 if at.since(sender_at).max(sender_at.since(at)) <= self.times.detection / 2);
-            if is_with_sender || (self.sender.since..=self.verdicts_due()).contains(&at.min(self.times.now)) {
+            if is_with_sender
+                || (self.sender.since..=self.verdicts_due()).contains(&at.min(self.times.now))
+            {
                 group.push(node);
             }
         }
@@ -183,6 +185,6 @@ impl Silence {
             Presence::Failed(at) => now <= at || at > self.sender.since + detection * 3 / 2,
             _ => false,
         };
-may_be_pending && gap_timeout >= detection && now < self.verdicts_due()
+        may_be_pending && gap_timeout >= detection && now < self.verdicts_due()
     }
 }

@@ -3,7 +3,7 @@
 //! Protection saves only a sixteenth of the retention, and expiry spares nothing. So a sender's
 //! held-back messages are *endangered* in either of two cases:
 //!
-//! - They take over half of their part of that sixteenth, and the first is near eviction.
+//! - They take over half of their part of that sixteenth, and one is near eviction.
 //! - The first is about to expire.
 //!
 //! Both leave subscriptions time to read the messages, if the wait for the missing one ends now.
@@ -13,7 +13,6 @@ use std::time::Duration;
 use super::waits::held_back_share;
 use super::{RECENT_DIVISOR, Slot, Store, Usage};
 use crate::config::Limits;
-use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
 use crate::time::Monotonic;
 
@@ -24,7 +23,8 @@ impl Store {
         let mut total = Usage::default();
         let mut senders = Vec::new();
         for first in self.ledger.first_held_back() {
-            let usage = sum_beyond(self.usages_from(first), half_share);
+            let records = self.slots_from(first).filter_map(|slot| self.at(slot));
+            let usage = sum_beyond(records.map(Usage::of), half_share);
             total = total + usage;
             senders.push((first, usage));
         }
@@ -36,10 +36,13 @@ impl Store {
         let part = half_share / senders.len() as u64;
         senders.retain(|(_, usage)| usage.exceeds(part));
 
-        // The earliest arrival decides for all, which keeps this to one scan of the store.
-        let slots = senders.iter().filter_map(|(first, _)| self.slot(*first));
-        let earliest = slots.min_by_key(|slot| slot.0);
-        if !earliest.is_some_and(|slot| self.is_near_eviction(limits, slot)) {
+        // Eviction goes by arrival and by stamp. The first message by either decides for all senders,
+        // which bounds the scans of the store.
+        let all = senders.iter().flat_map(|(first, _)| self.slots_from(*first));
+        let earliest = all.min_by_key(|slot| slot.0);
+        let firsts = senders.iter().filter_map(|(first, _)| self.slots_from(*first).next());
+        let oldest = firsts.min_by_key(|slot| self.at(*slot).map(|record| record.stamp()));
+        if !earliest.into_iter().chain(oldest).any(|slot| self.is_near_eviction(limits, slot)) {
             return Vec::new();
         }
         senders.into_iter().map(|(first, _)| first.origin).collect()
@@ -47,15 +50,16 @@ impl Store {
 
     /// Returns the senders whose first held-back message is older than `age`.
     pub(crate) fn senders_held_back_beyond(&self, now: Monotonic, age: Duration) -> Vec<Origin> {
-        let is_old =
-            |id: &MessageId| self.slot(*id).and_then(|slot| self.age(slot, now)) > Some(age);
+        let is_old = |id: &MessageId| {
+            self.slots_from(*id).next().and_then(|slot| self.age(slot, now)) > Some(age)
+        };
         self.ledger.first_held_back().filter(is_old).map(|id| id.origin).collect()
     }
 
-    /// Iterates over the room that a sender's stored messages take, from `first` on.
-    fn usages_from(&self, first: MessageId) -> impl Iterator<Item = Usage> {
-        let ids = self.held().known_in(IdRange::starting_at(first));
-        ids.filter_map(|id| self.get(id)).map(Usage::of)
+    /// Iterates over a sender's messages from `first` on, except those that have outlasted eviction.
+    fn slots_from(&self, first: MessageId) -> impl Iterator<Item = Slot> {
+        let entry = self.ledger.entry(first.origin).into_iter();
+        entry.flat_map(move |entry| entry.slots_from(first.sequence)).map(|(_, slot)| slot)
     }
 
     /// A message is safe while it is among the latest arrivals, or a quarter of the retention is

@@ -418,6 +418,34 @@ mod tests {
         }
     }
 
+    /// The messages behind the hole arrive in either order, and into a store that is older or newer.
+    #[test]
+    fn sender_is_crowded_well_before_it_loses_a_message() {
+        let limits = small_limits();
+        for (is_reversed, first_stamp, safe) in
+            [(false, 2_000, 48), (true, 2_000, 48), (false, 0, 8)]
+        {
+            let mut store = Store::default();
+            (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
+
+            let mut arrived = 0;
+            while store.crowded_senders(&limits).is_empty() && arrived < 64 {
+                let sequence = if is_reversed { 100 - arrived } else { 2 + arrived };
+                receive_as(
+                    MessageId::new(3, 1, sequence),
+                    &mut store,
+                    &limits,
+                    first_stamp + sequence,
+                    1,
+                );
+                arrived += 1;
+            }
+
+            let held = store.newest_first().filter(|record| record.id.origin.node == NodeId(3));
+            assert_eq!((arrived, held.count() as u64), (safe + 1, safe + 1));
+        }
+    }
+
     #[test]
     fn held_back_message_is_protected_after_a_restart() {
         let saved = store_with_hole(2, 200);
