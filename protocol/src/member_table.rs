@@ -294,6 +294,10 @@ impl MemberTable {
         has_recovered && is_missing && *expires_at <= self.table_time.millis()
     }
 
+    pub(crate) fn is_linked(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.link.is_some())
+    }
+
     pub(crate) fn on_link_change(&mut self, change: LinkChange) {
         match change {
             LinkChange::Up(link) => {

@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::MemberTable;
 use super::record::{Details, Record, Status};
 use crate::effects::Effects;
+use crate::ids::link::LinkState;
 use crate::ids::{Incarnation, NodeId};
 use crate::members::{Error, MEMBERS_MAX, State};
 use crate::time::Monotonic;
@@ -43,8 +44,8 @@ pub(super) struct Grace {
 pub(super) enum Evidence {
     /// A neighbour of the member has just declared it dead.
     Strong,
-    /// The member did not answer the probes of a roll call (see `roll_call`), or the verdict is
-    /// old.
+    /// The member did not answer the probes of a roll call (see `roll_call`), a link to it is cut, or
+    /// the verdict is old.
     Weak,
 }
 
@@ -162,6 +163,17 @@ impl MemberTable {
             }
             _ if has_left => {}
             _ => self.declare_failed(fx, node, Evidence::Strong),
+        }
+    }
+
+    /// Handles a neighbour that is alive, but whose link no longer works. It overrides the verdict
+    /// unless nothing reaches it, as in a one-way partition, which no other rule reveals to all nodes.
+    pub(crate) fn on_link_cut(&mut self, fx: &mut Effects, node: NodeId) {
+        self.advance_clock(fx);
+        let is_linked = self.peers.values().any(|peer| peer.link == Some(LinkState::Alive));
+        // Beyond a border, the verdict might not reach a member that is connected.
+        if is_linked && !self.records.has_border() {
+            self.declare_failed(fx, node, Evidence::Weak);
         }
     }
 

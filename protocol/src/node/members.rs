@@ -113,16 +113,19 @@ impl Node {
     }
 
     /// Passes a link change to the table, and also the neighbour's departure if it has died or
-    /// left.
+    /// left, or its link is cut.
     pub(super) fn report_link_to_table(&mut self, change: LinkChange) {
         let Some(table) = &mut self.member_table else { return };
+        let was_linked = matches!(change, LinkChange::Gone(node) if table.is_linked(node));
         table.on_link_change(change);
-        if let LinkChange::Gone(node) = change
-            && let Some(peer) = self.membership.peers.get(node)
-            && (has_died(peer) || peer.status == PeerStatus::Removed)
-        {
+
+        let LinkChange::Gone(node) = change else { return };
+        let Some(peer) = self.membership.peers.get(node) else { return };
+        if has_died(peer) || peer.status == PeerStatus::Removed {
             let has_left = !is_dead(peer);
             table.on_neighbour_departed(&mut self.fx, node, peer.incarnation, has_left);
+        } else if was_linked && matches!(peer.status, PeerStatus::Lost { dead: false, .. }) {
+            table.on_link_cut(&mut self.fx, node);
         }
     }
 

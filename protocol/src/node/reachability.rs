@@ -29,7 +29,7 @@ struct View<'a> {
 }
 
 impl Reachability for View<'_> {
-    /// The links count too. They fail before the verdict, and a one-way partition may cause none.
+    /// The links count too, because they fail before the verdict.
     fn presence(&self, node: NodeId) -> Presence {
         let link = self.membership.peers.get(node).map(|peer| peer.status);
         if node == self.me || link == Some(PeerStatus::Alive) {

@@ -16,6 +16,10 @@ const HOLDERS: &[(u32, u32)] = &[(1, 2)];
 const FOLLOWERS: &[(u32, u32)] = &[(3, u32::MAX)];
 
 fn cluster(kind: Kind, nodes: u32, seed: u64) -> Simulation {
+    start(hosts(kind, nodes, seed))
+}
+
+fn hosts(kind: Kind, nodes: u32, seed: u64) -> Simulation {
     let mut hosts = Hosts::default();
     for node in 3..=nodes {
         hosts.exceptions.entry(node).or_default().downlink = Some(Shaper::new(1_000_000, 15_000));
@@ -26,9 +30,12 @@ fn cluster(kind: Kind, nodes: u32, seed: u64) -> Simulation {
         options.neighbours[1].push(1);
     }
 
-    let mut simulation = Simulation::on_hosts(options, hosts);
+    Simulation::on_hosts(options, hosts)
+}
+
+fn start(mut simulation: Simulation) -> Simulation {
     keep_tables(&mut simulation, true);
-    for node in 1..=nodes {
+    for node in 1..=simulation.nodes() {
         set_application(&mut simulation, node, |_| ());
         simulation.start(node);
     }
@@ -180,4 +187,15 @@ fn wait_delays_neither_other_senders_nor_catching_up() {
         node.read(now, &mut subscription).connectivity
     });
     assert_eq!(connectivity, Some(Some(Connectivity::CaughtUp)));
+}
+
+/// In a joined cluster, the holders keep polling and shuffling, so their neighbours never miss them.
+#[test]
+#[ignore = "slow"]
+fn confirmed_message_outlasts_holders_that_are_still_heard() {
+    for seed in 1..=12 {
+        let mut simulation = hosts(Kind::Circular, 8, seed);
+        simulation.set_seeds(&[1, 3]);
+        assert_nothing_skipped(start(simulation), vec![cut(FOLLOWERS, HOLDERS)], secs(60));
+    }
 }
