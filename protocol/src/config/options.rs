@@ -30,8 +30,9 @@ pub struct NodeOptions {
     pub batch: Duration,
     /// How long the node waits for a missing message that no reachable node can supply, before it
     /// reports a gap. The sender's later messages are held back meanwhile. The actual wait is up to
-    /// twice this, and longer on paths with a long RTT. While the node has no live neighbour, it is
-    /// up to 60 times this.
+    /// twice this, and longer on paths with a long RTT. While the node has no live neighbour, or has
+    /// lost several members together, it is up to 60 times this. It ends early if the node would
+    /// otherwise evict the later messages.
     ///
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
     /// 5 s, and values below 10 ms count as 10 ms.
