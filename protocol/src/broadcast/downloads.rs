@@ -3,7 +3,7 @@
 //! The first source is the first peer that announces a message, which may still be receiving it.
 //! These choices form a tree in which chunks are relayed as they arrive. A node changes its source
 //! only to a peer that has the whole message, so no cycle can form. It does so if the current
-//! source is gone, or if another source may be much faster.
+//! source is gone, if another source may be much faster, or if one would [answer sooner](first_answer).
 //!
 //! The sender retransmits lost chunks (see `transport`), so a request is repeated only if it may
 //! have been lost or forgotten.
@@ -37,6 +37,7 @@ use crate::time::timers::{Due, back_off};
 
 mod download;
 mod early;
+mod first_answer;
 
 /// The maximum number of incomplete messages, and of those being fetched. One peer's announcements
 /// may use half of each limit, and half of the memory.
@@ -290,16 +291,7 @@ impl Downloads {
             download.copies.push(PendingCopy::new(fx.now, from, copy));
         }
 
-        // A request that still waits in the origin's backlog is better served by a relay.
-        let origin = id.origin.node;
-        if copy.is_some()
-            && from.node != origin
-            && download.has_source(from.node)
-            && download.missing() == manifest.chunks()
-            && download.request.as_ref().is_some_and(|request| request.node == origin)
-            && fx.now.since(download.progress_at)
-                > PERIOD_MIN + fx.sessions.rtt(origin).smoothed().unwrap_or_default()
-        {
+        if copy.is_some() && self.should_turn_to(fx, id, from.node) {
             self.request(fx, links, id, from.node);
         }
 
@@ -382,7 +374,10 @@ impl Downloads {
             .filter(|it| download.push_due.is_some() && download.has_source(*it));
         // This node has not announced the message yet, so no source is fetching it from here. Even
         // an incomplete source therefore cannot form a cycle.
-        let source = pusher.or(origin).or_else(|| self.fastest_source(fx, id, None)).or(first);
+        let source = pusher.or(origin).or_else(|| {
+            let fastest = self.fastest_source(fx, id, None).or(first)?;
+            Some(self.sooner_source(fx, id, fastest, fx.now).unwrap_or(fastest))
+        });
         source.inspect(|source| self.note_request(fx, links, id, *source, pusher.is_some()));
         Some((id, manifest, source.filter(|_| pusher.is_none())))
     }

@@ -6,6 +6,13 @@ use crate::time::Monotonic;
 
 /// Longer RTT samples are ignored: the peer was suspended, or the datagram was held back.
 const RTT_SAMPLE_MAX: Duration = Duration::from_secs(10);
+/// A difference in RTT of up to this can be noise within one site.
+pub(crate) const SITE_RTT_MAX: Duration = Duration::from_millis(20);
+
+/// Whether a peer with the RTT `near` is at a much nearer site than one with the RTT `far`.
+pub(crate) fn is_much_nearer(near: Duration, far: Duration) -> bool {
+    near * 2 + SITE_RTT_MAX < far
+}
 
 /// The timestamp that a probe carries and its reply echoes (RFC 7323, section 4), in wrapping
 /// microseconds. It identifies which of several identical probes was answered.
@@ -30,6 +37,8 @@ pub(crate) struct RoundTrip {
     variation: u32,
     /// The latest sample, or 0 if there is none.
     latest: u32,
+    /// The lowest sample, in milliseconds so that it fits the padding.
+    lowest_ms: u16,
     /// Whether the latest sample was the first, or more than twice the one before.
     has_jumped: bool,
     /// Whether the estimate is provisional, so that the next sample replaces it.
@@ -41,6 +50,8 @@ impl RoundTrip {
     pub(crate) fn measure(&mut self, sample: Duration) {
         // At least 1, because 0 stands for no sample.
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX).max(1);
+        let millis = u16::try_from(sample / 1_000).unwrap_or(u16::MAX);
+        self.lowest_ms = if self.latest == 0 { millis } else { self.lowest_ms.min(millis) };
         self.has_jumped = self.latest == 0 || sample / 2 > self.latest;
         self.latest = sample;
 
@@ -97,6 +108,11 @@ impl RoundTrip {
     /// The latest sample, if there is one. Unlike the smoothed RTT, it shows a queue at once.
     pub(crate) fn latest(self) -> Option<Duration> {
         (self.latest > 0).then(|| Duration::from_micros(self.latest.into()))
+    }
+
+    /// The lowest sample, if there is one. It shows the distance, whatever the queues and the load.
+    pub(crate) fn lowest(self) -> Option<Duration> {
+        (self.latest > 0).then(|| Duration::from_millis(self.lowest_ms.into()))
     }
 
     /// Whether the latest sample was the first, or more than twice the one before.

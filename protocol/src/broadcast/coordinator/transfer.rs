@@ -10,6 +10,8 @@
 //!
 //! The *relay path* (`relay`) is the code that stores and forwards copies.
 
+use std::time::Duration;
+
 use super::Broadcast;
 use crate::broadcast::downloads::{Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
@@ -27,8 +29,9 @@ use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
+use crate::time::round_trip::{SITE_RTT_MAX, is_much_nearer};
 
-/// With more incomplete messages than this, a node is fetching a stream.
+/// With more incomplete messages than this, a node on a LAN is fetching a stream.
 const STREAM_ABOVE: usize = 8;
 /// This many pushed chunks arrive together, so an announcement would be no earlier than the copy.
 const BURST_CHUNKS: u32 = 4;
@@ -138,7 +141,7 @@ impl Broadcast {
 
         let origin_may_push = self.recovery.acks.are_implicit
             && manifest.length as usize <= WHOLE_BYTES_MAX
-            && downloads.used.messages <= STREAM_ABOVE
+            && !is_stream(downloads.used.messages, distance(fx, from.node))
             && copy.is_none_or(|copy| !copy.repaired)
             && self.links.to(id.origin.node).is_some();
         if origin_may_push {
@@ -358,31 +361,45 @@ impl Broadcast {
     }
 
     /// Lets the neighbours fetch a message's chunks as they arrive. That gains nothing for a medium
-    /// message that will be pushed to them, or that waits in a stream.
+    /// message that will be pushed to them, or that waits in a stream. A neighbour that is much nearer
+    /// than the source does better to wait for the first whole copy at its site.
     fn announce(&mut self, fx: &mut Effects, id: MessageId, manifest: Manifest) {
         let Self { downloads: Some(downloads), links, strategy, recovery, .. } = self else {
             return;
         };
 
-        let is_needless = manifest.length as usize <= WHOLE_BYTES_MAX
-            && (strategy.handlers.has_one_parent() || downloads.used.messages > STREAM_ABOVE);
-        if is_needless || recovery.repair.is_backfilling() || !fx.is_relaying {
-            return;
-        }
-
+        let incomplete = downloads.used.messages;
         let Some(download) = downloads.get_mut(id).filter(|download| download.may_announce())
         else {
             return;
         };
 
+        let source_rtt = download.source().map(|node| distance(fx, node)).unwrap_or_default();
+        let is_medium = manifest.length as usize <= WHOLE_BYTES_MAX;
+        let is_needless =
+            is_medium && (strategy.handlers.has_one_parent() || is_stream(incomplete, source_rtt));
+        if is_needless || recovery.repair.is_backfilling() || !fx.is_relaying {
+            return;
+        }
+
         let onward = links.partners_up_to(links.newest);
         for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
             let to = links.node(link).filter(|to| !download.has_source(*to));
+            let to = to.filter(|to| !is_medium || !is_much_nearer(distance(fx, *to), source_rtt));
             if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
                 fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
             }
         }
     }
+}
+
+fn distance(fx: &Effects, peer: NodeId) -> Duration {
+    fx.sessions.rtt(peer).lowest().unwrap_or_default()
+}
+
+/// Whether so many messages are `incomplete` that they queue. A longer path has more in transit.
+fn is_stream(incomplete: usize, rtt: Duration) -> bool {
+    incomplete > STREAM_ABOVE * (1 + rtt.div_duration_f64(SITE_RTT_MAX) as usize)
 }
 
 /// The first request for consecutive messages.

@@ -190,6 +190,11 @@ impl Download {
         self.sources.iter().any(|source| source.node == node)
     }
 
+    /// The peer from which the chunks are expected.
+    pub(in crate::broadcast) fn source(&self) -> Option<NodeId> {
+        self.request.as_ref().map(|request| request.node)
+    }
+
     pub(super) fn has_complete_source(&self) -> bool {
         self.sources.iter().any(|source| source.is_complete)
     }
