@@ -45,6 +45,7 @@ use crate::time::timers::{self, Due, Trickle};
 mod cluster;
 mod liveness;
 pub(crate) mod names;
+mod near;
 mod overlay;
 pub(crate) mod partition;
 mod peer_list;

@@ -29,6 +29,7 @@ mod hazards;
 mod idle;
 mod liveness;
 mod members;
+mod near_links;
 mod overlay;
 mod paths;
 mod plan;

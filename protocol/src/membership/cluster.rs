@@ -18,6 +18,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
 use super::Membership;
+use super::near::NearLinks;
 use super::peers::{LinkHistory, Peer, PeerStatus};
 use super::seeds::{self, Seeds};
 use crate::config::ClusterOptions;
@@ -57,6 +58,13 @@ pub(crate) struct Cluster {
     walk_steps_left: u8,
     /// When the walk's next shuffle is due.
     next_step: Monotonic,
+    pub(super) near: NearLinks,
+}
+
+impl Cluster {
+    pub(super) fn is_walking(&self) -> bool {
+        self.walk_steps_left > 0
+    }
 }
 
 impl Membership {
@@ -152,19 +160,26 @@ impl Membership {
 
     /// The degree above which a node can spare a link.
     pub(super) fn target_degree(&self) -> usize {
-        self.overlay.configured_degree.max(self.random_links().unwrap_or(0))
+        self.overlay.configured_degree.max(self.wanted_links())
+    }
+
+    /// The random links, and one more to make room for [near ones](super::near).
+    fn wanted_links(&self) -> usize {
+        let spans_sites = self.cluster.as_ref().is_some_and(|cluster| cluster.near.spans_sites);
+        self.random_links().unwrap_or(0) + usize::from(spans_sites)
     }
 
     /// Whether a node that picks random neighbours has reached its maximum degree. Beyond its
     /// target, it leaves room for as many incoming links as it picks itself.
     pub(super) fn is_saturated(&self) -> bool {
-        self.random_links()
-            .is_some_and(|links| self.peers.linked().count() >= self.target_degree() + links)
+        self.random_links().is_some_and(|links| {
+            self.peers.linked().count() >= self.overlay.configured_degree.max(links) + links
+        })
     }
 
     /// Whether a node that picks random neighbours has fewer links than it aims for.
     fn wants_links(&self) -> bool {
-        self.random_links().is_some_and(|links| self.peers.linked().count() < links)
+        self.random_links().is_some() && self.peers.linked().count() < self.wanted_links()
     }
 
     pub(super) fn is_fixed(&self, node: NodeId) -> bool {
@@ -380,12 +395,17 @@ impl Membership {
         }
 
         let Some(&chosen) = candidates.choose(&mut fx.rng) else { return false };
+        self.request_droppable_link(fx, chosen);
+        true
+    }
+
+    /// Requests a link that this node may shed again.
+    pub(super) fn request_droppable_link(&mut self, fx: &mut Effects, chosen: PeerAddr) {
         let peer = self.ensure_peer(fx, chosen);
         peer.history = LinkHistory { is_random: true, ..LinkHistory::default() };
         peer.configured = false;
         self.join(fx, chosen.node, self.link_request_deadline(fx));
         self.reset_trickle(fx);
-        true
     }
 
     /// Whether `node` is known to have left, died or ignored a request. Always false unless this
@@ -406,7 +426,7 @@ impl Membership {
     }
 
     /// Whether `node` may be asked for a random link now.
-    fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {
+    pub(super) fn is_candidate(&self, fx: &Effects, node: NodeId) -> bool {
         let is_available = |peer: &Peer| {
             !peer.is_linked()
                 && peer.history.unlinked_at.is_none_or(|at| fx.now.since(at) >= RETRY_AFTER)
@@ -425,7 +445,11 @@ impl Membership {
             return;
         }
         let droppable = self.peers.linked().filter(|peer| {
-            is_working(peer) && peer.spare && peer.history.is_random && !peer.configured
+            is_working(peer)
+                && peer.spare
+                && peer.history.is_random
+                && !peer.configured
+                && !self.must_keep(peer.addr.node)
         });
         let busiest = droppable.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
         // Shed the link only half the time, or all neighbours of a node could shed their links to

@@ -81,6 +81,11 @@ impl Overlay {
         self.list = list;
         self.version = version;
     }
+
+    /// Makes all neighbours get the list again, because their spare flags have changed.
+    pub(super) fn resend_list(&mut self) {
+        self.version += 1;
+    }
 }
 
 /// Sorts neighbours, each given with its degree, into the order of the advertised list.
@@ -147,6 +152,10 @@ impl Membership {
     /// Links to the nodes before and after this node in a lost neighbour's list. Skips nodes that
     /// are known to be gone, or that recently failed to answer.
     pub(super) fn link_around_lost(&mut self, fx: &mut Effects, lost: NodeId) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.near.asked.clear();
+        }
+
         let Some(peer) = self.peers.get(lost) else { return };
         let chain = peer.neighbours.to_vec();
         if let Some(own_index) = chain.iter().position(|it| it.node == fx.config.node) {
@@ -257,7 +266,7 @@ impl Membership {
         let stand_ins =
             self.peers.linked().filter(|p| p.history.stand_in_for.is_some_and(is_alive));
         for stand_in in stand_ins.map(|peer| peer.addr.node).collect::<Vec<NodeId>>() {
-            if self.peers.linked().count() > self.target_degree() {
+            if self.peers.linked().count() > self.target_degree() && !self.must_keep(stand_in) {
                 self.unlink(fx, stand_in);
             }
         }
@@ -271,6 +280,7 @@ impl Membership {
         if self.random_links().is_some() {
             // `cluster` picks this node's neighbours.
             self.request_links(fx);
+            self.maintain_near_links(fx);
         } else {
             self.request_links_from_sample(fx);
         }
@@ -347,8 +357,8 @@ impl Membership {
         };
 
         let redundant = alive()
-            // The other end must have a link to spare, and not be a fixed peer (see `cluster`).
-            .filter(|peer| peer.spare && !self.is_fixed(peer.addr.node))
+            // The other end must have a link to spare, and not be a fixed or a needed near peer.
+            .filter(|peer| peer.spare && !self.must_keep(peer.addr.node))
             .filter(ranks_highest_in_triangle)
             // Configured links are dropped last.
             .max_by_key(|peer| (!peer.configured, rank(me, peer.addr.node)))

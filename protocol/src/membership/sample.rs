@@ -190,6 +190,10 @@ impl Membership {
         }
         fx.send(partner.node, &Frame::Shuffle { nodes, answer: false });
         fx.send(partner.node, &Frame::Component(self.component(fx.now)));
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.near.is_looking) {
+            // The partner may have been busy during the handshake.
+            fx.send_timestamp(partner.node);
+        }
         // With healing off, messages travel only over the overlay's links, so no summary is sent.
         if fx.config.spreading.healing {
             self.needs_summary.push(partner.node);

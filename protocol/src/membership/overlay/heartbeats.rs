@@ -110,6 +110,11 @@ impl Membership {
     /// Learns the RTT of all neighbours, and the features of those on other hosts, before either is
     /// needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
+        // Distances are compared, so all of them must be up to date.
+        let is_in_doubt =
+            |peer: &Peer| peer.rtt_schedule.doubts_distance(fx.sessions.rtt(peer.addr.node));
+        let compares = self.random_links().is_some() && self.peers.linked().any(is_in_doubt);
+
         for peer in self.peers.iter_mut().filter(|peer| peer.is_linked()) {
             let node = peer.addr.node;
             let is_loopback = is_loopback(peer.addr.addr);
@@ -121,7 +126,8 @@ impl Membership {
 
             let rtt = fx.sessions.rtt(node);
             let needs_rtt =
-                peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some());
+                peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some())
+                    || compares;
             // A peer reports all its features at once, so any one shows whether they are known.
             let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
 
@@ -166,7 +172,7 @@ impl Membership {
                 return;
             }
             self.overlay.last_list_recipient = Some(node);
-            if self.is_fixed(node) {
+            if self.must_keep(node) {
                 fx.send(node, &Frame::Neighbours(self.neighbours_for(node)));
             } else {
                 fx.outbox.put(node, list_frame);
@@ -176,10 +182,10 @@ impl Membership {
     }
 
     /// The neighbour list for one neighbour. The spare flag, which invites the neighbour to drop
-    /// the link, is always false for a fixed peer.
+    /// the link, is always false if this node must keep it.
     fn neighbours_for(&self, node: NodeId) -> Neighbours {
         let neighbours = self.overlay.neighbours();
-        Neighbours { spare: neighbours.spare && !self.is_fixed(node), ..neighbours }
+        Neighbours { spare: neighbours.spare && !self.must_keep(node), ..neighbours }
     }
 
     /// Sends only a heartbeat, subject to the outbox's limit on control frames.

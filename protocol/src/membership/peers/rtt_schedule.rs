@@ -8,7 +8,7 @@ use crate::config::Timing;
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::time::Monotonic;
-use crate::time::round_trip::RoundTrip;
+use crate::time::round_trip::{RoundTrip, SITE_RTT_MAX};
 
 /// A long RTT is measured again after this many heartbeats, because it may be due to temporary
 /// queueing.
@@ -19,6 +19,8 @@ const HEARTBEATS_PER_STEADY_SAMPLE: u8 = 48;
 /// If the RTT jumps to more than this, it is measured again, because the peer may only have been
 /// busy.
 const CONFIRM_ABOVE: Duration = Duration::from_millis(10);
+/// A neighbour that seems to be at another site is measured this often, in case it was only busy.
+const DISTANCE_SAMPLES: u8 = 8;
 
 /// Returns the time to add to the timeouts for a peer: its RTT if that exceeds the probe interval,
 /// and otherwise zero.
@@ -34,6 +36,7 @@ fn allowance(rtt: RoundTrip, timing: &Timing) -> Duration {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RttSchedule {
     pub(in crate::membership) heartbeats_since_sample: u8,
+    measurements: u8,
     /// Until this time, the reply to the last measurement may still be in flight.
     awaited_until: Monotonic,
 }
@@ -50,6 +53,11 @@ impl RttSchedule {
     pub(crate) fn on_measurement_sent(&mut self, now: Monotonic, rtt: RoundTrip, timing: &Timing) {
         self.awaited_until = now + allowance(rtt, timing).max(timing.summary_interval_max / 2);
         self.heartbeats_since_sample = 0;
+        self.measurements = self.measurements.saturating_add(1);
+    }
+
+    pub(crate) fn doubts_distance(self, rtt: RoundTrip) -> bool {
+        self.measurements < DISTANCE_SAMPLES && rtt.lowest() > Some(SITE_RTT_MAX)
     }
 
     /// Allows the next measurement at once, because the last one has been answered.
