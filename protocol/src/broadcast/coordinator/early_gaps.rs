@@ -5,13 +5,14 @@
 //! other 100,000 in a second, and the stream goes on. If it waited 5 s for the first 5,000, the stream
 //! would evict what it has fetched, and its followers would lose that too.
 //!
-//! There may be no time for a whole search. So a message counts as lost if no peer offers it or has
-//! said that it is coming, and either a peer has evicted it or a few questions have had no answer.
+//! There may be no time for a whole search then. So as soon as much waits behind a hole that nobody
+//! offers, the node makes an *inquiry*: it asks at once, and takes a short silence for an answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Broadcast;
+use crate::broadcast::ledger::Entry;
 use crate::broadcast::store::Usage;
 use crate::config::DeliveryOptions;
 use crate::effects::Effects;
@@ -21,7 +22,8 @@ use crate::time::Monotonic;
 
 /// The store is checked whenever this fraction of the retention has arrived, and in each round.
 const CHECK_DIVISOR: u64 = 64;
-/// The rounds of a search after which silence counts as an answer.
+/// The rounds of a search after which silence counts as an answer. If a peer has evicted the
+/// message, eight RTTs are enough.
 const SILENT_ROUNDS: u32 = 4;
 
 #[derive(Debug, Default)]
@@ -30,12 +32,20 @@ pub(super) struct EarlyGaps {
     checked: Usage,
     /// The first awaited id of each recent *coming* answer, and until when that answer holds.
     coming: BTreeMap<MessageId, Monotonic>,
+    inquiries: BTreeMap<Origin, Inquiry>,
+}
+
+/// Nobody has supplied a sender's awaited messages up to `last`, `since` the node first asked.
+#[derive(Clone, Copy, Debug)]
+struct Inquiry {
+    last: u64,
+    since: Monotonic,
 }
 
 impl Broadcast {
     /// Notes that a peer expects these messages, and will relay them.
     pub(super) fn on_coming(&mut self, fx: &Effects, range: IdRange) {
-        let until = fx.now + self.silence_time(fx) * 2;
+        let until = fx.now + self.strategy_delay(fx) + self.silence_time(fx) * 2;
         let awaited =
             self.store.ledger.awaited(range.origin, range.first, range.first + range.more).next();
 
@@ -48,7 +58,7 @@ impl Broadcast {
     }
 
     /// Call this after messages have been stored.
-    pub(super) fn check_room_behind_holes(&mut self, fx: &Effects) {
+    pub(super) fn check_room_behind_holes(&mut self, fx: &mut Effects) {
         if self.store.ledger.waiting_since().is_some() {
             let checked = self.search.get_or_insert_default().early_gaps.checked;
             let interval = Usage::fraction(&fx.config.limits, CHECK_DIVISOR);
@@ -59,25 +69,29 @@ impl Broadcast {
     }
 
     /// Gives up the lost messages that hold back endangered ones.
-    pub(super) fn give_up_costly_holes(&mut self, fx: &Effects) {
+    pub(super) fn give_up_costly_holes(&mut self, fx: &mut Effects) {
         let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
         early_gaps.checked = self.store.arrived();
         early_gaps.coming.retain(|_, until| fx.now < *until);
 
-        let quiet = self.store.ledger.last_quiet(fx.now - self.silence_time(fx));
-        let lost: BTreeMap<Origin, u64> =
-            quiet.filter_map(|id| Some((id.origin, self.last_lost(fx, id)?))).collect();
-        if lost.is_empty() {
+        let heavy = self.store.heavily_held_back(&fx.config.limits);
+        let ageing = self.retention_age().map(|age| self.store.held_back_beyond(fx.now, age / 2));
+        let senders = heavy.iter().chain(ageing.iter().flatten()).map(|first| first.origin);
+        let lost = self.inquire(fx, senders.collect());
+        if lost.is_empty() || self.may_answer_be_queued(fx) {
             return;
         }
 
-        let mut endangered = self.store.crowded_senders(&fx.config.limits);
+        let mut endangered = Vec::new();
+        if self.store.is_any_near_eviction(&fx.config.limits, &heavy) {
+            endangered = heavy;
+        }
         if let Some(age_max) = self.retention_age() {
             let time_to_read = (age_max / 4).min(DeliveryOptions::default().gap_timeout);
-            endangered.extend(self.store.senders_held_back_beyond(fx.now, age_max - time_to_read));
+            endangered.extend(self.store.held_back_beyond(fx.now, age_max - time_to_read));
         }
 
-        for origin in endangered {
+        for MessageId { origin, .. } in endangered {
             if let Some(last) = lost.get(&origin) {
                 self.store.ledger.give_up(origin, *last);
                 self.recovery.repair.may_request = true;
@@ -85,34 +99,60 @@ impl Broadcast {
         }
     }
 
-    /// Returns up to which sequence number nobody can supply a sender's awaited messages, if there
-    /// are any. Searches have had no answer for those up to `quiet`.
-    fn last_lost(&self, fx: &Effects, quiet: MessageId) -> Option<u64> {
-        let ledger = &self.store.ledger;
-        let entry = ledger.entry(quiet.origin)?;
-        let search = self.search.as_ref()?;
+    /// Begins or continues the inquiries about these senders, and ends all others. Returns up to which
+    /// sequence number the awaited messages of each are lost, if any are.
+    fn inquire(&mut self, fx: &mut Effects, senders: BTreeSet<Origin>) -> BTreeMap<Origin, u64> {
+        let earlier = std::mem::take(&mut self.search.get_or_insert_default().early_gaps.inquiries);
+        let mut sought = Vec::new();
+        let mut lost = BTreeMap::new();
 
-        let last_unanswered = match search.isolated_since {
-            Some(since) if fx.now.since(since) >= self.silence_time(fx) => entry.highest,
-            _ if self.may_answer_be_queued(fx) => 0,
-            _ => quiet.sequence,
-        };
-        // A hole after the last stored message holds back nothing.
-        let last = last_unanswered.max(entry.date.sequence).min(entry.last_held()?);
+        for origin in senders {
+            let holes = self.unoffered_holes(fx, origin);
+            let Some(last) = holes.last().and_then(IdRange::last) else { continue };
+            let inquiry = match earlier.get(&origin).filter(|it| it.last >= holes[0].first) {
+                Some(inquiry) => Inquiry { last: inquiry.last.min(last), ..*inquiry },
+                None => Inquiry { last, since: fx.now },
+            };
+            self.search.get_or_insert_default().early_gaps.inquiries.insert(origin, inquiry);
 
-        let mut last_lost = None;
-        for hole in ledger.awaited(quiet.origin, 1, last) {
-            let offered = self.first_offered_by(fx, hole, |node| self.may_be_reachable(fx, node));
-            let coming = search.early_gaps.coming.range(hole.first_id()..=hole.last_id()?).next();
-            let supplied =
-                offered.map(|ids| ids.first).into_iter().chain(coming.map(|(id, _)| id.sequence));
-            match supplied.min() {
-                Some(first) if first == hole.first => break,
-                Some(first) => return Some(first - 1),
-                None => last_lost = hole.last(),
+            let silence = fx.now.since(inquiry.since);
+            let evicted = self.store.ledger.entry(origin).map_or(0, |entry| entry.date.sequence);
+            if silence >= self.silence_time(fx).max(self.gap_timeout_min(fx)) {
+                lost.insert(origin, inquiry.last);
+                continue;
             }
+            if silence >= self.gap_timeout_min(fx) && evicted >= holes[0].first {
+                lost.insert(origin, inquiry.last.min(evicted));
+            }
+            sought.push(holes);
         }
-        last_lost
+
+        self.ask_now(fx, sought);
+        lost
+    }
+
+    /// Returns a sender's holes that hold back a stored message, as far as the first missing message
+    /// that a peer offers or expects.
+    fn unoffered_holes(&self, fx: &Effects, origin: Origin) -> Vec<IdRange> {
+        let ledger = &self.store.ledger;
+        let last_held = ledger.entry(origin).and_then(Entry::last_held).unwrap_or(0);
+
+        let mut holes = Vec::new();
+        for hole in ledger.awaited(origin, 1, last_held) {
+            if let Some(first) = self.first_expected(fx, hole) {
+                holes.extend(IdRange::between(hole.first - 1, first));
+                break;
+            }
+            holes.push(hole);
+        }
+        holes
+    }
+
+    fn first_expected(&self, fx: &Effects, hole: IdRange) -> Option<MessageId> {
+        let offered = self.first_offered_by(fx, hole, |node| self.may_be_reachable(fx, node));
+        let coming = &self.search.as_ref()?.early_gaps.coming;
+        let coming = coming.range(hole.first_id()..=hole.last_id()?).next().map(|(id, _)| *id);
+        offered.map(|ids| ids.first_id()).into_iter().chain(coming).min()
     }
 
     /// A suspected neighbour counts, because load can cause a false suspicion.
@@ -123,6 +163,6 @@ impl Broadcast {
     }
 
     fn silence_time(&self, fx: &Effects) -> Duration {
-        self.strategy_delay(fx) + self.round(fx) * SILENT_ROUNDS
+        self.round(fx) * SILENT_ROUNDS
     }
 }

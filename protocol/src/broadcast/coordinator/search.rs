@@ -263,6 +263,15 @@ impl Broadcast {
         }
     }
 
+    /// Floods a question outside the rounds. `holes` has a list for each sender.
+    pub(super) fn ask_now(&mut self, fx: &mut Effects, holes: Vec<Vec<IdRange>>) {
+        if !holes.is_empty() {
+            let token = self.new_token(fx);
+            let sought = one_packet(holes.into_iter().map(Vec::into_iter));
+            self.flood(fx, None, token, SearchStep::Sought(sought));
+        }
+    }
+
     /// Returns the first ids in `range` that a live peer has offered or is sending.
     ///
     /// The peer may have evicted them since. So after half a gap timeout and `extra_rtts` without
@@ -347,14 +356,15 @@ impl Broadcast {
                     confirmed.retain(|(node, ..)| *node != from && is_asked(*node));
                     confirmed.push((from, fx.now, lacking.clone()));
 
-                    let mut wanted = lacking.clone();
                     let (_, mut cx) = self.anti_entropy_with(fx);
                     // What only the nodes behind this one await has no timer here to end a deferral.
-                    wanted.retain(|range| {
-                        cx.store.ledger.stalled_since(range.origin).is_none()
-                            || !cx.defer_offer(from, range)
-                    });
+                    let (wanted, deferred): (Vec<IdRange>, Vec<_>) =
+                        lacking.iter().partition(|range| {
+                            cx.store.ledger.stalled_since(range.origin).is_none()
+                                || !cx.defer_offer(from, range)
+                        });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
+                    deferred.into_iter().for_each(|range| self.on_coming(fx, range));
                 } else {
                     lacking.iter().for_each(|range| self.on_coming(fx, *range));
                 }

@@ -102,21 +102,6 @@ impl Ledger {
         })
     }
 
-    /// Iterates over each waiting sender's last id that has been quiet since `latest` or earlier. Its
-    /// sequence number is 0 if there is none.
-    pub(crate) fn last_quiet(&self, latest: Monotonic) -> impl Iterator<Item = MessageId> {
-        self.timers().map(move |timer| {
-            let sequence = if timer.started <= latest {
-                timer.up_to
-            } else if timer.quiet_since <= latest {
-                timer.was_quiet
-            } else {
-                0
-            };
-            MessageId { origin: timer.origin, sequence: sequence.min(self.quiet_up_to(timer)) }
-        })
-    }
-
     /// Returns the last sequence number that has been quiet since a timer started.
     fn quiet_up_to(&self, timer: &Timer) -> u64 {
         let supplied = self.gaps.as_ref().and_then(|gaps| gaps.supplied.get(&timer.origin));

@@ -13,12 +13,12 @@ use std::time::Duration;
 use super::waits::held_back_share;
 use super::{RECENT_DIVISOR, Slot, Store, Usage};
 use crate::config::Limits;
-use crate::ids::{MessageId, Origin};
+use crate::ids::MessageId;
 use crate::time::Monotonic;
 
 impl Store {
-    /// Returns the senders whose held-back messages may not fit the store for much longer.
-    pub(crate) fn crowded_senders(&self, limits: &Limits) -> Vec<Origin> {
+    /// Returns the first held-back message of each sender that has too many to be sure of protection.
+    pub(crate) fn heavily_held_back(&self, limits: &Limits) -> Vec<MessageId> {
         let half_share = held_back_share(limits) / 2;
         let mut total = Usage::default();
         let mut senders = Vec::new();
@@ -35,25 +35,26 @@ impl Store {
         // A full share evicts from its busiest sender, which uses more than an equal part.
         let part = half_share / senders.len() as u64;
         senders.retain(|(_, usage)| usage.exceeds(part));
-
-        // Eviction goes by arrival and by stamp. The first message by either decides for all senders,
-        // which bounds the scans of the store.
-        let all = senders.iter().flat_map(|(first, _)| self.slots_from(*first));
-        let earliest = all.min_by_key(|slot| slot.0);
-        let firsts = senders.iter().filter_map(|(first, _)| self.slots_from(*first).next());
-        let oldest = firsts.min_by_key(|slot| self.at(*slot).map(|record| record.stamp()));
-        if !earliest.into_iter().chain(oldest).any(|slot| self.is_near_eviction(limits, slot)) {
-            return Vec::new();
-        }
-        senders.into_iter().map(|(first, _)| first.origin).collect()
+        senders.into_iter().map(|(first, _)| first).collect()
     }
 
-    /// Returns the senders whose first held-back message is older than `age`.
-    pub(crate) fn senders_held_back_beyond(&self, now: Monotonic, age: Duration) -> Vec<Origin> {
+    /// Returns whether any of these messages, or a later one of their senders, is near eviction.
+    pub(crate) fn is_any_near_eviction(&self, limits: &Limits, firsts: &[MessageId]) -> bool {
+        // Eviction goes by arrival and by stamp, so the first message by either decides.
+        let earliest =
+            firsts.iter().flat_map(|first| self.slots_from(*first)).min_by_key(|slot| slot.0);
+        let fronts = firsts.iter().filter_map(|first| self.slots_from(*first).next());
+        let oldest = fronts.min_by_key(|slot| self.at(*slot).map(|record| record.stamp()));
+
+        earliest.into_iter().chain(oldest).any(|slot| self.is_near_eviction(limits, slot))
+    }
+
+    /// Returns each sender's first held-back message, if it is older than `age`.
+    pub(crate) fn held_back_beyond(&self, now: Monotonic, age: Duration) -> Vec<MessageId> {
         let is_old = |id: &MessageId| {
             self.slots_from(*id).next().and_then(|slot| self.age(slot, now)) > Some(age)
         };
-        self.ledger.first_held_back().filter(is_old).map(|id| id.origin).collect()
+        self.ledger.first_held_back().filter(is_old).collect()
     }
 
     /// Iterates over a sender's messages from `first` on, except those that have outlasted eviction.

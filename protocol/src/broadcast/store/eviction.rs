@@ -420,7 +420,7 @@ mod tests {
 
     /// The messages behind the hole arrive in either order, and into a store that is older or newer.
     #[test]
-    fn sender_is_crowded_well_before_it_loses_a_message() {
+    fn sender_is_endangered_well_before_it_loses_a_message() {
         let limits = small_limits();
         for (is_reversed, first_stamp, safe) in
             [(false, 2_000, 48), (true, 2_000, 48), (false, 0, 8)]
@@ -429,7 +429,9 @@ mod tests {
             (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
 
             let mut arrived = 0;
-            while store.crowded_senders(&limits).is_empty() && arrived < 64 {
+            while !store.is_any_near_eviction(&limits, &store.heavily_held_back(&limits))
+                && arrived < 64
+            {
                 let sequence = if is_reversed { 100 - arrived } else { 2 + arrived };
                 receive_as(
                     MessageId::new(3, 1, sequence),
