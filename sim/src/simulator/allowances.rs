@@ -342,7 +342,7 @@ impl Simulation {
 
     /// Whether the messages behind a hole that ends at `last` may be in danger.
     ///
-    /// protocol.md: they "take over half of the protected share", in a store that is "three quarters
+    /// protocol.md: they "exceed the protected share", in a store that is "seven eighths
     /// full", or the first has "at most a quarter of its retention age" left.
     pub(super) fn may_give_up_early(&self, member: &Member, last: MessageId) -> bool {
         let observed = &self.checker.observed;
@@ -363,8 +363,14 @@ impl Simulation {
             return false;
         };
 
-        let is_crowded = self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 32)
-            && self.exceed_retention(observed.held(member).map(|id| &sent[&id]), member, 2);
+        let limits = self.limits_of(member);
+        let bytes: usize =
+            observed.held(member).map(|id| sent[&id].bytes + RECORD_OVERHEAD_BYTES).sum();
+        let is_nearly_full = observed.held(member).count() > limits.messages_max / 8 * 7
+            || bytes > limits.retained_bytes_max / 8 * 7;
+
+        let is_crowded = self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16)
+            && is_nearly_full;
         let is_expiring = self.may_seem_expired(&sent[first])
             || self
                 .node_options

@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use super::Broadcast;
 use crate::broadcast::ledger::Entry;
-use crate::broadcast::store::Usage;
+use crate::broadcast::store::{Usage, held_back_share};
 use crate::config::DeliveryOptions;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 
-/// The store is checked whenever this fraction of the retention has arrived, and in each round.
+/// The store is checked whenever this fraction of the retention has arrived.
 const CHECK_DIVISOR: u64 = 64;
 /// The rounds of a search after which silence counts as an answer. If a peer has evicted the
 /// message, eight RTTs are enough.
@@ -57,40 +57,40 @@ impl Broadcast {
         }
     }
 
-    /// Call this after messages have been stored.
+    /// Call this after messages have been stored. Without arrivals, nothing is evicted for room.
     pub(super) fn check_room_behind_holes(&mut self, fx: &mut Effects) {
-        if self.store.ledger.waiting_since().is_some() {
-            let checked = self.search.get_or_insert_default().early_gaps.checked;
-            let interval = Usage::fraction(&fx.config.limits, CHECK_DIVISOR);
-            if (self.store.arrived() - checked).exceeds(interval) {
-                self.give_up_costly_holes(fx);
+        if self.store.ledger.waiting_since().is_none() {
+            return;
+        }
+        let checked = &mut self.search.get_or_insert_default().early_gaps.checked;
+        if !(self.store.arrived() - *checked)
+            .exceeds(Usage::fraction(&fx.config.limits, CHECK_DIVISOR))
+        {
+            return;
+        }
+        *checked = self.store.arrived();
+
+        let lost = self.inquire(fx);
+        if !lost.is_empty() {
+            let limits = &fx.config.limits;
+            let unprotected = self.store.held_back_above(held_back_share(limits));
+            if self.store.is_any_near_eviction(limits, &unprotected) {
+                self.give_up_lost(&lost, unprotected);
             }
         }
     }
 
-    /// Gives up the lost messages that hold back endangered ones.
-    pub(super) fn give_up_costly_holes(&mut self, fx: &mut Effects) {
-        let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
-        early_gaps.checked = self.store.arrived();
-        early_gaps.coming.retain(|_, until| fx.now < *until);
-
-        let heavy = self.store.heavily_held_back(&fx.config.limits);
-        let ageing = self.retention_age().map(|age| self.store.held_back_beyond(fx.now, age / 2));
-        let senders = heavy.iter().chain(ageing.iter().flatten()).map(|first| first.origin);
-        let lost = self.inquire(fx, senders.collect());
-        if lost.is_empty() || self.may_answer_be_queued(fx) {
-            return;
-        }
-
-        let mut endangered = Vec::new();
-        if self.store.is_any_near_eviction(&fx.config.limits, &heavy) {
-            endangered = heavy;
-        }
+    /// Call this in each round of the search. It also keeps the inquiries going.
+    pub(super) fn check_age_behind_holes(&mut self, fx: &mut Effects) {
+        let lost = self.inquire(fx);
         if let Some(age_max) = self.retention_age() {
             let time_to_read = (age_max / 4).min(DeliveryOptions::default().gap_timeout);
-            endangered.extend(self.store.held_back_beyond(fx.now, age_max - time_to_read));
+            self.give_up_lost(&lost, self.store.held_back_beyond(fx.now, age_max - time_to_read));
         }
+    }
 
+    /// Gives up the `lost` messages that hold back `endangered` ones.
+    fn give_up_lost(&mut self, lost: &BTreeMap<Origin, u64>, endangered: Vec<MessageId>) {
         for MessageId { origin, .. } in endangered {
             if let Some(last) = lost.get(&origin) {
                 self.store.ledger.give_up(origin, *last);
@@ -99,10 +99,19 @@ impl Broadcast {
         }
     }
 
-    /// Begins or continues the inquiries about these senders, and ends all others. Returns up to which
-    /// sequence number the awaited messages of each are lost, if any are.
-    fn inquire(&mut self, fx: &mut Effects, senders: BTreeSet<Origin>) -> BTreeMap<Origin, u64> {
-        let earlier = std::mem::take(&mut self.search.get_or_insert_default().early_gaps.inquiries);
+    /// Inquires about the senders whose held-back messages have used half of their room or time.
+    /// Returns up to which sequence number the awaited messages of each are lost, if any are.
+    fn inquire(&mut self, fx: &mut Effects) -> BTreeMap<Origin, u64> {
+        let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
+        early_gaps.coming.retain(|_, until| fx.now < *until);
+        let earlier = std::mem::take(&mut early_gaps.inquiries);
+
+        let mut firsts = self.store.held_back_above(held_back_share(&fx.config.limits) / 2);
+        if let Some(age_max) = self.retention_age() {
+            firsts.extend(self.store.held_back_beyond(fx.now, age_max / 2));
+        }
+        let senders: BTreeSet<Origin> = firsts.iter().map(|first| first.origin).collect();
+
         let mut sought = Vec::new();
         let mut lost = BTreeMap::new();
 
@@ -128,7 +137,7 @@ impl Broadcast {
         }
 
         self.ask_now(fx, sought);
-        lost
+        if self.may_answer_be_queued(fx) { BTreeMap::new() } else { lost }
     }
 
     /// Returns a sender's holes that hold back a stored message, as far as the first missing message

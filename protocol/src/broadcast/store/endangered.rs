@@ -3,37 +3,35 @@
 //! Protection saves only a sixteenth of the retention, and expiry spares nothing. So a sender's
 //! held-back messages are *endangered* in either of two cases:
 //!
-//! - They take over half of their part of that sixteenth, and one is near eviction.
+//! - They take more than their part of that sixteenth, and one is near eviction.
 //! - The first is about to expire.
 //!
 //! Both leave subscriptions time to read the messages, if the wait for the missing one ends now.
 
 use std::time::Duration;
 
-use super::waits::held_back_share;
 use super::{RECENT_DIVISOR, Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::MessageId;
 use crate::time::Monotonic;
 
 impl Store {
-    /// Returns the first held-back message of each sender that has too many to be sure of protection.
-    pub(crate) fn heavily_held_back(&self, limits: &Limits) -> Vec<MessageId> {
-        let half_share = held_back_share(limits) / 2;
+    /// If the held-back messages exceed `share`, returns the first of each sender that uses too much of it.
+    pub(crate) fn held_back_above(&self, share: Usage) -> Vec<MessageId> {
         let mut total = Usage::default();
         let mut senders = Vec::new();
         for first in self.ledger.first_held_back() {
             let records = self.slots_from(first).filter_map(|slot| self.at(slot));
-            let usage = sum_beyond(records.map(Usage::of), half_share);
+            let usage = sum_beyond(records.map(Usage::of), share);
             total = total + usage;
             senders.push((first, usage));
         }
-        if !total.exceeds(half_share) {
+        if !total.exceeds(share) {
             return Vec::new();
         }
 
         // A full share evicts from its busiest sender, which uses more than an equal part.
-        let part = half_share / senders.len() as u64;
+        let part = share / senders.len() as u64;
         senders.retain(|(_, usage)| usage.exceeds(part));
         senders.into_iter().map(|(first, _)| first).collect()
     }
@@ -63,18 +61,18 @@ impl Store {
         entry.flat_map(move |entry| entry.slots_from(first.sequence)).map(|(_, slot)| slot)
     }
 
-    /// A message is safe while it is among the latest arrivals, or a quarter of the retention is
+    /// A message is safe while it is among the latest arrivals, or an eighth of the retention is
     /// free or would be [evicted](super::eviction) before it.
     fn is_near_eviction(&self, limits: &Limits, slot: Slot) -> bool {
         let Some(stamp) = self.at(slot).map(|record| record.stamp()) else { return false };
-        let quarter = Usage::fraction(limits, RECENT_DIVISOR);
+        let eighth = Usage::fraction(limits, RECENT_DIVISOR) / 2;
 
         let since = self.retention_from(slot.0).map(|(_, record)| Usage::of(record));
-        if !sum_beyond(since, quarter / 2).exceeds(quarter / 2) {
+        if !sum_beyond(since, eighth).exceeds(eighth) {
             return false;
         }
 
-        let safe_max = Usage::fraction(limits, 1) - quarter;
+        let safe_max = Usage::fraction(limits, 1) - eighth;
         let mut remaining = Usage::new(self.len(), self.bytes());
         for (_, earlier) in self.retention_from(0).take_while(|(other, _)| other.0 < slot.0) {
             if !remaining.exceeds(safe_max) {

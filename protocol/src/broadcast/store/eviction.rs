@@ -423,13 +423,14 @@ mod tests {
     fn sender_is_endangered_well_before_it_loses_a_message() {
         let limits = small_limits();
         for (is_reversed, first_stamp, safe) in
-            [(false, 2_000, 48), (true, 2_000, 48), (false, 0, 8)]
+            [(false, 2_000, 56), (true, 2_000, 56), (false, 0, 8)]
         {
             let mut store = Store::default();
             (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
 
             let mut arrived = 0;
-            while !store.is_any_near_eviction(&limits, &store.heavily_held_back(&limits))
+            while !store
+                .is_any_near_eviction(&limits, &store.held_back_above(held_back_share(&limits)))
                 && arrived < 64
             {
                 let sequence = if is_reversed { 100 - arrived } else { 2 + arrived };
