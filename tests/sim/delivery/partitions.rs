@@ -199,3 +199,16 @@ fn confirmed_message_outlasts_holders_that_are_still_heard() {
         assert_nothing_skipped(start(simulation), vec![cut(FOLLOWERS, HOLDERS)], secs(60));
     }
 }
+
+#[test]
+fn restarted_node_waits_no_longer_than_the_others() {
+    let mut simulation = after_double_crash(|_| ());
+    simulation.run_for(secs(100)).unwrap();
+    simulation.crash(3);
+    simulation.start(3);
+
+    simulation.run_for(secs(190)).unwrap();
+    assert_eq!(simulation.take_items(3), []);
+    simulation.run_for(secs(20)).unwrap();
+    assert_eq!(simulation.take_items(3).len(), 2);
+}

@@ -80,6 +80,8 @@ struct Wait {
     absent: Vec<NodeId>,
     /// One gap timeout after `absent` was last not empty.
     until: Monotonic,
+    /// When the sender became unreachable. A node that joins later waits no longer than the others.
+    sender_lost_at: Option<Monotonic>,
     has_timed_out: bool,
 }
 
@@ -115,8 +117,9 @@ impl PartitionWaits {
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
             wait.has_timed_out = sender.has_timed_out;
+            wait.sender_lost_at = presence.unreachable_since().or(wait.sender_lost_at);
             wait.absent.retain(|node| members.presence(*node).is_still_absent());
-            if !silence.may_be_partition() {
+            if !silence.may_be_partition(wait.sender_lost_at) {
                 wait.absent.clear();
             } else if wait.absent.is_empty() {
                 wait.absent = silence.lost_together(&unreachable);
@@ -145,14 +148,15 @@ impl Silence {
         self.sender.since + self.times.detection * SLOW_DETECTIONS
     }
 
-    fn may_be_partition(&self) -> bool {
+    fn may_be_partition(&self, sender_lost_at: Option<Monotonic>) -> bool {
         let Times { now, gap_timeout, wait_max, .. } = self.times;
         let may_be_away = match self.presence {
             Presence::Linked | Presence::Forgotten => false,
             Presence::Listed => now < self.verdicts_due(),
             _ => true,
         };
-        may_be_away && now.since(self.sender.since) < wait_max - gap_timeout
+        let began = sender_lost_at.map_or(self.sender.since, |at| at.min(self.sender.since));
+        may_be_away && now.since(began) < wait_max - gap_timeout
     }
 
     /// Returns the members besides the sender that were lost with it, or as the silence began.
