@@ -10,6 +10,8 @@ mod cluster_input;
 #[cfg(test)]
 mod custom_strategies;
 #[cfg(test)]
+mod early_gaps;
+#[cfg(test)]
 mod encryption;
 mod erratic;
 #[cfg(test)]

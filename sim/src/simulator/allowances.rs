@@ -326,7 +326,9 @@ impl Simulation {
         stay: RangeInclusive<u64>,
     ) -> bool {
         let observed = &self.checker.observed;
-        let search_time = nanos(self.gap_timeout_max(&NodeOptions::default()));
+        // protocol.md: "no answer for eight RTTs, and for four rounds", after the last one in transit.
+        let eight_rtts = observed.transit_max * 16;
+        let search_time = nanos(NodeOptions::default().gap_timeout / 2 + eight_rtts);
         let earlier =
             self.checker.sent.range(MessageId { sequence: 0, ..id }..id).map(|(id, _)| *id);
         let mut holes =
@@ -335,7 +337,7 @@ impl Simulation {
         holes.peek().is_some()
             && holes.all(|hole| {
                 let lost_at = observed.released_at(hole).unwrap_or(self.at).max(*stay.start());
-                lost_at + search_time / 2 <= *stay.end()
+                lost_at + search_time <= *stay.end()
                     && !self.members.iter().any(|other| other.holds(hole))
             })
     }

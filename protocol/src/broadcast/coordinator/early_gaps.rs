@@ -35,7 +35,7 @@ pub(super) struct EarlyGaps {
     inquiries: BTreeMap<Origin, Inquiry>,
 }
 
-/// Nobody has supplied a sender's awaited messages up to `last`, `since` the node first asked.
+/// No peer has offered a sender's awaited messages up to `last`, `since` the node first asked.
 #[derive(Clone, Copy, Debug)]
 struct Inquiry {
     last: u64,
@@ -45,7 +45,7 @@ struct Inquiry {
 impl Broadcast {
     /// Notes that a peer expects these messages, and will relay them.
     pub(super) fn on_coming(&mut self, fx: &Effects, range: IdRange) {
-        let until = fx.now + self.strategy_delay(fx) + self.silence_time(fx) * 2;
+        let until = fx.now + self.silence_time(fx);
         let awaited =
             self.store.ledger.awaited(range.origin, range.first, range.first + range.more).next();
 
@@ -124,16 +124,13 @@ impl Broadcast {
             };
             self.search.get_or_insert_default().early_gaps.inquiries.insert(origin, inquiry);
 
-            let silence = fx.now.since(inquiry.since);
-            let evicted = self.store.ledger.entry(origin).map_or(0, |entry| entry.date.sequence);
-            if silence >= self.silence_time(fx).max(self.gap_timeout_min(fx)) {
-                lost.insert(origin, inquiry.last);
-                continue;
+            let last_lost = self.last_lost(fx, &holes, inquiry);
+            if last_lost >= holes[0].first {
+                lost.insert(origin, last_lost);
             }
-            if silence >= self.gap_timeout_min(fx) && evicted >= holes[0].first {
-                lost.insert(origin, inquiry.last.min(evicted));
+            if last_lost < inquiry.last {
+                sought.push(holes);
             }
-            sought.push(holes);
         }
 
         self.ask_now(fx, sought);
@@ -141,15 +138,17 @@ impl Broadcast {
     }
 
     /// Returns a sender's holes that hold back a stored message, as far as the first missing message
-    /// that a peer offers or expects.
+    /// that a peer offers.
     fn unoffered_holes(&self, fx: &Effects, origin: Origin) -> Vec<IdRange> {
         let ledger = &self.store.ledger;
         let last_held = ledger.entry(origin).and_then(Entry::last_held).unwrap_or(0);
 
         let mut holes = Vec::new();
         for hole in ledger.awaited(origin, 1, last_held) {
-            if let Some(first) = self.first_expected(fx, hole) {
-                holes.extend(IdRange::between(hole.first - 1, first));
+            if let Some(offered) =
+                self.first_offered_by(fx, hole, |node| self.may_be_reachable(fx, node))
+            {
+                holes.extend(IdRange::between(hole.first - 1, offered.first_id()));
                 break;
             }
             holes.push(hole);
@@ -157,11 +156,23 @@ impl Broadcast {
         holes
     }
 
-    fn first_expected(&self, fx: &Effects, hole: IdRange) -> Option<MessageId> {
-        let offered = self.first_offered_by(fx, hole, |node| self.may_be_reachable(fx, node));
-        let coming = &self.search.as_ref()?.early_gaps.coming;
-        let coming = coming.range(hole.first_id()..=hole.last_id()?).next().map(|(id, _)| *id);
-        offered.map(|ids| ids.first_id()).into_iter().chain(coming).min()
+    /// Returns up to which sequence number the inquiry about these holes has failed so far.
+    fn last_lost(&self, fx: &Effects, holes: &[IdRange], inquiry: Inquiry) -> u64 {
+        let silence = fx.now.since(inquiry.since);
+        let unanswered = if silence >= self.silence_time(fx) {
+            inquiry.last
+        } else if silence >= self.gap_timeout_min(fx) {
+            let entry = self.store.ledger.entry(holes[0].origin);
+            entry.map_or(0, |entry| entry.date.sequence).min(inquiry.last)
+        } else {
+            0
+        };
+
+        let first_coming = holes.iter().find_map(|hole| {
+            let coming = &self.search.as_ref()?.early_gaps.coming;
+            coming.range(hole.first_id()..=hole.last_id()?).next()
+        });
+        first_coming.map_or(unanswered, |(id, _)| unanswered.min(id.sequence - 1))
     }
 
     /// A suspected neighbour counts, because load can cause a false suspicion.
@@ -172,6 +183,6 @@ impl Broadcast {
     }
 
     fn silence_time(&self, fx: &Effects) -> Duration {
-        self.round(fx) * SILENT_ROUNDS
+        (self.round(fx) * SILENT_ROUNDS).max(self.gap_timeout_min(fx))
     }
 }

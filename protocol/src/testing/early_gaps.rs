@@ -1,0 +1,58 @@
+//! A hole is given up early only if nobody can fill it, and the messages behind it will not fit.
+
+use std::time::Duration;
+
+use crate::ids::set::IdRange;
+use crate::testing::network::TestNetwork;
+use crate::{Item, MessageId, NodeOptions, StartAt};
+
+const SECOND: Duration = Duration::from_secs(1);
+const RETENTION: usize = 160;
+const PROTECTED: u64 = RETENTION as u64 / 16;
+
+/// Node 2 has `behind` messages of node 9, but not the first. Its gap timeout is a minute.
+fn with_hole(behind: u64) -> TestNetwork {
+    let mut network =
+        TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = RETENTION);
+    for node in [1, 2] {
+        network
+            .node(node)
+            .set_options(NodeOptions { gap_timeout: SECOND * 60, ..NodeOptions::default() });
+        network
+            .preload(node, IdRange { more: behind - 1, ..IdRange::one(MessageId::new(9, 1, 2)) });
+    }
+    network.run(SECOND * 3);
+    network
+}
+
+/// Streams two retentions from node 1, and returns how many of node 9's messages node 2 reads.
+fn read_under_load(network: &mut TestNetwork) -> u64 {
+    let mut subscription = network.node(2).subscribe(None, StartAt::Beginning);
+    let mut read = 0;
+    for _ in 0..2 * RETENTION {
+        network.send(1, "other");
+        network.run(SECOND / 100);
+
+        let now = network.now();
+        for item in network.node(2).read(now, &mut subscription).items {
+            read += u64::from(matches!(item, Item::Message(it) if it.id.origin.node.0 == 9));
+        }
+    }
+    read
+}
+
+#[test]
+fn wait_ends_only_if_the_protected_share_is_too_small() {
+    let mut network = with_hole(PROTECTED);
+    assert_eq!(read_under_load(&mut network), 0);
+    assert!(network.node(2).holds(MessageId::new(9, 1, 2)));
+
+    assert_eq!(read_under_load(&mut with_hole(PROTECTED + 1)), PROTECTED + 1);
+}
+
+#[test]
+fn full_store_waits_while_nothing_arrives() {
+    let mut network = with_hole(RETENTION as u64);
+    network.run(SECOND * 30);
+    assert_eq!(network.read(2, StartAt::Beginning), []);
+}
