@@ -51,8 +51,10 @@ fn wait_ends_only_if_the_protected_share_is_too_small() {
 }
 
 #[test]
-fn full_store_waits_while_nothing_arrives() {
-    let mut network = with_hole(RETENTION as u64);
+fn full_store_waits_until_something_arrives() {
+    let mut network = with_hole(RETENTION as u64 - 1);
     network.run(SECOND * 30);
     assert_eq!(network.read(2, StartAt::Beginning), []);
+
+    assert_eq!(read_under_load(&mut network), RETENTION as u64 - 1);
 }

@@ -30,16 +30,32 @@ const SILENT_ROUNDS: u32 = 4;
 pub(super) struct EarlyGaps {
     /// All that had arrived at the last check.
     checked: Usage,
+    /// Whether the next arrival ends a wait, and so must be checked at once.
+    is_urgent: bool,
     /// The first awaited id of each recent *coming* answer, and until when that answer holds.
     coming: BTreeMap<MessageId, Monotonic>,
     inquiries: BTreeMap<Origin, Inquiry>,
 }
 
-/// No peer has offered a sender's awaited messages up to `last`, `since` the node first asked.
-#[derive(Clone, Copy, Debug)]
+/// Since when the node has asked for a sender's holes, which it may have found one after another.
+#[derive(Debug, Default)]
 struct Inquiry {
-    last: u64,
-    since: Monotonic,
+    /// For the last id of each question that named new holes, when it was asked.
+    asked_at: BTreeMap<u64, Monotonic>,
+}
+
+impl Inquiry {
+    /// Notes that the holes without an offer now lie between these sequence numbers.
+    fn update(&mut self, now: Monotonic, first: u64, last: u64) {
+        let since = self.asked_at.range(last..).next().map_or(now, |(_, at)| *at);
+        self.asked_at.retain(|sequence, _| (first..last).contains(sequence));
+        self.asked_at.insert(last, since);
+    }
+
+    /// Returns the last sequence number that had been asked for by this time, or 0.
+    fn last_asked_by(&self, time: Monotonic) -> u64 {
+        self.asked_at.iter().rfind(|(_, at)| **at <= time).map_or(0, |(sequence, _)| *sequence)
+    }
 }
 
 impl Broadcast {
@@ -57,46 +73,58 @@ impl Broadcast {
         }
     }
 
-    /// Call this after messages have been stored. Without arrivals, nothing is evicted for room.
+    /// Call this after messages have been stored.
     pub(super) fn check_room_behind_holes(&mut self, fx: &mut Effects) {
         if self.store.ledger.waiting_since().is_none() {
             return;
         }
-        let checked = &mut self.search.get_or_insert_default().early_gaps.checked;
-        if !(self.store.arrived() - *checked)
-            .exceeds(Usage::fraction(&fx.config.limits, CHECK_DIVISOR))
-        {
+
+        let early_gaps = &self.search.get_or_insert_default().early_gaps;
+        let arrived = self.store.arrived() - early_gaps.checked;
+        let interval = Usage::fraction(&fx.config.limits, CHECK_DIVISOR);
+        if arrived.exceeds(interval) || (early_gaps.is_urgent && arrived.messages > 0) {
+            self.give_up_costly_holes(fx);
+        }
+    }
+
+    /// Gives up the lost messages that hold back endangered ones. Call this in each round of the search.
+    pub(super) fn give_up_costly_holes(&mut self, fx: &mut Effects) {
+        let lost = self.inquire(fx);
+        let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
+        let has_arrivals = self.store.arrived().messages > early_gaps.checked.messages;
+        early_gaps.checked = self.store.arrived();
+        early_gaps.is_urgent = false;
+        if lost.is_empty() {
             return;
         }
-        *checked = self.store.arrived();
 
-        let lost = self.inquire(fx);
-        if !lost.is_empty() {
-            let limits = &fx.config.limits;
-            let unprotected = self.store.held_back_above(held_back_share(limits));
-            if self.store.is_any_near_eviction(limits, &unprotected) {
-                self.give_up_lost(&lost, unprotected);
+        let limits = &fx.config.limits;
+        let mut unprotected = self.store.held_back_above(held_back_share(limits));
+        unprotected.retain(|first| lost.contains_key(&first.origin));
+        if self.store.is_any_near_eviction(limits, &unprotected) {
+            // Without arrivals, nothing is evicted. A holder may then still return in time, unless
+            // the message is so old that a peer has evicted it.
+            early_gaps.is_urgent = !has_arrivals;
+            for MessageId { origin, .. } in unprotected {
+                let limit =
+                    if has_arrivals { u64::MAX } else { self.store.ledger.last_evicted(origin) };
+                self.give_up_early(origin, lost[&origin].min(limit));
             }
         }
-    }
 
-    /// Call this in each round of the search. It also keeps the inquiries going.
-    pub(super) fn check_age_behind_holes(&mut self, fx: &mut Effects) {
-        let lost = self.inquire(fx);
         if let Some(age_max) = self.retention_age() {
             let time_to_read = (age_max / 4).min(DeliveryOptions::default().gap_timeout);
-            self.give_up_lost(&lost, self.store.held_back_beyond(fx.now, age_max - time_to_read));
+            for MessageId { origin, .. } in
+                self.store.held_back_beyond(fx.now, age_max - time_to_read)
+            {
+                self.give_up_early(origin, lost.get(&origin).copied().unwrap_or(0));
+            }
         }
     }
 
-    /// Gives up the `lost` messages that hold back `endangered` ones.
-    fn give_up_lost(&mut self, lost: &BTreeMap<Origin, u64>, endangered: Vec<MessageId>) {
-        for MessageId { origin, .. } in endangered {
-            if let Some(last) = lost.get(&origin) {
-                self.store.ledger.give_up(origin, *last);
-                self.recovery.repair.may_request = true;
-            }
-        }
+    fn give_up_early(&mut self, origin: Origin, last: u64) {
+        self.store.ledger.give_up(origin, last);
+        self.recovery.repair.may_request = true;
     }
 
     /// Inquires about the senders whose held-back messages have used half of their room or time.
@@ -104,7 +132,7 @@ impl Broadcast {
     fn inquire(&mut self, fx: &mut Effects) -> BTreeMap<Origin, u64> {
         let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
         early_gaps.coming.retain(|_, until| fx.now < *until);
-        let earlier = std::mem::take(&mut early_gaps.inquiries);
+        let mut earlier = std::mem::take(&mut early_gaps.inquiries);
 
         let mut firsts = self.store.held_back_above(held_back_share(&fx.config.limits) / 2);
         if let Some(age_max) = self.retention_age() {
@@ -118,17 +146,15 @@ impl Broadcast {
         for origin in senders {
             let holes = self.unoffered_holes(fx, origin);
             let Some(last) = holes.last().and_then(IdRange::last) else { continue };
-            let inquiry = match earlier.get(&origin).filter(|it| it.last >= holes[0].first) {
-                Some(inquiry) => Inquiry { last: inquiry.last.min(last), ..*inquiry },
-                None => Inquiry { last, since: fx.now },
-            };
+            let mut inquiry = earlier.remove(&origin).unwrap_or_default();
+            inquiry.update(fx.now, holes[0].first, last);
+            let last_lost = self.last_lost(fx, &holes, &inquiry);
             self.search.get_or_insert_default().early_gaps.inquiries.insert(origin, inquiry);
 
-            let last_lost = self.last_lost(fx, &holes, inquiry);
             if last_lost >= holes[0].first {
                 lost.insert(origin, last_lost);
             }
-            if last_lost < inquiry.last {
+            if last_lost < last {
                 sought.push(holes);
             }
         }
@@ -157,16 +183,11 @@ impl Broadcast {
     }
 
     /// Returns up to which sequence number the inquiry about these holes has failed so far.
-    fn last_lost(&self, fx: &Effects, holes: &[IdRange], inquiry: Inquiry) -> u64 {
-        let silence = fx.now.since(inquiry.since);
-        let unanswered = if silence >= self.silence_time(fx) {
-            inquiry.last
-        } else if silence >= self.gap_timeout_min(fx) {
-            let entry = self.store.ledger.entry(holes[0].origin);
-            entry.map_or(0, |entry| entry.date.sequence).min(inquiry.last)
-        } else {
-            0
-        };
+    fn last_lost(&self, fx: &Effects, holes: &[IdRange], inquiry: &Inquiry) -> u64 {
+        let briefly = inquiry.last_asked_by(fx.now - self.gap_timeout_min(fx));
+        let at_length = inquiry.last_asked_by(fx.now - self.silence_time(fx));
+        let unanswered =
+            at_length.max(briefly.min(self.store.ledger.last_evicted(holes[0].origin)));
 
         let first_coming = holes.iter().find_map(|hole| {
             let coming = &self.search.as_ref()?.early_gaps.coming;
@@ -184,5 +205,23 @@ impl Broadcast {
 
     fn silence_time(&self, fx: &Effects) -> Duration {
         (self.round(fx) * SILENT_ROUNDS).max(self.gap_timeout_min(fx))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_hole_counts_from_its_own_first_question() {
+        let mut inquiry = Inquiry::default();
+        inquiry.update(Monotonic(1), 1, 86);
+        inquiry.update(Monotonic(2), 1, 266);
+        assert_eq!([0, 1, 2].map(|time| inquiry.last_asked_by(Monotonic(time))), [0, 86, 266]);
+
+        // A peer offers message 100, and then turns out to lack it.
+        inquiry.update(Monotonic(3), 1, 99);
+        inquiry.update(Monotonic(4), 1, 266);
+        assert_eq!([1, 3, 4].map(|time| inquiry.last_asked_by(Monotonic(time))), [86, 99, 266]);
     }
 }

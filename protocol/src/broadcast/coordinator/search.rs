@@ -180,7 +180,7 @@ impl Broadcast {
                 is_postponed,
             );
         }
-        self.check_age_behind_holes(fx);
+        self.give_up_costly_holes(fx);
         self.send_question(fx, token, sought);
 
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);

@@ -112,7 +112,7 @@ impl Ledger {
     pub(crate) fn quiet_senders(&self) -> impl Iterator<Item = QuietSender> {
         self.timers().filter_map(|timer| {
             let origin = timer.origin;
-            let after_evicted = self.entry(origin)?.date.sequence.checked_add(1)?;
+            let after_evicted = self.last_evicted(origin).checked_add(1)?;
             let ids = self.awaited(origin, after_evicted, self.quiet_up_to(timer)).next()?;
             Some(QuietSender {
                 origin,
@@ -120,6 +120,11 @@ impl Ledger {
                 has_timed_out: ids.first <= timer.timed_out,
             })
         })
+    }
+
+    /// Returns the last sequence number that this node or a peer is known to have evicted, or 0.
+    pub(crate) fn last_evicted(&self, origin: Origin) -> u64 {
+        self.entry(origin).map_or(0, |entry| entry.date.sequence)
     }
 
     fn timers(&self) -> impl Iterator<Item = &Timer> {
@@ -212,7 +217,7 @@ impl Ledger {
                 quiet
             };
 
-            let evicted = self.entry(origin).map_or(0, |entry| entry.date.sequence);
+            let evicted = self.last_evicted(origin);
             self.give_up(
                 origin,
                 if is_postponed(origin) { timed_out.min(evicted) } else { timed_out },
