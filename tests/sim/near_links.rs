@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_protocol::Effect;
-use gossip_sim::simulator::{Checks, Hosts, Options, Regions, Simulation};
+use gossip_sim::simulator::{Checks, Hosts, Options, Regions, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use crate::harness::{graph, links, mean_degree, millis, on_all_links, secs};
@@ -178,4 +178,35 @@ fn long_links_do_not_pass_for_a_busy_host() {
     start(&mut simulation, 24);
     let [slow, fast] = [100, 5].map(|interval| p90(&mut simulation, 1, 2_000, millis(interval)));
     assert!(fast < slow + TRIP, "{fast:?}, against {slow:?}");
+}
+
+/// The ring 1–2–4–3, with nodes 1 and 3 at one site. Node 4 hears from far node 3, and then from node 2.
+fn square(near_uplink: Option<Shaper>) -> Simulation {
+    let mut options = Options::new(&graph(Kind::Line, 4, 1), 1);
+    options.neighbours = vec![vec![2, 3], vec![1, 4], vec![1, 4], vec![2, 3]];
+    let mut hosts = Hosts::default();
+    let near = hosts.exceptions.entry(2).or_default();
+    near.uplink = near_uplink;
+    near.delay = millis(1);
+
+    let mut simulation = Simulation::on_hosts(options, hosts);
+    let latencies = vec![vec![LAN, TRIP], vec![TRIP, LAN]];
+    simulation.set_regions(Some(Regions::new(latencies, vec![0, 1, 0, 1])));
+    start(&mut simulation, 4);
+    simulation
+}
+
+#[test]
+fn far_relay_sends_no_payload_that_is_at_the_site_already() {
+    let mut simulation = square(None);
+    let took = p90(&mut simulation, 1, 16_000, millis(100));
+    let relayed = simulation.host_traffic(3).uplink.bytes;
+    assert!(took < TRIP * 2 && relayed < 240 * 16_000 / 10, "{took:?}, {relayed} bytes");
+}
+
+#[test]
+fn near_neighbour_with_a_narrow_uplink_is_avoided() {
+    let mut simulation = square(Some(Shaper::access_link(256_000)));
+    let took = p90(&mut simulation, 1, 16_000, secs(1));
+    assert!(took < TRIP * 4, "{took:?}");
 }

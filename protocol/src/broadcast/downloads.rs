@@ -19,6 +19,7 @@ use std::time::Duration;
 pub(super) use download::Download;
 use download::{Body, PendingCopy, Request, SOURCES_MAX};
 use early::Early;
+use first_answer::RecentRate;
 
 use super::links::Links;
 use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers, offer_wait};
@@ -92,6 +93,8 @@ pub(crate) struct Downloads {
     pub(super) orphaned: Vec<MessageId>,
     /// The latest abandoned messages, each with its [`Download::stalled_at`], oldest first.
     abandoned: VecDeque<(MessageId, u32)>,
+    /// Unlike `peers`, these outlast the pause between two messages.
+    recent_rates: BTreeMap<NodeId, RecentRate>,
     pub(super) early: Early,
 }
 
@@ -269,7 +272,7 @@ impl Downloads {
             .entry(id)
             .or_insert_with(|| Download::new(fx.now, from.node, manifest).into());
         download.add_source(from.node, copy.is_some());
-        self.may_start |= download.push_due.is_some();
+        self.may_start |= download.push_due.or(download.nearer_due).is_some();
 
         // Make the peer that sent this copy the owner of a waiting download if it uses less memory
         // than the current owner, so that the download does not wait behind a stalled peer's
@@ -406,8 +409,9 @@ impl Downloads {
             }
 
             let download @ Download { owner, manifest, .. } = &*self.by_id[id];
-            if let Some(due) = download.push_due.filter(|due| *due > fx.now)
-                && !download.has_source(id.origin.node)
+            if let Some(due) = self
+                .better_source_due(fx, *id)
+                .filter(|_| !is_pushed || download.push_due.is_some())
             {
                 timer.at(due);
                 return false;
@@ -712,11 +716,16 @@ impl Downloads {
     /// Forgets the peers' rates if no message is incomplete. Returns whether nothing is left.
     pub(super) fn clear_if_idle(&mut self, fx: &mut Effects) -> bool {
         self.early.trim(fx);
+        self.recent_rates.retain(|_, recent| recent.is_valid(fx.now));
         let is_idle = self.by_id.is_empty() && self.orphaned.is_empty() && self.early.is_empty();
         if is_idle {
-            *self = Self { abandoned: std::mem::take(&mut self.abandoned), ..Self::default() };
+            *self = Self {
+                abandoned: std::mem::take(&mut self.abandoned),
+                recent_rates: std::mem::take(&mut self.recent_rates),
+                ..Self::default()
+            };
         }
-        is_idle && self.abandoned.is_empty()
+        is_idle && self.abandoned.is_empty() && self.recent_rates.is_empty()
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
@@ -822,6 +831,9 @@ impl Downloads {
             let supplier = self.peers.entry(node).or_default();
             let Measured { rate, ends_soon, is_rising } =
                 supplier.end_period(fx.now, request, period, missing);
+            if is_complete && rate > 0 {
+                self.recent_rates.insert(node, RecentRate { rate, measured_at: fx.now });
+            }
 
             // If a confirmed request brought nothing in this period, repeat it. The wait is at least
             // half the time since the last chunk.

@@ -29,7 +29,7 @@ use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
-use crate::time::round_trip::{SITE_RTT_MAX, is_much_nearer};
+use crate::time::round_trip::SITE_RTT_MAX;
 
 /// With more incomplete messages than this, a node on a LAN is fetching a stream.
 const STREAM_ABOVE: usize = 8;
@@ -142,10 +142,11 @@ impl Broadcast {
         let origin_may_push = self.recovery.acks.are_implicit
             && manifest.length as usize <= WHOLE_BYTES_MAX
             && !is_stream(downloads.used.messages, distance(fx, from.node))
-            && copy.is_none_or(|copy| !copy.repaired)
-            && self.links.to(id.origin.node).is_some();
-        if origin_may_push {
+            && copy.is_none_or(|copy| !copy.repaired);
+        if origin_may_push && self.links.to(id.origin.node).is_some() {
             downloads.expect_push(fx, id);
+        } else if origin_may_push {
+            downloads.expect_nearer(fx, &self.links, id, from.node);
         }
 
         if is_accepted && copy.is_some() {
@@ -361,8 +362,7 @@ impl Broadcast {
     }
 
     /// Lets the neighbours fetch a message's chunks as they arrive. That gains nothing for a medium
-    /// message that will be pushed to them, or that waits in a stream. A neighbour that is much nearer
-    /// than the source does better to wait for the first whole copy at its site.
+    /// message that will be pushed to them, or that waits in a stream.
     fn announce(&mut self, fx: &mut Effects, id: MessageId, manifest: Manifest) {
         let Self { downloads: Some(downloads), links, strategy, recovery, .. } = self else {
             return;
@@ -385,7 +385,6 @@ impl Broadcast {
         let onward = links.partners_up_to(links.newest);
         for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
             let to = links.node(link).filter(|to| !download.has_source(*to));
-            let to = to.filter(|to| !is_medium || !is_much_nearer(distance(fx, *to), source_rtt));
             if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
                 fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
             }

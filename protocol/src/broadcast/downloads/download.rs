@@ -31,6 +31,8 @@ pub(in crate::broadcast) struct Download {
     pub(super) request: Option<Request>,
     /// Until when the download waits for its origin, which is expected to push it.
     pub(super) push_due: Option<Monotonic>,
+    /// Until when it waits for a source at this node's own site.
+    pub(super) nearer_due: Option<Monotonic>,
     /// When the download started or a chunk last arrived.
     pub(super) progress_at: Monotonic,
     /// The fewest chunks that were missing when this node abandoned the message, if it ever did.
@@ -160,6 +162,7 @@ impl Download {
             body: None,
             request: None,
             push_due: None,
+            nearer_due: None,
             progress_at: now,
             stalled_at: None,
             served: Vec::new(),
