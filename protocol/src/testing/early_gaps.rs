@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::datagram::extension::{Extension, SearchStep};
+use crate::datagram::frame::Frame;
 use crate::ids::set::IdRange;
 use crate::testing::network::TestNetwork;
 use crate::{Item, MessageId, NodeOptions, StartAt};
@@ -10,16 +12,18 @@ const SECOND: Duration = Duration::from_secs(1);
 const RETENTION: usize = 160;
 const PROTECTED: u64 = RETENTION as u64 / 16;
 
-/// Node 2 has `behind` messages of node 9, but not the first. Its gap timeout is a minute.
-fn with_hole(behind: u64) -> TestNetwork {
+/// Node 2 has `behind` messages of node 9, after the `missing` ones. Its gap timeout is a minute.
+fn with_holes(missing: u64, behind: u64) -> TestNetwork {
     let mut network =
         TestNetwork::with(2, &[(1, 2)], |config| config.limits_mut().messages_max = RETENTION);
     for node in [1, 2] {
         network
             .node(node)
             .set_options(NodeOptions { gap_timeout: SECOND * 60, ..NodeOptions::default() });
-        network
-            .preload(node, IdRange { more: behind - 1, ..IdRange::one(MessageId::new(9, 1, 2)) });
+        network.preload(
+            node,
+            IdRange { more: behind - 1, ..IdRange::one(MessageId::new(9, 1, missing + 1)) },
+        );
     }
     network.run(SECOND * 3);
     network
@@ -43,18 +47,32 @@ fn read_under_load(network: &mut TestNetwork) -> u64 {
 
 #[test]
 fn wait_ends_only_if_the_protected_share_is_too_small() {
-    let mut network = with_hole(PROTECTED);
+    let mut network = with_holes(1, PROTECTED);
     assert_eq!(read_under_load(&mut network), 0);
     assert!(network.node(2).holds(MessageId::new(9, 1, 2)));
 
-    assert_eq!(read_under_load(&mut with_hole(PROTECTED + 1)), PROTECTED + 1);
+    assert_eq!(read_under_load(&mut with_holes(1, PROTECTED + 1)), PROTECTED + 1);
 }
 
 #[test]
 fn full_store_waits_until_something_arrives() {
-    let mut network = with_hole(RETENTION as u64 - 1);
+    let mut network = with_holes(1, RETENTION as u64 - 1);
     network.run(SECOND * 30);
     assert_eq!(network.read(2, StartAt::Beginning), []);
 
     assert_eq!(read_under_load(&mut network), RETENTION as u64 - 1);
+}
+
+/// The answer names messages 1 and 2, and the first then arrives.
+#[test]
+fn message_that_is_coming_is_not_given_up() {
+    let mut network = with_holes(2, RETENTION as u64 - 2);
+    let first = IdRange::one(MessageId::new(9, 1, 1));
+    let step = SearchStep::Coming(vec![IdRange { more: 1, ..first }]);
+    let (kind, body) = Extension::Search { token: 1, step }.encode();
+    network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
+    network.preload(2, first);
+
+    network.run(SECOND / 2);
+    assert!(matches!(network.read(2, StartAt::Beginning)[..], [Item::Message(_)]));
 }

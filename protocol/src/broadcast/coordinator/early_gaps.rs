@@ -148,7 +148,7 @@ impl Broadcast {
             let Some(last) = holes.last().and_then(IdRange::last) else { continue };
             let mut inquiry = earlier.remove(&origin).unwrap_or_default();
             inquiry.update(fx.now, holes[0].first, last);
-            let last_lost = self.last_lost(fx, &holes, &inquiry);
+            let last_lost = self.last_lost(fx, origin, &inquiry);
             self.search.get_or_insert_default().early_gaps.inquiries.insert(origin, inquiry);
 
             if last_lost >= holes[0].first {
@@ -182,18 +182,17 @@ impl Broadcast {
         holes
     }
 
-    /// Returns up to which sequence number the inquiry about these holes has failed so far.
-    fn last_lost(&self, fx: &Effects, holes: &[IdRange], inquiry: &Inquiry) -> u64 {
+    /// Returns up to which sequence number the inquiry about a sender has failed so far.
+    fn last_lost(&self, fx: &Effects, origin: Origin, inquiry: &Inquiry) -> u64 {
         let briefly = inquiry.last_asked_by(fx.now - self.gap_timeout_min(fx));
         let at_length = inquiry.last_asked_by(fx.now - self.silence_time(fx));
-        let unanswered =
-            at_length.max(briefly.min(self.store.ledger.last_evicted(holes[0].origin)));
+        let unanswered = at_length.max(briefly.min(self.store.ledger.last_evicted(origin)));
 
-        let first_coming = holes.iter().find_map(|hole| {
-            let coming = &self.search.as_ref()?.early_gaps.coming;
-            coming.range(hole.first_id()..=hole.last_id()?).next()
-        });
-        first_coming.map_or(unanswered, |(id, _)| unanswered.min(id.sequence - 1))
+        // An answer stands for the later messages too, also once its first one has arrived.
+        let ids = MessageId { origin, sequence: 0 }..=MessageId { origin, sequence: unanswered };
+        let first_coming =
+            self.search.as_ref().and_then(|it| it.early_gaps.coming.range(ids).next());
+        first_coming.map_or(unanswered, |(id, _)| id.sequence - 1)
     }
 
     /// A suspected neighbour counts, because load can cause a false suspicion.
