@@ -131,11 +131,6 @@ pub(super) const STALL_MIN: Duration = Duration::from_secs(300);
 ///
 /// guarantees.md: nodes "report a crash after about 5 s", such as that of the last holder.
 ///
-/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
-/// them, for at most 5 s from its first link or fetch."
-pub(super) const GRACE: Duration = Duration::from_secs(5);
-/// protocol.md: "Verdicts can take up to 20 s".
-pub(super) const VERDICTS_MAX: Duration = Duration::from_secs(20);
 /// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
 /// and the topic, for one message.
 const RECORD_OVERHEAD_BYTES: usize = 1_000;

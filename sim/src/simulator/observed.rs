@@ -10,9 +10,12 @@ use gossip_protocol::{
     Event, Gap, Limits, MessageId, MessageQuery, NodeId, Origin, Outputs, PeerState, Which,
 };
 
-use super::allowances::GRACE;
 use super::member::Member;
 use super::nanos;
+
+/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
+/// them, for at most 5 s from its first link or fetch."
+pub(super) const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Observed {

@@ -8,12 +8,14 @@ use std::time::Duration;
 use gossip_protocol::members::State;
 use gossip_protocol::{MessageId, NodeId, NodeOptions};
 
-use super::allowances::{GRACE, VERDICTS_MAX};
 use super::member::{Life, Member};
+use super::observed::GRACE;
 use super::{Checks, Simulation, nanos};
 
 /// guarantees.md: a follower waits "for 5 minutes", less the age of the gap timer at the fault.
 const PARTITION_TIMEOUTS_MIN: u32 = 58;
+/// protocol.md: "Verdicts can take up to 20 s".
+const VERDICTS_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Outages {

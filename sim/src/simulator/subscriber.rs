@@ -15,12 +15,11 @@ use gossip_protocol::{
     Subscription, Topic, Wall,
 };
 
-use super::allowances::{
-    self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, GRACE, STALL_MIN, Tally,
-};
+use super::allowances::{self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, STALL_MIN, Tally};
 use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
+use super::observed::GRACE;
 use super::{Simulation, nanos};
 
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
