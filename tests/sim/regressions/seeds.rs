@@ -484,3 +484,10 @@ fn table_of_equal_size_is_not_caught_up() {
 fn listing_replaces_a_crashed_source() {
     run(9_960_000_617, &[&ALL, &BUSY[..12]].concat());
 }
+
+/// A gap waited 20 s for a verdict on a healthy sender, whose first messages all nodes had forgotten.
+#[test]
+#[ignore = "slow"]
+fn forgotten_messages_await_no_verdict() {
+    run(1_008_791, &[&ALL, &BUSY[..12]].concat());
+}

@@ -184,7 +184,9 @@ impl Silence {
     fn awaits_verdicts(&self) -> bool {
         let Times { now, gap_timeout, detection, .. } = self.times;
         let may_be_pending = match self.presence {
-            Presence::Listed | Presence::Unlinked(_) => true,
+            // A reachable sender is silent too about the messages that it has forgotten.
+            Presence::Listed => !self.sender.may_be_forgotten,
+            Presence::Unlinked(_) => true,
             // A crash is detected promptly. A slow verdict points to a one-way partition.
             Presence::Failed(at) => now <= at || at > self.sender.since + detection * 3 / 2,
             _ => false,

@@ -66,6 +66,8 @@ pub(crate) struct QuietSender {
     pub(crate) origin: Origin,
     pub(crate) since: Monotonic,
     pub(crate) has_timed_out: bool,
+    /// Whether they may have been evicted so long ago that no node remembers them.
+    pub(crate) may_be_forgotten: bool,
 }
 
 impl Timer {
@@ -118,6 +120,7 @@ impl Ledger {
                 origin,
                 since: timer.quiet_since,
                 has_timed_out: ids.first <= timer.timed_out,
+                may_be_forgotten: ids.first == 1 && self.horizon_of(origin).is_some(),
             })
         })
     }
