@@ -27,6 +27,9 @@ local ROUTE_NODES_MAX, QUERY_BYTES_MAX, PAGE_BYTES = 32, 256, 896
 local CHUNK_BYTES, COPY_PATH_BYTES_MAX, FETCH_RANGES_MAX = 1024, 1000, 128
 local MESSAGE_BYTES_MAX = 16777216
 local ANNOTATION_BYTES_MAX, TOPIC_BYTES_MAX = 320, 255
+local PARTS_MAX, JOINED_BYTES_MAX = 64, 65535
+-- Unfinished frames whose parts are kept: at most 64 MiB, and far more than are in flight at once.
+local UNFINISHED_MAX = 1024
 
 local proto = Proto("gossip", "Gossip")
 local fields = {} -- Every ProtoField by its name.
@@ -629,7 +632,7 @@ end
 
 -- The feature bits of a capabilities frame, by position.
 local feature_names =
-  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads", "searches" }
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads", "searches", "parts" }
 
 local features = {
   declare = function(abbr, name)
@@ -937,6 +940,34 @@ end, function(part)
   end
 end)
 
+-- A length or an offset in a frame that travels in parts.
+local joined_bytes = leaf(ProtoField.uint32, function(reader)
+  local number = reader:varint(64)
+  if number > UInt64.new(JOINED_BYTES_MAX) then refuse("a frame of %s bytes or more", tostring(number)) end
+  return math.floor(number:tonumber())
+end)
+
+-- The rest of a body. Its value is those bytes.
+local remainder = leaf(ProtoField.bytes, function(reader)
+  return reader.bytes:sub(reader:take(reader.upto - reader.at) + 1, reader.upto)
+end, true)
+
+local function check_part(e)
+  local count, length = #e.bytes.value, e.length.value
+  if e.index.value >= PARTS_MAX then refuse("a part with index %d", e.index.value) end
+  if count == 0 then refuse("an empty part") end
+  if e.offset.value + count > length then refuse("a part that ends beyond its frame of %d bytes", length) end
+end
+
+-- `message` and `problem` are set by `reassembly.on_datagram`.
+local function say_part(e)
+  local first = e.offset.value
+  local last = first + #e.bytes.value - 1
+  return ("sends part %d, bytes %d to %d of %d"):format(e.index.value, first, last, e.length.value)
+    .. (e.message and (" (message %s)"):format(e.message) or "")
+    .. (e.problem and ", which is skipped: " .. e.problem or "")
+end
+
 local extensions = {
   [0] = extension_kind("capabilities", { { "features", features } }, say_capabilities),
   [1] = extension_kind("request", {
@@ -1132,6 +1163,12 @@ local extensions = {
   [39] = extension_kind("run_reply", { { "range", id_range } }, function(e)
     return "accepts the fetch of " .. e.range.value
   end, check_fetch_run),
+  [40] = extension_kind("part", {
+    { "index", byte },
+    { "length", joined_bytes },
+    { "offset", joined_bytes },
+    { "bytes", remainder },
+  }, say_part, check_part),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known
@@ -1499,7 +1536,8 @@ local function sentence(datagram)
     phrases[1] = datagram.says
   end
   for at, one in ipairs(datagram.frames) do
-    local phrase = one.described.says(one.body)
+    local shown = one.joined or one
+    local phrase = shown.described.says(shown.body)
     bytes = bytes + #phrase
     if at > 1 and bytes > INFO_BYTES then
       phrases[#phrases + 1] = ("… %d more"):format(#datagram.frames - at + 1)
@@ -1520,9 +1558,12 @@ local messages -- By id and time: the copies of a message so far.
 local copies -- By place in the capture: the copy there.
 local numbers -- By address: the node that sends from there.
 
+local reassembly = {} -- The functions and the state of "Frames in parts", below.
+
 -- Called before a capture is read, and again before it is read anew.
 function proto.init()
   messages, copies, numbers = {}, {}, {}
+  reassembly.reset()
 end
 
 local function place(address, port)
@@ -1533,7 +1574,7 @@ end
 -- that every later look at the packet says the same. Two networks may both have a message 8.1; the
 -- two differ in their time.
 local function copy_of(rumor, tvb, pinfo)
-  local at = ("%d:%d"):format(pinfo.number, tvb:offset() + rumor.from)
+  local at = rumor.joined_at or ("%d:%d"):format(pinfo.number, tvb:offset() + rumor.from)
   if copies[at] then return copies[at] end
   local name = rumor.id.value .. " " .. tostring(rumor.sent_at.value)
   local message = messages[name] or {}
@@ -1585,6 +1626,211 @@ local function show_copy(rumor, item, tvb, pinfo, prefix)
 end
 
 --------------------------------------------------------------------------------------------------
+-- Frames in parts
+--------------------------------------------------------------------------------------------------
+
+-- Here a part is an extension of kind 40 (protocol/src/datagram/parts.rs). An assembly collects the
+-- parts of one frame. The first pass over a capture records what became of each part, and later
+-- passes only look that up, so they may visit packets in any order.
+
+function reassembly.reset()
+  reassembly.assemblies = {} -- By session and counter of the first part.
+  reassembly.records = {} -- By place in the capture: what became of the part there.
+  reassembly.unfinished = { oldest = 1, newest = 0, count = 0 } -- A queue of assemblies, with gaps.
+end
+
+-- Returns the result of a function that may refuse its input, or nil and the reason.
+function reassembly.try(action, ...)
+  local valid, result = pcall(action, ...)
+  if valid then return result end
+  if type(result) ~= "table" then error(result, 0) end
+  return nil, result.reason
+end
+
+function reassembly.is_part(one)
+  return one.described.name == "extension" and one.body.body.described == extensions[40]
+end
+
+function reassembly.reader(bytes, datagram)
+  local wire, sender = wire_versions[VERSION], datagram.sender.value
+  return setmetatable({ bytes = bytes, at = 0, upto = #bytes, wire = wire, sender = sender }, Reader)
+end
+
+-- Reads the kind of a joined frame: a rumor (0), or an extension (23) that is annotated (10). Returns
+-- whether it is annotated.
+function reassembly.read_kind(reader)
+  local kind = reader:varint(32)
+  if kind == 0 then return false end
+  if kind ~= 23 then refuse("a frame of kind %d", kind) end
+  local extension = reader:varint(32)
+  if extension ~= 10 then refuse("an extension of kind %d", extension) end
+  return true
+end
+
+-- The id of the message whose frame begins with these bytes.
+function reassembly.read_id(bytes, datagram)
+  local reader = reassembly.reader(bytes, datagram)
+  local is_annotated = reassembly.read_kind(reader)
+  if is_annotated then reader:varint(64) end -- The length of the body.
+  return read(id, reader).value
+end
+
+-- Reads joined bytes into the form that `datagram.frames` has. `rumor` holds the message's fields.
+function reassembly.read_frame(bytes, datagram)
+  local is_annotated = reassembly.read_kind(reassembly.reader(bytes, datagram))
+  local reader = reassembly.reader(bytes, datagram)
+  local kind = read(u32, reader)
+  local described = frames[kind.value]
+  local body = read(described.body, reader)
+  body.from = kind.from
+  if is_annotated and body.body.skipped then refuse("%s", body.body.skipped) end
+  if reader.at < reader.upto then refuse("%s after its end", counted(reader.upto - reader.at, "byte")) end
+  return { kind = kind, described = described, body = body, rumor = is_annotated and body.body.known or body }
+end
+
+-- The parts of a frame have consecutive counters in one session. Openings have no session id.
+function reassembly.key(part, datagram, tvb, pinfo)
+  local first, last = datagram.session or datagram.initiator, datagram.session or datagram.responder
+  return table.concat({
+    place(pinfo.net_src, pinfo.src_port),
+    place(pinfo.net_dst, pinfo.dst_port),
+    datagram.sender.value,
+    tostring(datagram.counter.value - UInt64.new(part.index.value)),
+    tvb:raw(first.from, last.upto - first.from),
+  }, " ")
+end
+
+-- Takes an assembly off the queue and frees the bytes of its parts.
+function reassembly.release(assembly)
+  local queue = reassembly.unfinished
+  queue[assembly.number], queue.count = nil, queue.count - 1
+  assembly.pieces = nil
+end
+
+-- Begins an assembly, and forgets the oldest unfinished one if there are too many.
+function reassembly.begin(key, length)
+  local queue = reassembly.unfinished
+  if queue.count == UNFINISHED_MAX then
+    while not queue[queue.oldest] do queue.oldest = queue.oldest + 1 end
+    reassembly.assemblies[queue[queue.oldest].key] = nil
+    reassembly.release(queue[queue.oldest])
+  end
+
+  queue.newest, queue.count = queue.newest + 1, queue.count + 1
+  local assembly = { key = key, number = queue.newest, length = length, missing = length, parts = {}, pieces = {} }
+  queue[assembly.number], reassembly.assemblies[key] = assembly, assembly
+  return assembly
+end
+
+-- Whether two parts can be of one frame: neighbours touch, and others leave room between them.
+function reassembly.fit(one, other)
+  if one.index == other.index then return one.from == other.from and one.upto == other.upto end
+  if one.index > other.index then one, other = other, one end
+  if other.index == one.index + 1 then return one.upto == other.from end
+  return one.upto < other.from
+end
+
+-- Adds a part to its assembly, and returns its record. `position` is its index among the frames.
+function reassembly.add(part, position, datagram, tvb, pinfo)
+  local index, from, bytes = part.index.value, part.offset.value, part.bytes.value
+  if index == 0 and position < #datagram.frames then refuse("a first part that is not the last frame") end
+  if index > 0 and position > 1 then refuse("a later part that is not the first frame") end
+  if (index == 0) ~= (from == 0) then refuse("part %d at offset %d", index, from) end
+  if datagram.counter.value < UInt64.new(index) then refuse("an index above the datagram's counter") end
+
+  local key = reassembly.key(part, datagram, tvb, pinfo)
+  local assembly = reassembly.assemblies[key] or reassembly.begin(key, part.length.value)
+  local record = { assembly = assembly, packet = pinfo.number, index = index, from = from, upto = from + #bytes }
+  if part.length.value ~= assembly.length then refuse("other parts have a frame of %d bytes", assembly.length) end
+  for other = 0, PARTS_MAX - 1 do
+    local held = assembly.parts[other]
+    if held and not reassembly.fit(record, held) then refuse("it does not fit part %d", other) end
+  end
+  record.original = assembly.parts[index]
+  if record.original then return record end
+  if assembly.missing == 0 then refuse("its frame is already complete") end
+
+  assembly.parts[index], assembly.pieces[index + 1] = record, bytes
+  assembly.missing = assembly.missing - #bytes
+  if assembly.missing == 0 then
+    record.joined = table.concat(assembly.pieces)
+    assembly.completed_by = record
+    reassembly.release(assembly)
+  end
+  local beginning = record.joined or (index == 0 and bytes)
+  if beginning then assembly.message = reassembly.try(reassembly.read_id, beginning, datagram) end
+  return record
+end
+
+-- Gives a part its `record`, `message` and `problem`. If the part completes a valid frame, that frame
+-- becomes `joined` of the extension frame.
+function reassembly.on_part(position, datagram, tvb, pinfo)
+  local one = datagram.frames[position]
+  local part = one.body.body.known
+  local at = ("%d:%d"):format(pinfo.number, tvb:offset() + one.body.from)
+  if not pinfo.visited then
+    local record, problem = reassembly.try(reassembly.add, part, position, datagram, tvb, pinfo)
+    reassembly.records[at] = record or { problem = problem }
+  end
+
+  local record = reassembly.records[at] or {}
+  part.problem = record.problem
+  if not record.assembly then return end
+  part.record, part.message = record, record.assembly.message
+  if not record.joined then return end
+
+  local joined, problem = reassembly.try(reassembly.read_frame, record.joined, datagram)
+  if not joined then
+    part.problem = "the joined frame is invalid: " .. problem
+    return
+  end
+  -- Every joined frame begins at offset 0 of its own bytes, so its copy takes the place of this part.
+  joined.rumor.joined_at, joined.bytes = at, record.joined
+  one.joined, datagram.completes_frame = joined, true
+end
+
+-- As with copies, a datagram that a node drops or an ICMP error quotes does not count.
+function reassembly.on_datagram(datagram, tvb, pinfo)
+  if datagram.problem or pinfo.in_error_pkt then return end
+  for position, one in ipairs(datagram.frames) do
+    if reassembly.is_part(one) and one.body.body.known then reassembly.on_part(position, datagram, tvb, pinfo) end
+  end
+end
+
+fields["gossip.part.id"] = ProtoField.string("gossip.part.id", "Id")
+for _, name in ipairs({ "reassembled_in", "reassembled_from", "duplicate_of" }) do
+  local abbr = "gossip.part." .. name
+  fields[abbr] = ProtoField.framenum(abbr, label(name), base.NONE, frametype and frametype.NONE)
+end
+
+-- Not `gossip.malformed`: a node skips the part, and keeps the other frames of the datagram.
+reassembly.invalid =
+  ProtoExpert.new("gossip.part.invalid", "A node skips this part", expert.group.PROTOCOL, expert.severity.WARN)
+
+-- Adds to the tree of a part what this capture tells of its frame. `body` is that of the extension.
+function reassembly.show(body, item)
+  local part = body.known or {}
+  local problem, record = body.skipped or part.problem, part.record
+  local function add(name, value) return item:add(fields[name], value):set_generated() end
+  if part.problem then add("gossip.extension.skipped", problem) end
+  if problem then item:add_proto_expert_info(reassembly.invalid, "Invalid part: " .. problem) end
+  if not record then return end
+
+  if part.message then add("gossip.part.id", part.message) end
+  if record.original then add("gossip.part.duplicate_of", record.original.packet) end
+  local last = record.assembly.completed_by
+  if last == record then
+    for index = 0, #record.assembly.parts do
+      local held = record.assembly.parts[index]
+      local bytes = (" (part %d, bytes %d to %d)"):format(index, held.from, held.upto - 1)
+      add("gossip.part.reassembled_from", held.packet):append_text(bytes)
+    end
+  elseif last then
+    add("gossip.part.reassembled_in", last.packet)
+  end
+end
+
+--------------------------------------------------------------------------------------------------
 -- Wireshark
 --------------------------------------------------------------------------------------------------
 
@@ -1616,7 +1862,7 @@ local malformed = ProtoExpert.new(
   expert.group.MALFORMED,
   expert.severity.ERROR
 )
-proto.experts = { malformed }
+proto.experts = { malformed, reassembly.invalid }
 
 -- Only handshakes name their receiver. But a node sends from the address at which it listens.
 local function show_receiver(datagram, tree, pinfo)
@@ -1657,6 +1903,12 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   local extension = described.name == "extension" and body.body.known
   local before = whole.last_copy
   whole.last_copy = described.name == "rumor" and body
+  if reassembly.is_part(one) then reassembly.show(body.body, item) end
+  if one.joined then
+    show_frame(one.joined, tree, ByteArray.new(one.joined.bytes, true):tvb("Reassembled frame"), pinfo, whole)
+    -- A run never continues a joined frame.
+    whole.last_copy = false
+  end
   if not extension then return end
   if body.body.described.name == "run" and before and counts then show_run(extension, before, item, tvb, pinfo) end
   if body.body.described.name == "annotated" then
@@ -1730,9 +1982,11 @@ local function segment_size(tvb, pinfo)
   return second and second - 1
 end
 
+-- Returns the datagram's sentence if it completes a frame.
 local function show_datagram(tvb, pinfo, tree, prefix)
   local ours = is_ours(tvb)
   local datagram = parse(tvb:raw(), tvb:reported_len())
+  reassembly.on_datagram(datagram, tvb, pinfo)
   local says = sentence(datagram)
   if prefix and not pinfo.in_error_pkt then
     pinfo.cols.protocol = "Gossip"
@@ -1749,6 +2003,7 @@ local function show_datagram(tvb, pinfo, tree, prefix)
   if datagram.problem then show_problem(datagram, item, tvb) end
   -- In another version the tag may be elsewhere.
   if datagram.sender and tvb:len() == tvb:reported_len() then show_tag(item, tvb) end
+  return datagram.completes_frame and says
 end
 
 function proto.dissector(tvb, pinfo, tree)
@@ -1760,14 +2015,18 @@ function proto.dissector(tvb, pinfo, tree)
     return tvb:len()
   end
   local prefix = ("burst of %d: "):format(math.ceil(tvb:reported_len() / size))
+  local completed
   for at = 0, tvb:len() - 1, size do
     local length = math.min(size, tvb:reported_len() - at)
     if at + length > tvb:len() then
       tree:add(proto, tvb(at), "Cut short: the rest of the burst was not captured")
       break
     end
-    show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
+    local says = show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
+    completed = completed or says
   end
+  -- A burst is often one message in parts, and its first datagram would not show the text.
+  if completed then pinfo.cols.info = prefix .. completed end
   return tvb:len()
 end
 

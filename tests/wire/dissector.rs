@@ -10,6 +10,7 @@ mod chunks;
 mod encryption;
 mod examples;
 mod mutated;
+mod parts;
 mod released;
 mod source;
 mod traffic;

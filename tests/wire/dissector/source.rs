@@ -97,7 +97,8 @@ fn width_entry(number: u64, width: usize) -> String {
 /// A private constant in a file of `protocol/src/datagram`, with its value.
 fn private_constant(file: &str, name: &'static str) -> (&'static str, String) {
     let source = read(&format!("protocol/src/datagram/{file}"));
-    let (_, rest) = source.split_once(&format!("const {name}: usize = ")).unwrap();
+    let (_, rest) = source.split_once(&format!("const {name}: ")).unwrap();
+    let (_, rest) = rest.split_once(" = ").unwrap();
     (name, rest.split(';').next().unwrap().replace('_', ""))
 }
 
@@ -134,11 +135,20 @@ fn constants_match_rust_source() {
         ("MESSAGE_BYTES_MAX", gossip_protocol::MESSAGE_BYTES_MAX.to_string()),
         private_constant("annotation.rs", "ANNOTATION_BYTES_MAX"),
         ("TOPIC_BYTES_MAX", gossip_protocol::Topic::BYTES_MAX.to_string()),
+        private_constant("parts.rs", "PARTS_MAX"),
+        ("JOINED_BYTES_MAX", u16::MAX.to_string()),
         ("WIDTHS", format!("{{ {widths} }}")),
     ];
     // These constants only affect the display, and have no counterpart in Rust.
-    let display_only = ["SHOWN_CHARACTERS", "SHOWN_ELEMENTS", "INFO_BYTES", "SHOWN_IN_ORDER"];
+    let display_only =
+        ["UNFINISHED_MAX", "SHOWN_CHARACTERS", "SHOWN_ELEMENTS", "INFO_BYTES", "SHOWN_IN_ORDER"];
     let shared = lua_constants().into_iter().filter(|(name, _)| !display_only.contains(&&**name));
     let expected: Vec<_> = expected.map(|(name, value)| (name.to_owned(), value)).into();
     assert_eq!(shared.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn kind_of_part_matches_rust_source() {
+    let (_, kind) = private_constant("parts.rs", "PART");
+    assert!(read("scripts/gossip.lua").contains(&format!("[{kind}] = extension_kind(\"part\"")));
 }
