@@ -90,6 +90,12 @@ pub(super) fn stdout_chunk_bytes() -> usize {
     if *IS_FILE { FILE_CHUNK_BYTES } else { CHUNK_BYTES }
 }
 
+/// Like [`stdout_chunk_bytes`], but more if stdout is a pipe that has the room now.
+pub(super) fn stdout_room() -> usize {
+    let room = platform::pipe(io::stdout().as_fd()).map_or(0, certain_room);
+    room.clamp(stdout_chunk_bytes(), FILE_CHUNK_BYTES)
+}
+
 /// Returns whether `stream` is a file, or a device such as `/dev/null`, which waits for no reader.
 fn is_file(stream: &impl AsFd) -> bool {
     // Pipes and sockets have no position. On some systems, terminals have one.

@@ -299,15 +299,22 @@ impl Consumer<'_> {
     fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
         let mut text = Vec::with_capacity(2 * chunk_bytes);
+        let mut room = chunk_bytes;
         let mut first = 0;
         for (at, item) in items.iter().enumerate() {
             let before = text.len();
             self.lines.push(&mut text, item);
-            if text.len() > chunk_bytes {
+
+            // Asking for the room takes system calls, which a short batch does without.
+            if text.len() > room {
+                room = room.max(stopping::stdout_room());
+            }
+            if text.len() > room {
                 if self.stop.is_requested() || !self.write(&text[..before], &items[first..at])? {
                     return Ok(false);
                 }
                 text.drain(..before);
+                room = chunk_bytes;
                 first = at;
             }
         }

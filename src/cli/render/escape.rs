@@ -4,59 +4,45 @@
 //! input or reorder its characters. Control and invisible characters are therefore escaped, and so
 //! is the backslash, which keeps the output unambiguous.
 
-use std::fmt::Write;
 use std::io;
 
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{Formatter, Serializer};
 
+use special::{Special, acts};
+
 use super::count;
+
+mod special;
 
 /// Escapes a message's text so that it fits on one line.
 pub(crate) fn text(text: &str) -> String {
-    if is_plain_ascii(text.as_bytes()) {
-        return text.to_owned();
-    }
-
-    let mut escaped = String::with_capacity(text.len());
-    let mut before = Before::Other;
-    let mut characters = text.chars().peekable();
-    while let Some(c) = characters.next() {
-        match c {
-            '\\' => escaped.push_str("\\\\"),
-            '\n' => escaped.push_str("\\n"),
-            '\r' => escaped.push_str("\\r"),
-            '\t' => escaped.push_str("\\t"),
-            c if before.allows(c, characters.peek().copied()) || !acts(c) => escaped.push(c),
-            c => push_code(&mut escaped, c),
-        }
-        before = before.then(c);
-    }
-    escaped
+    let mut escaped = Vec::with_capacity(text.len());
+    push_text(&mut escaped, text);
+    String::from_utf8(escaped).expect("escaping keeps characters whole")
 }
 
-/// Whether all bytes are printable ASCII other than the backslash, which [`text`] leaves as it is.
-pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
-    // Eight bytes at a time. Each term sets a high bit if a byte is below a space, from DEL up, or
-    // a backslash. Only such a byte can carry into the next.
-    // 0x0101…01: multiplying it by a byte repeats that byte eight times.
-    const EVERY_BYTE: u64 = u64::MAX / 255;
-    let mut rest = bytes;
-    let mut flags = 0;
-    // A pattern, because the release build does not inline slice methods in this crate.
-    while let &[a, b, c, d, e, f, g, h, ref later @ ..] = rest {
-        let word = u64::from_ne_bytes([a, b, c, d, e, f, g, h]);
-        let is_backslash = (word ^ (EVERY_BYTE * 0x5c)).wrapping_sub(EVERY_BYTE);
-        flags |= word.wrapping_sub(EVERY_BYTE * 0x20)
-            | word
-            | word.wrapping_add(EVERY_BYTE)
-            | is_backslash;
-        rest = later;
-    }
+/// Appends the escaped [`text`].
+pub(super) fn push_text(to: &mut Vec<u8>, text: &str) {
+    let mut written = 0;
+    for (at, c) in Special::new(text, b'\\') {
+        let after = at + c.len_utf8();
+        if !c.is_ascii() && Before::end_of(&text[..at]).allows(c, text[after..].chars().next()) {
+            continue;
+        }
 
-    flags & (EVERY_BYTE * 0x80) == 0
-        && rest.iter().all(|byte| matches!(byte, b' '..=b'[' | b']'..=b'~'))
+        to.extend_from_slice(&text.as_bytes()[written..at]);
+        written = after;
+        match c {
+            '\\' => to.extend_from_slice(b"\\\\"),
+            '\n' => to.extend_from_slice(b"\\n"),
+            '\r' => to.extend_from_slice(b"\\r"),
+            '\t' => to.extend_from_slice(b"\\t"),
+            c => to.extend(c.escape_unicode().map(|ascii| ascii as u8)),
+        }
+    }
+    to.extend_from_slice(&text.as_bytes()[written..]);
 }
 
 /// The maximum length of an [`excerpt`], in characters.
@@ -76,7 +62,7 @@ pub(crate) fn lines(text: &str) -> String {
     let mut characters = text.chars().peekable();
     while let Some(c) = characters.next() {
         if c != '\n' && acts(c) && !before.allows(c, characters.peek().copied()) {
-            push_code(&mut escaped, c);
+            escaped.extend(c.escape_unicode());
         } else {
             escaped.push(c);
         }
@@ -101,13 +87,31 @@ pub(crate) fn json(value: &Value) -> String {
 
 /// Appends `text` as [`json`] writes a string.
 pub(crate) fn push_json_string(to: &mut Vec<u8>, text: &str) {
-    if is_plain_ascii(text.as_bytes()) && !text.contains('"') {
-        to.push(b'"');
-        to.extend_from_slice(text.as_bytes());
-        to.push(b'"');
-    } else {
-        push_json(to, &text);
+    to.push(b'"');
+
+    let mut written = 0;
+    for (at, c) in Special::new(text, b'"') {
+        to.extend_from_slice(&text.as_bytes()[written..at]);
+        written = at + c.len_utf8();
+        match c {
+            '"' => to.extend_from_slice(b"\\\""),
+            '\\' => to.extend_from_slice(b"\\\\"),
+            '\n' => to.extend_from_slice(b"\\n"),
+            '\r' => to.extend_from_slice(b"\\r"),
+            '\t' => to.extend_from_slice(b"\\t"),
+            '\x08' => to.extend_from_slice(b"\\b"),
+            '\x0c' => to.extend_from_slice(b"\\f"),
+            // Writing to memory cannot fail.
+            c => _ = write_json_code(to, c),
+        }
     }
+
+    to.extend_from_slice(&text.as_bytes()[written..]);
+    to.push(b'"');
+}
+
+fn write_json_code<W: ?Sized + io::Write>(to: &mut W, c: char) -> io::Result<()> {
+    c.encode_utf16(&mut [0; 2]).iter().try_for_each(|unit| write!(to, "\\u{unit:04x}"))
 }
 
 fn push_json(to: &mut Vec<u8>, value: &impl Serialize) {
@@ -130,41 +134,14 @@ impl Formatter for Safe {
         text: &str,
     ) -> io::Result<()> {
         let mut written = 0;
-        if !is_plain_ascii(text.as_bytes()) {
-            for (at, found) in text.match_indices(acts) {
-                to.write_all(&text.as_bytes()[written..at])?;
-                found.encode_utf16().try_for_each(|unit| write!(to, "\\u{unit:04x}"))?;
-                written = at + found.len();
-            }
+        // A fragment has no quotes or backslashes.
+        for (at, c) in Special::new(text, b'"') {
+            to.write_all(&text.as_bytes()[written..at])?;
+            write_json_code(to, c)?;
+            written = at + c.len_utf8();
         }
         to.write_all(&text.as_bytes()[written..])
     }
-}
-
-fn push_code(to: &mut String, c: char) {
-    let _ = write!(to, "\\u{{{:x}}}", u32::from(c));
-}
-
-/// Whether a character is invisible or affects the text around it.
-fn acts(c: char) -> bool {
-    c.is_control()
-        || matches!(c,
-            '\u{ad}' // soft hyphen
-            | '\u{34f}' // combining grapheme joiner
-            | '\u{61c}' // Arabic letter mark
-            | '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}' // Hangul fillers
-            | '\u{17b4}' | '\u{17b5}' // Khmer inherent vowels
-            | '\u{180b}'..='\u{180f}' // Mongolian selectors and separator
-            | '\u{200b}'..='\u{200f}' // zero-width characters, direction marks
-            | '\u{2028}'..='\u{202e}' // line and paragraph ends, direction overrides
-            | '\u{2060}'..='\u{206f}' // invisible operators, direction isolates
-            | '\u{fe00}'..='\u{fe0f}' // variation selectors
-            | '\u{feff}' // byte order mark
-            | '\u{fff0}'..='\u{fffb}' // interlinear annotation
-            | '\u{13430}'..='\u{1345f}' // hieroglyph format controls
-            | '\u{1bca0}'..='\u{1bca3}' // shorthand format controls
-            | '\u{1d173}'..='\u{1d17a}' // musical format controls
-            | '\u{e0000}'..='\u{e0fff}') // tags, further selectors
 }
 
 /// The class of the previous character. Joiners and variation selectors are kept only as part of an
@@ -181,6 +158,12 @@ enum Before {
 }
 
 impl Before {
+    /// Returns the class of the last character of `text`, which depends on the one before it.
+    fn end_of(text: &str) -> Self {
+        let start = text.char_indices().nth_back(1).map_or(0, |(at, _)| at);
+        text[start..].chars().fold(Self::Other, Self::then)
+    }
+
     fn then(self, c: char) -> Self {
         match c {
             '\u{fe0e}' | '\u{fe0f}' if matches!(self, Self::Visible | Self::Keycap) => {
@@ -207,6 +190,7 @@ impl Before {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
     use serde_json::json;
 
     use super::{json as json_line, *};
@@ -230,15 +214,50 @@ mod tests {
         assert_eq!(text("\u{e0041}"), "\\u{e0041}");
     }
 
-    #[test]
-    fn plain_ascii_is_exact_at_every_offset() {
-        for (byte, at) in (0..=u8::MAX).flat_map(|byte| (0..19).map(move |at| (byte, at))) {
-            for filler in [b' ', b'[', b']', b'~'] {
-                let mut bytes = [filler; 19];
-                bytes[at] = byte;
-                let is_plain = byte.is_ascii() && !acts(byte.into()) && byte != b'\\';
-                assert_eq!(is_plain_ascii(&bytes), is_plain, "{bytes:?}");
+    /// Escapes one character at a time, as the rules are stated.
+    fn text_by_character(text: &str) -> String {
+        let mut escaped = String::new();
+        let mut before = Before::Other;
+        let mut characters = text.chars().peekable();
+        while let Some(c) = characters.next() {
+            match c {
+                '\\' | '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
+                c if before.allows(c, characters.peek().copied()) || !acts(c) => escaped.push(c),
+                c => escaped += &format!("\\u{{{:x}}}", u32::from(c)),
             }
+            before = before.then(c);
+        }
+        escaped
+    }
+
+    fn json_by_character(text: &str) -> String {
+        let escape = |c: char| match acts(c) {
+            true => c.encode_utf16(&mut [0; 2]).iter().map(|it| format!("\\u{it:04x}")).collect(),
+            false => c.to_string(),
+        };
+        serde_json::to_string(text).unwrap().chars().map(escape).collect()
+    }
+
+    fn mixed_text() -> impl Strategy<Value = String> {
+        let piece = prop_oneof![
+            "[ -~]{0,40}",
+            "[\\x00-\\xff]",
+            "[1#ä日👩\"\\\\\u{200c}\u{200d}\u{fe0e}\u{fe0f}\u{202e}\u{e0041}]{1,5}",
+            any::<char>().prop_map(String::from),
+        ];
+        prop::collection::vec(piece, 0..20).prop_map(|pieces| pieces.concat())
+    }
+
+    proptest! {
+        #[test]
+        fn spans_match_single_characters(mixed in mixed_text()) {
+            prop_assert_eq!(text(&mixed), text_by_character(&mixed));
+
+            let mut pushed = Vec::new();
+            push_json_string(&mut pushed, &mixed);
+            let expected = json_by_character(&mixed);
+            prop_assert_eq!(&pushed, expected.as_bytes());
+            prop_assert_eq!(json_line(&json!(mixed)), expected + "\n");
         }
     }
 

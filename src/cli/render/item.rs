@@ -66,11 +66,8 @@ impl Lines {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
 
-        // In pieces, so that a large binary payload is not scanned to its end.
-        if payload.chunks(4_096).all(escape::is_plain_ascii) {
-            to.extend_from_slice(payload);
-        } else if let Ok(text) = std::str::from_utf8(payload) {
-            to.extend_from_slice(escape::text(text).as_bytes());
+        if let Ok(text) = std::str::from_utf8(payload) {
+            escape::push_text(to, text);
         } else {
             to.extend_from_slice(Payload::whole(payload).label().as_bytes());
         }
