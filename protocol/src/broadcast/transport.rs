@@ -259,10 +259,13 @@ impl Transport {
     }
 
     /// Records a chunk frame or a ping, to be acknowledged.
-    pub(super) fn on_packet(&mut self, fx: &Effects, from: NodeId, packet: u64, ack_now: bool) {
+    pub(super) fn on_packet(&mut self, fx: &mut Effects, from: NodeId, packet: u64, ack_now: bool) {
         let channel = self.channel(fx, from);
         channel.received.on_packet(packet, ack_now);
         channel.received_at = fx.now - fx.socket_wait;
+        if channel.received.is_full() {
+            channel.acknowledge(fx);
+        }
     }
 
     /// Notes for how long the peer's host held what its next echo or acknowledgement answers.
@@ -468,12 +471,9 @@ impl Channel {
         }
 
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
-        let Self { node, flight, uploads, .. } = self;
-        if let Some(ack) = self.received.take_ack() {
-            fx.send_ack_delay(*node, fx.now.since(self.received_at));
-            fx.send_transfer(*node, &TransferFrame::Ack(ack));
-        }
+        self.acknowledge(fx);
 
+        let Self { node, flight, uploads, .. } = self;
         let mut is_blocked = std::mem::take(&mut self.is_blocked);
         flight.close_batch_if_due(fx, *node, is_blocked);
         flight.detect_losses(fx.now, |chunks| {
@@ -507,6 +507,14 @@ impl Channel {
             timer.at(deadline);
         }
         self.probe_features(fx, links, timer);
+    }
+
+    /// Acknowledges the peer's packets, if that is due.
+    fn acknowledge(&mut self, fx: &mut Effects) {
+        if let Some(ack) = self.received.take_ack() {
+            fx.send_ack_delay(self.node, fx.now.since(self.received_at));
+            fx.send_transfer(self.node, &TransferFrame::Ack(ack));
+        }
     }
 
     /// Sends a capability probe if one is due. The interval grows to a quarter of the time waited.

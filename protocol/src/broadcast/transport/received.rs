@@ -9,11 +9,14 @@ use crate::datagram::transfer::PacketAck;
 pub(super) struct Received {
     ack: Option<PacketAck>,
     is_ack_due: bool,
+    /// The packets since the last acknowledgement.
+    unreported: u32,
 }
 
 impl Received {
     pub(super) fn on_packet(&mut self, packet: u64, ack_now: bool) {
         let ack = self.ack.get_or_insert(PacketAck { largest: packet, missing: u128::MAX });
+        self.unreported += 1;
         // Acknowledge at once if a packet number was skipped, or if a skipped packet arrives.
         self.is_ack_due |= ack_now || packet.checked_sub(ack.largest) != Some(1);
         if packet > ack.largest {
@@ -26,10 +29,17 @@ impl Received {
         }
     }
 
+    /// Whether further packets would push unreported ones out of the bitmap, so that they seem lost.
+    pub(super) fn is_full(&self) -> bool {
+        self.unreported >= u128::BITS
+    }
+
     /// Returns the acknowledgement to send, if one is due.
     pub(super) fn take_ack(&mut self) -> Option<PacketAck> {
-        let ack = self.ack?;
-        std::mem::take(&mut self.is_ack_due).then_some(ack)
+        let ack = self.ack.filter(|_| self.is_ack_due || self.is_full())?;
+        self.is_ack_due = false;
+        self.unreported = 0;
+        Some(ack)
     }
 }
 
