@@ -1656,36 +1656,39 @@ function reassembly.reader(bytes, datagram)
   return setmetatable({ bytes = bytes, at = 0, upto = #bytes, wire = wire, sender = sender }, Reader)
 end
 
--- Reads the kind of a joined frame: a rumor (0), or an extension (23) that is annotated (10). Returns
--- whether it is annotated.
+-- Reads the kind of a joined frame: a rumor (0), or an extension (23) that is a chunk or annotated.
+-- Returns the extension's name, or nil for a rumor.
 function reassembly.read_kind(reader)
   local kind = reader:varint(32)
-  if kind == 0 then return false end
+  if kind == 0 then return nil end
   if kind ~= 23 then refuse("a frame of kind %d", kind) end
   local extension = reader:varint(32)
-  if extension ~= 10 then refuse("an extension of kind %d", extension) end
-  return true
+  return ({ [7] = "chunk", [10] = "annotated" })[extension] or refuse("an extension of kind %d", extension)
 end
 
 -- The id of the message whose frame begins with these bytes.
 function reassembly.read_id(bytes, datagram)
   local reader = reassembly.reader(bytes, datagram)
-  local is_annotated = reassembly.read_kind(reader)
-  if is_annotated then reader:varint(64) end -- The length of the body.
+  local extension = reassembly.read_kind(reader)
+  if extension then reader:varint(64) end -- The length of the body.
+  if extension == "chunk" then
+    reader:varint(64) -- The packet number.
+    reader:take(1) -- The request for an acknowledgement.
+  end
   return read(id, reader).value
 end
 
--- Reads joined bytes into the form that `datagram.frames` has. `rumor` holds the message's fields.
+-- Reads joined bytes into the form that `datagram.frames` has. `rumor` holds the fields of the copy or chunk.
 function reassembly.read_frame(bytes, datagram)
-  local is_annotated = reassembly.read_kind(reassembly.reader(bytes, datagram))
+  local extension = reassembly.read_kind(reassembly.reader(bytes, datagram))
   local reader = reassembly.reader(bytes, datagram)
   local kind = read(u32, reader)
   local described = frames[kind.value]
   local body = read(described.body, reader)
   body.from = kind.from
-  if is_annotated and body.body.skipped then refuse("%s", body.body.skipped) end
+  if extension and body.body.skipped then refuse("%s", body.body.skipped) end
   if reader.at < reader.upto then refuse("%s after its end", counted(reader.upto - reader.at, "byte")) end
-  return { kind = kind, described = described, body = body, rumor = is_annotated and body.body.known or body }
+  return { kind = kind, described = described, body = body, rumor = extension and body.body.known or body }
 end
 
 -- The parts of a frame have consecutive counters in one session. Openings have no session id.

@@ -258,7 +258,7 @@ table! {
     /// Payload size in bytes above which a message is announced, and each node fetches its chunks
     /// once, instead of being sent whole over every link.
     ///
-    /// Fetching saves the duplicates, and costs one more RTT unless the chunks are pushed.
+    /// Fetching saves the duplicates, and costs one more RTT unless the payload is pushed.
     /// A message for another host is also
     /// fetched if it does not fit a 1,200-byte datagram. At most 60,000.
     ///

@@ -17,9 +17,10 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CHUNKS, Extension, HEADS, Verdict};
+use crate::datagram::extension::{CHUNKS, Extension, HEADS, PARTS, Verdict};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_loopback};
+use crate::datagram::parts::joiner::Joiner;
 use crate::datagram::purpose::{MessageTraffic, Purpose};
 use crate::datagram::sessions::Sessions;
 use crate::datagram::sessions::packing::{self, Packing};
@@ -78,6 +79,8 @@ pub(crate) struct Effects {
     /// Allocated on first use, to keep simulated nodes small.
     pub(crate) transport_counters: Option<Box<TransportCounters>>,
     pub(crate) events: Vec<Event>,
+    /// Allocated while parts arrive.
+    pub(crate) joiner: Option<Box<Joiner>>,
     /// A scratch buffer for the decrypted frames of a datagram.
     pub(crate) plaintext: Vec<u8>,
 }
@@ -120,6 +123,7 @@ impl Effects {
             traffic: MessageTraffic::default(),
             transport_counters: None,
             events: Vec::new(),
+            joiner: None,
             plaintext: Vec::new(),
         }
     }
@@ -224,6 +228,11 @@ impl Effects {
     pub(crate) fn needs_chunks(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
         rumor.payload.len() > self.config.limits.short_text_bytes_max
             || (rumor.frame_bytes_max() > FRAME_BYTES_MAX && !self.is_loopback(to))
+    }
+
+    /// Returns whether a peer is known to join parts, so that no copy for it needs IP fragments.
+    pub(crate) fn takes_parts(&self, to: NodeId) -> bool {
+        self.sessions.supports(to, PARTS) == Some(true)
     }
 
     /// Returns whether a peer supports copies with an annotation, or `None` if its features are not

@@ -18,6 +18,7 @@ use crate::broadcast::store::Slot;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::frame::{self, Frame, Frames, Signal};
 use crate::datagram::header::{self, Header};
+use crate::datagram::parts::{Cargo, PART, Part};
 use crate::datagram::sessions::exchange::Step;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::link::Link;
@@ -86,10 +87,15 @@ pub fn answers(bytes: &[u8]) -> bool {
         .is_some_and(|(_, frames)| frames.iter().any(is_reply_or_data) && !is_initiation(&frames))
 }
 
-/// Calls `visit` for each copy of a message in a datagram, in order.
+/// Calls `visit` for each copy of a message in a datagram, in order. A copy in parts counts in the
+/// datagram with its first part.
 pub fn rumors(bytes: &[u8], mut visit: impl FnMut(RumorSeen)) {
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
+        if let Some(Cargo::Copy { id, repaired }) = Part::cargo(frame) {
+            visit(RumorSeen { id, repaired });
+        }
+
         let rumor = match (frame, transfer_in(&header, frame)) {
             (Frame::Rumor(rumor), _) => *rumor,
             (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => rumor,
@@ -107,6 +113,10 @@ pub fn messages(bytes: &[u8], mut visit: impl FnMut(MessageId, bool)) {
 
     let Some((header, frames)) = parse(bytes) else { return };
     for frame in &frames {
+        if let Some(Cargo::Copy { id, .. } | Cargo::Chunk(id)) = Part::cargo(frame) {
+            visit(id, SUPPLIED);
+        }
+
         match (frame, &transfer_in(&header, frame)) {
             (Frame::Rumor(rumor), _)
             | (_, Some(TransferFrame::Copy { rumor, .. } | TransferFrame::Annotated(rumor))) => {
@@ -145,6 +155,10 @@ pub fn requests(bytes: &[u8]) -> Requests {
     let Some((header, frames)) = parse(bytes) else { return Requests::default() };
     let Requests { mut made, mut repairs, mut served, mut declined } = Requests::default();
     for frame in &frames {
+        if let Some(Cargo::Chunk(id)) = Part::cargo(frame) {
+            served.push(id);
+        }
+
         match (frame, transfer_in(&header, frame)) {
             (Frame::Want(ranges), _) => repairs.extend(ranges.iter().flat_map(|range| range.ids())),
             (Frame::Lacks(ranges), _) => {
@@ -218,6 +232,10 @@ pub fn describe(bytes: &[u8]) -> String {
                 let how = if rumor.repaired { "repaired" } else { "flooded" };
                 format!("Rumor {} {how} {} hops", rumor.id, rumor.hops)
             }
+            Frame::Extension { kind: PART, body } => match Part::cargo(frame) {
+                Some(cargo) => format!("First part of {cargo:?} {} B", body.len()),
+                None => format!("Part {} B", body.len()),
+            },
             other => transfer_in(&header, other)
                 .map_or_else(|| format!("{other:?}"), |frame| describe_transfer(&frame)),
         };
@@ -414,6 +432,7 @@ impl Node {
     pub fn audit(&self) -> Result<(), String> {
         let Self { fx, membership, broadcast, .. } = self;
         let limits = &fx.config.limits;
+        fx.joiner.as_ref().map_or(Ok(()), |joiner| joiner.audit())?;
         let store = &broadcast.store;
         let peers = &membership.peers;
 

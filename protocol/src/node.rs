@@ -22,6 +22,7 @@ use crate::datagram::extension::Pause;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
+use crate::datagram::parts::{self, joiner::Joined};
 use crate::datagram::purpose::Purpose;
 use crate::datagram::sessions::Datagram;
 use crate::datagram::transfer::TransferFrame;
@@ -173,9 +174,10 @@ impl Node {
     ) {
         // Move the buffer out of `self`, because the frames borrow it.
         let mut plaintext = std::mem::take(&mut self.fx.plaintext);
+        let mut joined = Joined::default();
 
         if let Some(Datagram { sender, frames, is_newest, .. }) =
-            &self.open(now, from, bytes, &mut plaintext)
+            &self.open(now, from, bytes, &mut plaintext, &mut joined)
         {
             // A single rumor is the usual datagram, and the only one whose copies may go out at
             // once.
@@ -192,13 +194,15 @@ impl Node {
         self.fx.plaintext = plaintext;
     }
 
-    /// Handles all of a datagram except its frames, which it returns if they are authentic.
+    /// Handles all of a datagram except its frames, which it returns if they are authentic. They
+    /// include those that its parts complete.
     fn open<'a>(
         &mut self,
         now: Now,
         from: SocketAddr,
         bytes: &'a [u8],
         plaintext: &'a mut Vec<u8>,
+        joined: &'a mut Joined,
     ) -> Option<Datagram<'a>> {
         self.fx.set_time(now);
         // Check this first, so that a paused node does not mistake its pause for silent peers.
@@ -218,7 +222,7 @@ impl Node {
             return None;
         }
 
-        let datagram = self.authenticate(now, from, bytes, plaintext)?;
+        let mut datagram = self.authenticate(now, from, bytes, plaintext)?;
 
         // The session proves that this incarnation of the sender is alive at this address. Only the
         // session's newest datagram counts, because an older one may have been withheld.
@@ -239,6 +243,11 @@ impl Node {
         }
 
         self.send_owed_summaries();
+
+        if parts::is_at_either_end(&datagram.frames) {
+            let Effects { joiner, counters, .. } = &mut self.fx;
+            joiner.get_or_insert_default().join(now.monotonic, &mut datagram, joined, counters);
+        }
         Some(datagram)
     }
 
@@ -522,7 +531,9 @@ impl Node {
 
         let membership_ticked = self.membership.tick(&mut self.fx);
         if membership_ticked {
-            self.fx.sessions.expire_keys(now.monotonic);
+            let Effects { sessions, joiner, counters, .. } = &mut self.fx;
+            sessions.expire_keys(now.monotonic);
+            joiner.take_if(|joiner| joiner.expire(now.monotonic, counters));
         }
         self.sync_layers();
         self.send_summaries(SummaryCause::Periodic);

@@ -27,9 +27,13 @@ mod hubs;
 mod identities;
 mod input;
 #[cfg(test)]
+mod medium_messages;
+#[cfg(test)]
 pub(crate) mod network;
 #[cfg(test)]
 mod old_peers;
+#[cfg(test)]
+mod parts;
 #[cfg(test)]
 mod regressions;
 #[cfg(test)]

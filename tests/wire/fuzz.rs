@@ -90,3 +90,13 @@ fn key_exchange_invariants_hold() {
         protocol::fuzzing::key_exchange(&data)
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn parts_are_joined_intact_and_within_bounds() {
+    fuzz("parts_are_joined_intact_and_within_bounds", 200_000, |rng| {
+        let mut data = vec![0; rng.random_range(0..40_000)];
+        rng.fill_bytes(&mut data);
+        protocol::fuzzing::parts(&data)
+    });
+}

@@ -202,6 +202,9 @@ impl Recovery {
             Propagation { store, links, transport, strategy, is_flooding: self.acks.are_implicit };
         let (lost, unsent) = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
+        if lost > 0 {
+            fx.sessions.on_loss(fx.now, from.node);
+        }
         unsent
     }
 

@@ -412,6 +412,23 @@ impl Channel {
         self.flight.on_short_sent(now, bytes);
     }
 
+    /// Returns the longest payload that may go in one frame, even if that exceeds a packet. Its parts
+    /// leave together, and the loss of one costs all. So narrow and lossy paths keep to chunks.
+    pub(super) fn whole_bytes_max(&self, fx: &Effects) -> usize {
+        if !fx.takes_parts(self.node) || fx.sessions.is_lossy(fx.now, self.node) {
+            return 0;
+        }
+
+        let controller = &self.flight.controller;
+        form::IN_PARTS_BYTES_MAX.min(controller.window()).min(controller.burst_bytes())
+    }
+
+    /// Whether copies or chunks wait so long that the peer may be better served by another source.
+    pub(super) fn lags(&self, now: Monotonic) -> bool {
+        let copies = self.queue.front().map_or(Duration::ZERO, |copy| now.since(copy.since));
+        copies.max(self.uploads.lag(now)) > SHUFFLE_FROM
+    }
+
     /// Whether a large upload is in progress, behind which a pushed message would block the queue.
     pub(super) fn has_bulk(&self) -> bool {
         self.uploads.has_bulk()
@@ -443,9 +460,9 @@ impl Channel {
     }
 
     /// Like [`Channel::on_sent`], for a repair.
-    pub(super) fn on_repair_sent(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
-        self.flight.on_repair(now, id, bytes);
-        self.on_sent(now, bytes);
+    pub(super) fn on_repair_sent(&mut self, fx: &Effects, id: MessageId, bytes: usize) {
+        self.flight.on_repair(fx, self.node, id, bytes);
+        self.on_sent(fx.now, bytes);
     }
 
     /// Whether the peer supports chunks. If that is unknown, it is asked until it replies.
@@ -482,6 +499,9 @@ impl Channel {
             fx.transport_counters().chunk_bytes_lost += bytes;
             uploads.on_lost(chunks);
         });
+        if std::mem::take(&mut flight.has_new_loss) {
+            fx.sessions.on_loss(fx.now, *node);
+        }
 
         if !uploads.is_empty() {
             self.used_at = fx.now;

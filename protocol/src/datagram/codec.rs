@@ -118,6 +118,13 @@ pub(crate) fn put_u64(number: u64, to: &mut Vec<u8>) {
     }
 }
 
+/// Appends a number in three bytes, even if one would do.
+#[inline(always)]
+pub(crate) fn put_u16(number: u16, to: &mut Vec<u8>) {
+    let [low, high] = number.to_le_bytes();
+    to.extend_from_slice(&[U16_MARKER, low, high]);
+}
+
 #[inline(always)]
 pub(crate) fn put_bytes(bytes: &[u8], to: &mut Vec<u8>) {
     put_u64(bytes.len() as u64, to);

@@ -41,9 +41,11 @@ pub(crate) const MEMBERS: u16 = 64;
 pub(crate) const HEADS: u16 = 128;
 /// The feature bit for [`Extension::Search`], [`Extension::Fetching`], fetching runs and pushing chunks.
 pub(crate) const SEARCHES: u16 = 256;
+/// The feature bit for joining [parts](super::parts).
+pub(crate) const PARTS: u16 = 512;
 /// All features of this release.
 pub(crate) const SUPPORTED: u16 =
-    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS | SEARCHES;
+    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS | SEARCHES | PARTS;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -64,7 +66,7 @@ pub(crate) const FETCHING_MAX: usize = 24;
 pub(crate) type StrategyTag = [u8; 4];
 
 // The kinds of `Extension`. Kinds 3 to 10, 38 and 39 are in `transfer`, 11 and 12 in
-// `sessions::exchange`, and 18 to 22 in `members`.
+// `sessions::exchange`, 18 to 22 in `members`, and 40 in `parts`.
 const CAPABILITIES: u32 = 0;
 const REQUEST: u32 = 1;
 const RESPONSE: u32 = 2;

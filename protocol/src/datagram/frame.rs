@@ -39,7 +39,7 @@ pub(crate) const RUMOR_FIELDS_BYTES_MAX: usize = 55;
 const FRAMES_PREALLOCATED_MAX: usize = 256;
 
 /// The encoded kind of a rumor frame.
-const RUMOR: u8 = 0;
+pub(super) const RUMOR: u8 = 0;
 /// The kind of an extension frame.
 pub(super) const EXTENSION: u32 = 23;
 
@@ -324,6 +324,12 @@ pub(crate) fn parse(sender: NodeId, bytes: &[u8]) -> Option<Frames<'_>> {
     }
 
     (!frames.is_empty()).then_some(frames)
+}
+
+/// Decodes and validates `bytes` as exactly one frame.
+pub(super) fn parse_one(sender: NodeId, bytes: &[u8]) -> Option<Frame<'_>> {
+    let (frame, used) = decode_frame(bytes)?;
+    (used == bytes.len() && frame.is_valid(sender)).then_some(frame)
 }
 
 /// Returns the length of the leading frames in `bytes` that fit in `room`. With `needs_one`, the

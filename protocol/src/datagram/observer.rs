@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::datagram::extension::{CUSTOM_SIGNAL, Pause};
 use crate::datagram::frame::{self, Frame, Rumor, Signal};
+use crate::datagram::parts::{Cargo, PART, Part};
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
@@ -94,6 +95,12 @@ pub(super) fn classify(sender: NodeId, frame: &Frame<'_>) -> (&'static str, Vec<
             return (signal_kind(*signal), about.iter().map(|about| about.id).collect());
         }
         Frame::Extension { kind: CUSTOM_SIGNAL, .. } => "signal",
+        // The first part stands for the frame, which therefore counts once.
+        Frame::Extension { kind: PART, .. } => match Part::cargo(frame) {
+            Some(Cargo::Copy { id, .. }) => return ("copy", vec![id]),
+            Some(Cargo::Chunk(id)) => return ("chunk", vec![id]),
+            None => "part",
+        },
         Frame::Extension { .. } if Pause::of(frame).is_some() => "back-pressure",
         Frame::Extension { kind, body } => match TransferFrame::decode(sender, *kind, body) {
             Some(TransferFrame::Annotated(rumor)) => return classify_copy(&rumor),

@@ -31,6 +31,7 @@ use crate::datagram::frame::{self, Frame, Rumor};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::members::FINGERPRINT;
 use crate::datagram::observer::{Observer, classify};
+use crate::datagram::parts::Cargo;
 use crate::datagram::path;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{COPY_PATH_BYTES_MAX, Manifest, TransferFrame};
@@ -45,7 +46,7 @@ const CONTROL_BYTES_MAX: usize = 128 << 10;
 /// The largest datagram that frames are packed into, except on loopback. It fits one packet on any
 /// path (RFC 8200 requires 1,280 bytes, headers included), so short messages get through even if
 /// fragments are dropped.
-pub(super) const REMOTE_BYTES_MAX: usize = 1_200;
+pub(crate) const REMOTE_BYTES_MAX: usize = 1_200;
 /// The most bytes of a frame that any path carries in one packet.
 pub(crate) const FRAME_BYTES_MAX: usize = REMOTE_BYTES_MAX - HEADER_BYTES_MAX - TAG_BYTES;
 
@@ -234,6 +235,15 @@ impl Encoded {
             if self.is_run { frame::run::pack(self.bytes(buffer), room, datagram) } else { 0 };
         self.start += length;
         length > 0
+    }
+
+    /// Whether the frames carry payloads, which packing may cut into parts.
+    pub(super) fn may_be_cut(&self, buffer: &[u8]) -> bool {
+        match Cargo::of(self.bytes(buffer)) {
+            Some(Cargo::Copy { .. }) => self.has_payload,
+            Some(Cargo::Chunk(_)) => true,
+            None => false,
+        }
     }
 
     /// Removes and returns the first frame, if any is left.

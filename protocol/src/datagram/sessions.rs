@@ -29,6 +29,7 @@ use std::time::Duration;
 use handshake::same_addr;
 use incoming::Incoming;
 use keyring::{KeySerial, Keyring};
+use loss::RecentLoss;
 use session::Session;
 use waiting::Waiting;
 
@@ -46,6 +47,7 @@ pub(crate) mod exchange;
 mod handshake;
 mod incoming;
 pub(crate) mod keyring;
+mod loss;
 #[cfg_attr(not(feature = "encryption"), path = "sessions/noise_absent.rs")]
 pub(crate) mod noise;
 pub(crate) mod packing;
@@ -86,6 +88,9 @@ pub(crate) struct Datagram<'a> {
     /// Whether it has the highest counter so far. An older datagram may have been withheld by an
     /// attacker, so it is not evidence that the peer is alive.
     pub(crate) is_newest: bool,
+    /// Its session, and its number there.
+    pub(crate) session: SessionId,
+    pub(crate) counter: u64,
     /// Empty for a welcome.
     pub(crate) frames: Frames<'a>,
 }
@@ -132,6 +137,7 @@ struct Entry {
     /// Allocated at the first handshake. Nodes that were launched together rarely need one.
     handshake_state: Option<Box<HandshakeState>>,
     rtt: RoundTrip,
+    loss: RecentLoss,
 }
 
 /// The handshake state for one peer.
@@ -192,6 +198,7 @@ impl Entry {
             previous: None,
             handshake_state: None,
             rtt: RoundTrip::default(),
+            loss: RecentLoss::default(),
         }
     }
 
@@ -682,6 +689,8 @@ impl Sessions {
         out: &mut Outputs,
         frames: impl FnOnce(&mut Vec<u8>),
     ) -> usize {
+        self.peers[index].loss.on_sent();
+
         let node = self.peers[index].node;
         let is_required = self.encryption() == Encryption::Required;
         let session = self.peers[index].sending().filter(|it| !is_required || it.can_encrypt());

@@ -9,6 +9,8 @@ use std::time::Duration;
 use super::{Node, RUN_MAX, SummaryCause};
 use crate::datagram::extension::PADDING;
 use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::parts::PART;
+use crate::datagram::parts::joiner::Joined;
 use crate::ids::NodeId;
 use crate::time::Now;
 
@@ -23,33 +25,35 @@ impl Node {
     /// Like [`Node::receive`] for each datagram, but faster. Not a stable API.
     #[doc(hidden)]
     pub fn receive_burst(&mut self, now: Now, from: SocketAddr, datagrams: &[&[u8]]) {
-        let mut plaintexts = vec![Vec::new(); datagrams.len()];
+        let mut buffers = vec![(Vec::new(), Joined::default()); datagrams.len()];
         let mut copies = Vec::new();
         let mut copies_from = None;
 
-        for (bytes, plaintext) in datagrams.iter().zip(&mut plaintexts) {
-            let Some(datagram) = self.open(now, from, bytes, plaintext) else { continue };
+        for (bytes, (plaintext, joined)) in datagrams.iter().zip(&mut buffers) {
+            let Some(datagram) = self.open(now, from, bytes, plaintext, joined) else { continue };
             let sender = (datagram.sender.node, datagram.incarnation);
             if copies_from.replace(sender) != Some(sender) {
                 // The sender has restarted, and no longer has these messages. They count as lost.
                 copies.clear();
             }
 
-            let frames = match &datagram.frames[..] {
-                [frames @ .., Frame::Extension { kind: PADDING, .. }] | frames => frames,
-            };
             let before = copies.len();
-            for frame in frames {
+            let mut has_other_frames = false;
+            for frame in &datagram.frames {
                 match frame {
                     Frame::Rumor(rumor) => copies.push(*rumor),
-                    _ => copies.extend(frame.copy(sender.0)),
+                    Frame::Extension { kind: PADDING | PART, .. } => {}
+                    _ => match frame.copy(sender.0) {
+                        Some(copy) => copies.push(copy),
+                        None => has_other_frames = true,
+                    },
                 }
             }
 
-            if copies.len() < before + frames.len() {
+            if has_other_frames {
                 self.on_copies(sender.0, &copies[..before]);
                 copies.clear();
-                self.on_frames(sender.0, frames, datagram.is_newest);
+                self.on_frames(sender.0, without_padding(&datagram.frames), datagram.is_newest);
             }
         }
 
@@ -65,5 +69,11 @@ impl Node {
             self.broadcast.on_rumors(&mut self.fx, sender, copies);
             self.sync_layers();
         }
+    }
+}
+
+fn without_padding<'f, 'a>(frames: &'f [Frame<'a>]) -> &'f [Frame<'a>] {
+    match frames {
+        [frames @ .., Frame::Extension { kind: PADDING, .. }] | frames => frames,
     }
 }

@@ -36,8 +36,10 @@ use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
 
 mod key_exchange;
+mod parts;
 
 pub use key_exchange::key_exchange;
+pub use parts::parts;
 
 const KEY: Key = Key([7; 32]);
 /// The strategies to choose from. `flood` is the default, so it is listed three times.

@@ -104,6 +104,9 @@ pub struct Outcome {
     pub rest_after: Duration,
     /// The longest time that the send window of a busy sender stayed closed.
     pub held_up: Duration,
+    /// How many frames the nodes that still run have cut into parts, and failed to join.
+    pub frames_cut: u64,
+    pub unfinished_frames: u64,
 }
 
 /// All that the checks found in a run.
@@ -230,6 +233,9 @@ impl Plan {
             simulation.on_exceeded(Bound::SendWindow, factor, what)?;
         }
 
+        let nodes = (1..=self.options.neighbours.len() as u32).filter_map(|it| simulation.node(it));
+        let statistics = Vec::from_iter(nodes.map(|node| node.statistics()));
+        let total = |name| statistics.iter().filter_map(|it| it.get(name)).sum();
         let outcome = Outcome {
             messages: simulation.sent(),
             datagrams: simulation.traffic().datagrams,
@@ -237,6 +243,8 @@ impl Plan {
             everywhere_after,
             rest_after,
             held_up: simulation.held_up().max(held_up),
+            frames_cut: total("frames_cut"),
+            unfinished_frames: total("unfinished_frames_dropped"),
         };
         self.check_late_subscription(simulation, allowance)?;
         Ok(outcome)

@@ -6,7 +6,7 @@ import { span } from "./drawing.js";
 
 /** @type {Record<string, Record<string, string>>} For each filter, the words for its kinds of frame. */
 export const FRAME_GROUPS = {
-  copies: { copy: "a copy of", manifest: "the manifest of", chunk: "a chunk of" },
+  copies: { copy: "a copy of", manifest: "the manifest of", chunk: "a chunk of", part: "a further part of a message" },
   acknowledgements: { "bare-copy": "a copy without payload of", got: "an acknowledgement of", transport: "congestion feedback" },
   "strategy signals": {
     announce: "an announcement of", ask: "a request for", fetch: "a request for chunks of", graft: "a graft",

@@ -37,10 +37,19 @@ impl Statistics {
         self.print_percentiles("last fault to idle", |outcome| outcome.rest_after);
         self.print_percentiles("longest block of a sender", |outcome| outcome.held_up);
 
+        self.print_total("frames cut into parts", |outcome| outcome.frames_cut);
+        self.print_total("frames that lost a part", |outcome| outcome.unfinished_frames);
+
         for (name, counts) in &self.allowances {
             let total: u64 = counts.iter().sum();
             println!("allowance {name}: {total} times in {} seeds", counts.len());
         }
+    }
+
+    fn print_total(&self, what: &str, count: impl Fn(&Outcome) -> u64) {
+        let counts = self.outcomes.values().map(count).filter(|count| *count > 0);
+        let (total, seeds) = counts.fold((0, 0), |(sum, seeds), count| (sum + count, seeds + 1));
+        println!("{what}: {total} in {seeds} seeds");
     }
 
     /// Prints the median, 99th percentile and maximum of a duration.

@@ -159,6 +159,22 @@ fn annotated_message_is_linked_to_its_other_copies() {
     assert_eq!(rows(&tshark, r#"gossip.annotated.text == "banana""#, &fields), ["3|2|1"]);
 }
 
+#[test]
+#[ignore = "needs tshark"]
+fn chunk_is_joined_like_a_copy() {
+    let lab = Lab::new();
+    // Packet 3 with chunk 2 of message 8.1.
+    let chunk = extension(7, "03 01 08 01 01 02 06 62616e616e61");
+    let length = bytes(&chunk).len();
+    let datagrams =
+        [datagram(1, &part(0, &chunk, 0..11)), datagram(2, &part(1, &chunk, 11..length))];
+    let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
+
+    assert_eq!(matching(&tshark, r#"gossip.part.id == "8.1""#), "1 2");
+    assert_eq!(rows(&tshark, "gossip.chunk", &["frame.number", "gossip.chunk.index"]), ["2|2"]);
+    assert_eq!(matching(&tshark, "gossip.part.invalid"), "");
+}
+
 /// Five frames have the same counters, and differ in their session, nonces or ports.
 #[test]
 #[ignore = "needs tshark"]

@@ -250,7 +250,7 @@ struct Sent {
 
 /// Sends messages from several nodes, one after the other, and waits until all copies have arrived.
 fn send_messages(lab: &Lab) -> BTreeMap<String, Sent> {
-    // The longest text that travels in a rumor.
+    // The longest text that every copy carries.
     let long = "long ".repeat(240);
     let texts = ["banana", "ünï ➜ “quoted”, a \\ and a \"", &long, "a,b;c\u{7}d"];
     let mut sent = BTreeMap::new();

@@ -92,6 +92,8 @@ fn retained_messages_are_annotated() {
 #[test]
 fn annotation_follows_manifest() {
     let mut fixture = Fixture::new().joined();
+    // Without feature bit 9, the payload cannot go in parts.
+    fixture.feed(10, "17 00 03 fbff01");
     fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
     assert_sent(&fixture.flush(), 10, LARGE_ON_TOPIC);
 }

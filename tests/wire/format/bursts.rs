@@ -1,4 +1,4 @@
-//! Acknowledgement delays, padding, run frames, and datagrams that arrive as one burst.
+//! Acknowledgement delays, padding, run frames, parts, and datagrams that arrive as one burst.
 
 use std::time::Duration;
 
@@ -57,5 +57,33 @@ fn run_frame_continues_the_copy_before_it() {
         let mut fixture = Fixture::new().joined();
         fixture.feed(8, &frames.join(" "));
         assert_eq!(fixture.node.status().counters.delivered, delivered);
+    }
+}
+
+#[test]
+fn parts_have_the_effect_of_their_frame_in_any_order() {
+    const PARTS: [&str; 2] = [
+        "17 28 fb1100 00 fb1900 fb0000 00 08 01 01 fd15cd853dfe",
+        "17 28 fb1600 01 fb1900 fb0a00 9c9717 03 00 01 01 08 06 62616e616e61",
+    ];
+    assert!(PARTS.into_iter().all(is_documented));
+    let mut whole = Fixture::new().joined();
+    let datagram = whole.datagram(8, &[RUMOR]);
+    whole.node.receive(at(whole.now_ms), addr(8), &datagram);
+    let relayed = whole.flush();
+
+    for (order, is_burst) in [([0, 1], false), ([1, 0], false), ([0, 1], true), ([1, 0], true)] {
+        let mut fixture = Fixture::new().joined();
+        let datagrams = PARTS.map(|part| fixture.datagram(8, &[part]));
+        let datagrams = order.map(|index| &datagrams[index][..]);
+        let now = at(fixture.now_ms);
+        if is_burst {
+            fixture.node.receive_burst(now, addr(8), &datagrams);
+        } else {
+            datagrams.iter().for_each(|bytes| fixture.node.receive(now, addr(8), bytes));
+        }
+
+        assert_eq!(fixture.flush(), relayed);
+        assert_eq!(fixture.node.status().counters.delivered, 1);
     }
 }

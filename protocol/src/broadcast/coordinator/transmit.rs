@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::time::Duration;
 
+use choice::{Choice, Situation};
 use smallvec::SmallVec;
 
 use super::Broadcast;
@@ -17,12 +18,12 @@ use crate::broadcast::copies::{Ack, LinkCopies};
 use crate::broadcast::store::{Lookup, Slot};
 use crate::broadcast::transport::form::{Form, encode};
 use crate::broadcast::transport::{Channel, Queued};
-use crate::config::WHOLE_BYTES_MAX;
-use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
+
+mod choice;
 
 /// A copy that has been queued for this long is *late*, which means that the peer is far behind.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
@@ -115,46 +116,34 @@ impl Broadcast {
 
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
-        let is_repair = false;
         let bytes = rumor.payload.len();
         // No neighbour of the origin can have the message yet.
         let is_flood_origin =
             self.recovery.acks.are_implicit && record.is_own() && on_link.sent == 1 && !has_waited;
-        let takes_push = (has_one_parent || is_flood_origin)
-            && bytes <= WHOLE_BYTES_MAX
-            && fx.sessions.supports(to, SEARCHES) == Some(true);
+        let situation = Situation {
+            peer_has_payload: copy.is_bare || on_link.peer_has_payload(is_repair_on),
+            is_sole_supplier: has_one_parent || is_flood_origin,
+            expects_ack,
+            is_late,
+        };
 
-        let preferred_form = if copy.is_bare || on_link.peer_has_payload(is_repair_on) {
-            Some(Form::Bare)
-        } else {
-            Form::for_channel(fx, channel, &rumor, is_repair)
-        };
-        let is_announced =
-            is_late || (expects_ack && channel.duplicates.announces(fx.now, copy.id));
-        let needs_payload = preferred_form.is_some_and(Form::has_payload);
-        let form = match preferred_form {
-            // The form depends on the peer's features, so wait until they are known.
-            None => return None,
-            Some(Form::Unsupported) => {
-                self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
-                return DROP_FIRST;
-            }
-            Some(Form::Whole | Form::Plain) if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => {
-                Form::Bare
-            }
-            Some(Form::Manifest) if is_late && takes_push => Form::Bare,
-            Some(form) => form,
-        };
+        // The form depends on the peer's features, so wait until they are known.
+        let choice = Choice::new(fx, channel, &rumor, situation)?;
+        let Choice { form, .. } = choice;
+        if form == Form::Unsupported {
+            self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
+            return DROP_FIRST;
+        }
 
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
         // differ between messages, so such a copy cannot be part of a run. An announcement has no age.
-        let may_start_run = (form == Form::Bare && is_announced)
+        let may_start_run = (form == Form::Bare && choice.is_announced)
             || (!is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_)));
 
         let unacked =
             || self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize);
         let is_pushed = form == Form::Manifest
-            && takes_push
+            && choice.takes_push
             && (has_one_parent || channel.keeps_up(fx.now, bytes, unacked()))
             && !channel.has_bulk();
         if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
@@ -163,7 +152,7 @@ impl Broadcast {
 
         let mut run = Run::new();
         if may_start_run && self.strategy.takes_runs {
-            self.gather_queued(fx, channel, slot, &on_link, form, &mut run);
+            self.gather_queued(fx, channel, slot, &on_link, choice, &mut run);
         }
 
         // Encode the run, or else the single copy, and send it.
@@ -173,11 +162,12 @@ impl Broadcast {
             fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
         });
         drop(run);
+        let is_repair = false;
         let frames = frames.or_else(|| encode(fx, &mut self.store, slot, form, is_repair));
         let Some(frames) = frames else { return DROP_FIRST };
 
         let has_payload = form.has_payload() || is_pushed;
-        if needs_payload && !has_payload && self.recovery.acks.are_implicit {
+        if choice.preferred.has_payload() && !has_payload && self.recovery.acks.are_implicit {
             fx.counters.copies_announced += count as u64;
         }
         fx.outbox.put_first(to, frames.of_copies(count, has_payload));
@@ -238,7 +228,7 @@ impl Broadcast {
         channel: &Channel,
         slot: Slot,
         on_link: &LinkCopies,
-        form: Form,
+        choice: Choice,
         run: &mut Run<'a>,
     ) {
         let first = channel.queue[0];
@@ -251,12 +241,13 @@ impl Broadcast {
             let continues_run = is_next_in_store
                 && (copy.link, copy.is_bare) == (first.link, first.is_bare)
                 && record.copies.get(copy.link) == Some(on_link)
+                && choice.suits(fx, channel.node, &next)
                 && run.last().is_none_or(|last| run::continues(last, &next, &fx.config.limits));
             if room == 0 || !continues_run {
                 break;
             }
 
-            room = room.saturating_sub(form.of(&next).frame_bytes_max());
+            room = room.saturating_sub(choice.form.of(&next).frame_bytes_max());
             run.push(next);
         }
     }

@@ -182,7 +182,7 @@ impl Replies {
                     let annotation = &store.annotation_at(slot, fx.now);
                     let rumor = Rumor { annotation, ..record.first_copy() };
                     let may_send = channel.may_send(fx.now);
-                    let form = may_send.then(|| Form::for_channel(fx, channel, &rumor, is_repair));
+                    let form = may_send.then(|| Form::for_repair(fx, channel, &rumor));
                     // Wait if the congestion window is full or the peer's features are unknown.
                     let Some(form) = form.flatten() else { return true };
 
@@ -200,10 +200,12 @@ impl Replies {
                             .or_else(|| store.kept_mut(id).map(count_repair));
 
                         fx.outbox.put(*to, frame.of_copies(1, true).with_purpose(Purpose::Repair));
-                        channel.on_repair_sent(fx.now, id, frame.len());
+                        channel.on_repair_sent(fx, id, frame.len());
 
                         // The first retransmission usually arrives, so it is not tracked.
-                        let may_be_stuck = was_repaired_before && frame.len() > FRAME_BYTES_MAX;
+                        let may_be_stuck = was_repaired_before
+                            && frame.len() > FRAME_BYTES_MAX
+                            && !fx.takes_parts(*to);
                         if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
                             failures.push((*to, id, Failure::Stuck));
                         }

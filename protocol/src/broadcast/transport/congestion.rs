@@ -368,17 +368,25 @@ impl Controller {
     /// Returns the bytes that the pacer allows at `now`: a token bucket that holds at most one
     /// burst.
     fn budget(&self, now: Monotonic) -> f64 {
-        let burst = match () {
+        let Some(rate) = self.rate() else { return self.burst_bytes() as f64 };
+        let earned = rate * now.since(self.budget_at).as_secs_f64();
+        (self.budget + earned).min(self.burst(rate))
+    }
+
+    /// Returns the most bytes that the pacer lets leave together.
+    pub(super) fn burst_bytes(&self) -> usize {
+        self.burst(self.rate().unwrap_or(0.0)) as usize
+    }
+
+    fn burst(&self, rate: f64) -> f64 {
+        let least = match () {
             () if self.policer.rate().is_some() => PACKET_BYTES,
             () if self.has_queued => self.datagram_bytes,
             () => self.datagram_bytes.max(BURST_BYTES),
         } as f64;
-        let Some(rate) = self.rate() else { return burst };
-        let earned = rate * now.since(self.budget_at).as_secs_f64();
         // On a busy host, a node may get the CPU only once per RTT, and must still use its window.
-        let burst = (rate * (BURST_TIME + self.delay.host_wait).as_secs_f64())
-            .clamp(burst, BURST_BYTES_MAX as f64);
-        (self.budget + earned).min(burst)
+        (rate * (BURST_TIME + self.delay.host_wait).as_secs_f64())
+            .clamp(least, BURST_BYTES_MAX as f64)
     }
 
     /// Charges the pacer.

@@ -101,6 +101,8 @@ pub(super) struct Flight {
     datagram_room: usize,
     pub(super) black_hole: BlackHole,
     pub(super) lasting_loss: LastingLoss,
+    /// Whether anything was lost since the channel was last flushed.
+    pub(super) has_new_loss: bool,
 }
 
 impl Flight {
@@ -129,6 +131,7 @@ impl Flight {
             datagram_room: datagram_bytes.saturating_sub(DATAGRAM_OVERHEAD_BYTES),
             black_hole: BlackHole::default(),
             lasting_loss: LastingLoss::default(),
+            has_new_loss: false,
         }
     }
 
@@ -195,9 +198,14 @@ impl Flight {
 
     /// Notes a repair. The first of a message may serve a peer that is far behind, but another
     /// shows that the one before was lost.
-    pub(super) fn on_repair(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
+    pub(super) fn on_repair(&mut self, fx: &Effects, to: NodeId, id: MessageId, bytes: usize) {
+        let now = fx.now;
         if !self.repaired.insert(id) {
-            self.black_hole.on_lost(now, bytes, self.datagram_room);
+            // A manifest is also repeated if the peer had no room for its download.
+            self.has_new_loss |= bytes > self.datagram_room;
+
+            let longest = if fx.takes_parts(to) { bytes.min(self.datagram_room) } else { bytes };
+            self.black_hole.on_lost(now, longest, self.datagram_room);
             self.lasting_loss.on_lost(now, now, bytes, self.rtt());
         } else if self.repaired.len() > REPAIRED_MAX {
             self.repaired.clear();
@@ -264,10 +272,15 @@ impl Flight {
             } else if self.reorders {
                 self.skipped_batches.push_back((now, sent));
             } else {
-                self.controller.on_lost(now, sent);
+                self.on_lost(now, sent);
             }
             self.on_answer(now);
         }
+    }
+
+    fn on_lost(&mut self, now: Monotonic, sent: Sent) {
+        self.controller.on_lost(now, sent);
+        self.has_new_loss = true;
     }
 
     /// Returns how much of the current answer's RTT was spent waiting on the two hosts.
@@ -413,13 +426,13 @@ impl Flight {
             .is_some_and(|(at, _)| *at + self.reordering_window() <= now)
             && let Some((_, sent)) = self.skipped_batches.pop_front()
         {
-            self.controller.on_lost(now, sent);
+            self.on_lost(now, sent);
         }
 
         while self.skipped.front().is_some_and(|(at, _)| *at + self.reordering_window() <= now)
             && let Some((_, packet)) = self.skipped.pop_front()
         {
-            self.controller.on_lost(now, packet.sent);
+            self.on_lost(now, packet.sent);
             if let Some(chunks) = packet.chunks {
                 self.black_hole.on_lost(now, packet.frame_bytes, self.datagram_room);
                 self.lasting_loss.on_lost(now, packet.sent.at, packet.sent.bytes, self.rtt());

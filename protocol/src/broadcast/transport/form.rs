@@ -19,6 +19,11 @@ use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::ids::set::IdSet;
 
+/// The longest payload that is pushed as one frame, which packing cuts into parts.
+pub(in crate::broadcast) const IN_PARTS_BYTES_MAX: usize = 32_000;
+/// The same for a repair. A download of a longer one is cheap for its size, and can change its source.
+const REPAIR_IN_PARTS_BYTES_MAX: usize = 4 << 10;
+
 /// How a message can go to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::broadcast) enum Form {
@@ -44,19 +49,18 @@ impl Form {
         to: NodeId,
         rumor: &Rumor<'_>,
     ) -> Option<Self> {
-        Self::unchunked_if(fx, to, rumor, fx.pushes_payloads)
+        Self::unchunked_up_to(fx, to, rumor, strategy_whole_bytes_max(fx))
     }
 
-    /// Like [`Form::unchunked`]. With `pushes_payloads`, a payload of up to [`WHOLE_BYTES_MAX`] is
-    /// sent whole even if it exceeds one packet.
-    fn unchunked_if(
+    /// Like [`Form::unchunked`], but a payload of up to `whole_bytes_max` goes in one frame even if
+    /// that exceeds a packet.
+    fn unchunked_up_to(
         fx: &Effects,
         to: NodeId,
         rumor: &Rumor<'_>,
-        pushes_payloads: bool,
+        whole_bytes_max: usize,
     ) -> Option<Self> {
-        let is_pushed = pushes_payloads && rumor.payload.len() <= WHOLE_BYTES_MAX;
-        if !is_pushed && fx.needs_chunks(to, rumor) {
+        if rumor.payload.len() > whole_bytes_max && fx.needs_chunks(to, rumor) {
             return None;
         }
         if rumor.annotation.is_empty() || fx.takes_annotations(to)? {
@@ -67,20 +71,28 @@ impl Form {
     }
 
     /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
-    /// A repair that exceeds one packet is not sent whole to a peer that supports chunks, because
-    /// the path may drop IP fragments.
     pub(in crate::broadcast) fn for_channel(
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
-        is_repair: bool,
+        whole_bytes_max: usize,
     ) -> Option<Self> {
-        Some(match Self::unchunked_if(fx, channel.node, rumor, fx.pushes_payloads && !is_repair) {
+        Some(match Self::unchunked_up_to(fx, channel.node, rumor, whole_bytes_max) {
             Some(form) => form,
             None if channel.supports_chunks(fx)? => Self::Manifest,
             None if rumor.is_legacy_compatible() => Self::Plain,
             None => Self::Unsupported,
         })
+    }
+
+    /// Like [`Form::for_channel`], for a repair.
+    pub(in crate::broadcast) fn for_repair(
+        fx: &Effects,
+        channel: &mut Channel,
+        rumor: &Rumor<'_>,
+    ) -> Option<Self> {
+        let whole_bytes_max = channel.whole_bytes_max(fx).min(REPAIR_IN_PARTS_BYTES_MAX);
+        Self::for_channel(fx, channel, rumor, whole_bytes_max)
     }
 
     pub(in crate::broadcast) fn has_payload(self) -> bool {
@@ -95,6 +107,11 @@ impl Form {
             Self::Bare | Self::Unsupported => Rumor { payload: &[], ..rumor.plain() },
         }
     }
+}
+
+/// Returns the longest payload that the strategy sends in one frame on any path.
+pub(in crate::broadcast) fn strategy_whole_bytes_max(fx: &Effects) -> usize {
+    if fx.pushes_payloads { WHOLE_BYTES_MAX } else { 0 }
 }
 
 /// Returns the stored messages that this node cannot send to a peer, because the peer's release is

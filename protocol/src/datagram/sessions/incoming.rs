@@ -41,7 +41,7 @@ impl<'a> Incoming<'a, '_> {
         let Self { now, from, datagram, .. } = *self;
         let (sender, receipt) = self
             .validate_in_session(index, id, |it| it.authenticate(now, from, counter, &datagram))?;
-        self.decode_frames(sender, receipt, datagram.frames)
+        self.decode_frames(sender, id, counter, receipt, datagram.frames)
     }
 
     /// Decrypts frames into `plaintext`. A datagram without frames only confirms new keys.
@@ -67,7 +67,7 @@ impl<'a> Incoming<'a, '_> {
         }
         let has_first_keys = self.sessions.release_if_newly_encrypted(index, now, could_encrypt);
 
-        let datagram = self.decode_frames(sender, receipt, plaintext)?;
+        let datagram = self.decode_frames(sender, id, counter, receipt, plaintext)?;
         // Like a completed handshake, the first key exchange is reported even without frames.
         Ok((has_first_keys || !datagram.frames.is_empty()).then_some(datagram))
     }
@@ -186,7 +186,7 @@ impl<'a> Incoming<'a, '_> {
 
         let mut session = Session::new(secret, sender.incarnation, from, None, now);
         let receipt = session.authenticate(now, from, counter, &datagram)?;
-        let datagram = self.decode_frames(sender, receipt, datagram.frames)?;
+        let datagram = self.decode_frames(sender, id, counter, receipt, datagram.frames)?;
 
         self.add_session(sender, session)?;
         self.on_nonce_returned(sender.node, age);
@@ -331,6 +331,7 @@ impl<'a> Incoming<'a, '_> {
             return Ok(None);
         }
 
+        let id = secret.id;
         let session = Session::new(secret, sender.incarnation, from, Some(nonces), now);
         self.add_session(sender, session)?;
         if let Ok(index) = self.sessions.index_of(sender.node)
@@ -340,8 +341,14 @@ impl<'a> Incoming<'a, '_> {
         }
         self.on_nonce_returned(sender.node, age);
 
-        let incarnation = sender.incarnation;
-        Ok(Some(Datagram { sender: remote, incarnation, is_newest: true, frames: Frames::new() }))
+        Ok(Some(Datagram {
+            sender: remote,
+            incarnation: sender.incarnation,
+            is_newest: true,
+            session: id,
+            counter: 0,
+            frames: Frames::new(),
+        }))
     }
 
     /// Takes the age of a returned nonce as a peer's first RTT sample. That works only with repair
@@ -384,18 +391,25 @@ impl<'a> Incoming<'a, '_> {
     fn decode_frames(
         &mut self,
         sender: Origin,
+        session: SessionId,
+        counter: u64,
         receipt: Receipt,
         bytes: &'a [u8],
     ) -> Result<Datagram<'a>, Dropped> {
         let Receipt { is_newest, lost, was_lost } = receipt;
         self.counters.datagrams_late += u64::from(was_lost);
         self.counters.datagrams_lost += lost;
+        if lost > 0 {
+            self.sessions.on_loss(self.now, sender.node);
+        }
+
         let frames = match bytes {
             [] => Frames::new(),
             _ => frame::parse(sender.node, bytes).ok_or(Dropped::Malformed)?,
         };
         let Origin { node, incarnation } = sender;
-        Ok(Datagram { sender: PeerAddr { node, addr: self.from }, incarnation, is_newest, frames })
+        let sender = PeerAddr { node, addr: self.from };
+        Ok(Datagram { sender, incarnation, is_newest, session, counter, frames })
     }
 
     /// Returns whether the reply queue has room. If not, the reply is counted as dropped.

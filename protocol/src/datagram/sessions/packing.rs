@@ -1,27 +1,19 @@
 //! Packs the frames in the outbox into datagrams and seals each in its receiver's session.
 //!
 //! Frames for a receiver without a session are queued until the handshake completes.
-//!
-//! Segmentation offload sends a burst in one call only if its datagrams have the same size. So in a
-//! burst to another host, they are padded from the first whose size differs.
 
 use std::net::SocketAddr;
 
 use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
-use crate::datagram::extension::{HEADS, PADDING};
-use crate::datagram::frame::Frame;
+use crate::datagram::extension::{HEADS, PARTS};
+use crate::datagram::filler::{Contents, Filler, Path};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_loopback};
-use crate::datagram::purpose::{MessageTraffic, Purpose};
+use crate::datagram::purpose::MessageTraffic;
 use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
-
-/// Shorter bursts are not padded. The pacer allows this one from about 10 Mbit/s.
-const PADDED_BURST_MIN: usize = 8;
-/// The body of the longest padding frame, whose length then fits one byte.
-const PADDING_MAX: [u8; 250] = [0; 250];
 
 /// The state that packing borrows for one flush.
 pub(crate) struct Packing<'a> {
@@ -56,65 +48,40 @@ impl Packing<'_> {
 
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
-        let room = room(is_loopback(addr), config);
-        // Loopback needs neither run frames nor padding, and its captures show each copy in full.
-        let has_bursts = !is_loopback(addr) && sessions.supports(to.node, HEADS) == Some(true);
-        let may_pad = has_bursts
-            && items.iter().map(|item| item.frame.len()).sum::<usize>() >= room * PADDED_BURST_MIN;
+        let supports = |feature| sessions.supports(to.node, feature) == Some(true);
+        let path = Path {
+            room: room(is_loopback(addr), config),
+            // Loopback needs neither run frames nor padding, and its captures show each copy in full.
+            has_bursts: !is_loopback(addr) && supports(HEADS),
+            takes_parts: supports(PARTS),
+            is_lossy: sessions.is_lossy(*now, to.node),
+        };
 
-        let mut packed = 0;
-        let mut previous = 0;
-        let mut frames = items.iter().map(|item| item.frame).peekable();
-        while frames.peek().is_some() {
-            let mut has_rumors = false;
-            let mut purpose = Purpose::default();
+        let mut filler = Filler::new(path, items, buffer);
+        while !filler.is_done() {
+            let mut contents = Contents::default();
             // Take the observer out of `out`, which `seal` borrows.
             let mut observer = out.observer.take();
             let mut described = None;
 
             let length = sessions.seal(peer_index, config, out, |datagram| {
-                let mut used = 0;
-                while let Some(frame) = frames.peek_mut() {
-                    let before = datagram.len();
-                    let left = room.saturating_sub(used);
-                    if !(has_bursts && frame.pack_run(buffer, left, datagram)) {
-                        datagram.extend_from_slice(frame.take_front(buffer, left, used == 0));
-                    }
-                    if datagram.len() > before {
-                        used += datagram.len() - before;
-                        has_rumors |= frame.rumor;
-                        // The statistics count a datagram under one purpose: the first of payload,
-                        // repair, signal and idle that any of its frames has.
-                        purpose = purpose.min(frame.purpose);
-                    }
-
-                    // Whatever did not fit begins the next datagram.
-                    if frame.len() > 0 {
-                        break;
-                    }
-                    frames.next();
-                }
-
+                let start = datagram.len();
+                contents = filler.fill(datagram);
                 if let Some(observer) = &mut observer {
-                    described = observer.describe(config.node, &datagram[datagram.len() - used..]);
+                    described = observer.describe(config.node, &datagram[start..]);
                 }
-
-                // The first datagram often has control frames, so the second sets the size.
-                if may_pad && packed >= 2 && used != previous && frames.peek().is_some() {
-                    used += pad(datagram, room.checked_sub(used));
-                }
-                packed += 1;
-                previous = used;
+                filler.pad(datagram, start);
             });
 
             out.observer = observer;
             if let Some(frames) = described {
-                out.observe(purpose, frames);
+                out.observe(contents.purpose, frames);
             }
 
-            count(has_rumors, length, counters);
-            traffic.count(purpose, length);
+            count(contents.has_rumors, length, counters);
+            traffic.count(contents.purpose, length);
         }
+        counters.frames_cut += filler.frames_cut;
     }
 
     /// Keeps the frames for a receiver that has no usable session yet.
@@ -137,16 +104,6 @@ impl Packing<'_> {
     }
 }
 
-/// Fills the `unused` room, unless it is too much, and returns the bytes added. The frame's own
-/// three bytes take room that the header needs only in an opening with a counter above 2³².
-fn pad(datagram: &mut Vec<u8>, unused: Option<usize>) -> usize {
-    let before = datagram.len();
-    if let Some(body) = unused.and_then(|bytes| PADDING_MAX.get(..bytes)) {
-        Frame::Extension { kind: PADDING, body }.encode_into(datagram);
-    }
-    datagram.len() - before
-}
-
 /// Returns the size up to which datagrams are packed.
 pub(crate) fn datagram_bytes_max(is_loopback: bool, config: &Config) -> usize {
     let path_max = if is_loopback { UDP_PAYLOAD_BYTES_MAX } else { REMOTE_BYTES_MAX };
@@ -164,6 +121,7 @@ mod tests {
 
     use super::*;
     use crate::config::Key;
+    use crate::datagram::frame::Frame;
     use crate::ids::MessageId;
     use crate::ids::set::IdRange;
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::BATCH_MAX;
-use crate::datagram::frame::Frame;
 use crate::effects::Buffers;
 use crate::testing::network::TestNetwork;
 
@@ -190,18 +189,17 @@ fn shared_buffers_deduplicate_payloads() {
     assert_eq!(network.node(2).message(id), alone.node(2).message(id));
 }
 
-/// With `large=push`, a long payload is sent whole, in a datagram that needs IP fragmentation.
-/// Chunks are used only if the path drops such datagrams.
+/// With `large=push`, a long payload is sent in one frame, however many datagrams that takes.
+/// Chunks are used only if it is lost.
 #[test]
-fn pushed_payload_is_repaired_in_chunks_if_fragments_are_dropped() {
-    for (drops_fragments, chunk_bytes) in [(false, 0), (true, 50_000)] {
+fn pushed_payload_is_repaired_in_chunks_if_it_is_lost() {
+    for (drops_parts, chunk_bytes) in [(false, 0), (true, 50_000)] {
         let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
             Arc::make_mut(&mut config.spreading).strategy = "mesh:large=push".parse().unwrap();
         });
-        let is_whole =
-            |frame: &Frame<'_>| matches!(frame, Frame::Rumor(it) if it.payload.len() > 1_200);
-        network.filter =
-            Box::new(move |_, _, frames| !(drops_fragments && frames.iter().any(is_whole)));
+        network.filter = Box::new(move |_, _, frames| {
+            !(drops_parts && crate::datagram::parts::is_at_either_end(frames))
+        });
         network.run(1_000 * MS);
         network.send(1, &"x".repeat(50_000));
         network.run(10_000 * MS);

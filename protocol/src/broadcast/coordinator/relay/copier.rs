@@ -32,6 +32,8 @@ pub(in crate::broadcast) struct Components<'a> {
 /// not allow, and those of large messages, are queued for `transmit`.
 pub(in crate::broadcast) struct Copier<'a> {
     run: &'a [Rumor<'a>],
+    /// The message that decides the run's form.
+    longest: &'a Rumor<'a>,
     components: Components<'a>,
     /// The frames in each [`Form`], encoded lazily: a duplicate is rarely relayed.
     whole: Option<Frames>,
@@ -90,11 +92,17 @@ impl<'a> Copier<'a> {
         if run.len() > 1 && fx.config.spreading.repair {
             let nodes =
                 actions.clone().filter_map(|action| components.links.node(action.copied_on()?));
-            let room = nodes.map(|to| components.transport.run_bytes_max(fx, to)).min();
-            run = &run[..run::admitted_count(run, room.unwrap_or(usize::MAX))];
+            let room = nodes.clone().map(|to| components.transport.run_bytes_max(fx, to)).min();
+            if let Some(room) = room.filter(|room| *room < usize::MAX) {
+                run = &run[..run::admitted_count(run, room)];
+                run = nodes.fold(run, |run, to| without_queued_tail(fx, to, run));
+            }
         }
+
         let stats = SendStats::none(run.len());
-        let mut copier = Self { run, components, whole: None, plain: None, bare: None, stats };
+        let longest = run::longest(run);
+        let mut copier =
+            Self { run, longest, components, whole: None, plain: None, bare: None, stats };
         copier.execute_actions(fx, actions, copies, on_first);
         copier.stats
     }
@@ -159,9 +167,10 @@ impl<'a> Copier<'a> {
             if !is_sent {
                 // Count only the copies that congestion control holds up, and not those that need
                 // chunks or wait for the peer's features.
-                let waits_for_window = is_bare || Form::unchunked(fx, to, &run[0]).is_some();
-                if waits_for_window {
-                    fx.transport_counters().copies_queued += run.len() as u64;
+                let waiting =
+                    run.iter().filter(|it| is_bare || Form::unchunked(fx, to, it).is_some());
+                if let count @ 1.. = waiting.count() {
+                    fx.transport_counters().copies_queued += count as u64;
                 }
                 for copy in ids().map(|id| Queued { id, link, is_bare, since: fx.now }) {
                     self.components.transport.queue(fx, to, copy, is_first);
@@ -188,13 +197,13 @@ impl<'a> Copier<'a> {
         to: NodeId,
         CopyFlags { is_first, is_bare, is_awaited }: CopyFlags,
     ) -> bool {
-        let Self { run, components: Components { transport, .. }, stats, .. } = self;
+        let Self { run, longest, components: Components { transport, .. }, stats, .. } = self;
         if is_awaited && transport.duplicates(to).is_some_and(|it| it.announces(fx.now, run[0].id))
         {
             return false;
         }
 
-        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, &run[0]) };
+        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, longest) };
         let Some(form) = form else { return false };
         let frames = match form {
             Form::Bare => &mut self.bare,
@@ -220,5 +229,13 @@ impl<'a> Copier<'a> {
             fx.outbox.put(to, *frames);
         }
         true
+    }
+}
+
+/// Ends a run of short messages before the first that is queued for its size, so that they leave at once.
+fn without_queued_tail<'a>(fx: &Effects, to: NodeId, run: &'a [Rumor<'a>]) -> &'a [Rumor<'a>] {
+    match run.iter().position(|rumor| fx.needs_chunks(to, rumor)) {
+        Some(count @ 1..) => &run[..count],
+        _ => run,
     }
 }

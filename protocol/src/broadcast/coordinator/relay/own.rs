@@ -61,11 +61,12 @@ impl Broadcast {
         run.push(first);
 
         let bytes_max = fx.config.limits.retained_bytes_max as u64 / OWN_RUN_DIVISOR;
-        let count_max = (bytes_max / store::in_flight_bytes(FRAME_BYTES_MAX)).min(RUN_MAX as u64);
-        for (offset, payload) in (1..count_max).zip(draft.more) {
+        let mut bytes = charge(draft.payload);
+        for (offset, payload) in (1..RUN_MAX as u64).zip(draft.more) {
+            bytes += charge(payload);
             let id = MessageId { sequence: first.id.sequence + offset, ..first.id };
             let next = Rumor { id, payload, ..first };
-            if !self.extends_run(fx, &run[run.len() - 1], &next) {
+            if bytes > bytes_max || !self.extends_run(fx, &run[run.len() - 1], &next) {
                 break;
             }
             run.push(next);
@@ -100,4 +101,9 @@ impl Broadcast {
             }
         }
     }
+}
+
+/// Returns what a payload counts for in the limit on a run: at least one packet.
+fn charge(payload: &[u8]) -> u64 {
+    store::in_flight_bytes(payload.len().max(FRAME_BYTES_MAX))
 }

@@ -7,9 +7,9 @@
 
 use smallvec::SmallVec;
 
+use crate::broadcast::transport::form::IN_PARTS_BYTES_MAX;
 use crate::config::Limits;
 use crate::datagram::frame::Rumor;
-use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::ids::set::IdRange;
 
 /// The most messages in a run.
@@ -18,14 +18,11 @@ pub(crate) const RUN_MAX: usize = 64;
 /// A run, stored on the stack.
 pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
 
-/// Returns whether `next` may follow `last` in a run. Both must fit one packet on any path, so that
-/// neither has to be split into chunks on any link.
+/// Returns whether `next` may follow `last` in a run. Both must be short enough for parts, and
+/// within the node's limit.
 #[inline]
 pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits: &Limits) -> bool {
-    let is_small = |rumor: &Rumor<'_>| {
-        rumor.payload.len() <= limits.short_text_bytes_max.min(limits.text_bytes_max)
-            && rumor.frame_bytes_max() <= FRAME_BYTES_MAX
-    };
+    let bytes_max = IN_PARTS_BYTES_MAX.min(limits.text_bytes_max);
     // The copies of a run frame share these slices. For so few bytes, a loop beats `memcmp`.
     let same = |a: &[u8], b: &[u8]| {
         std::ptr::eq(a, b) || (a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a == b))
@@ -36,8 +33,12 @@ pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits
         && last.payload.is_empty() == next.payload.is_empty()
         && same(last.path, next.path)
         && same(last.annotation, next.annotation)
-        && is_small(last)
-        && is_small(next)
+        && last.payload.len().max(next.payload.len()) <= bytes_max
+}
+
+/// Returns the message with the longest payload, whose form suits the whole run.
+pub(in crate::broadcast) fn longest<'r, 'a>(run: &'r [Rumor<'a>]) -> &'r Rumor<'a> {
+    run.iter().max_by_key(|rumor| rumor.payload.len()).expect("a run has a message")
 }
 
 /// Returns the ids of a run, which must not be empty.

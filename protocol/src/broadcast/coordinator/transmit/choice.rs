@@ -1,0 +1,81 @@
+//! Chooses the form of a queued copy.
+//!
+//! A node that is the peer's *sole supplier* pushes the payload: in one frame if the path suits
+//! parts, and otherwise in chunks. Any other node sends only a manifest of a payload that exceeds
+//! a packet, because the peer may get it elsewhere.
+
+use super::ANNOUNCED_ABOVE_BYTES;
+use crate::broadcast::transport::Channel;
+use crate::broadcast::transport::form::{Form, strategy_whole_bytes_max};
+use crate::config::WHOLE_BYTES_MAX;
+use crate::datagram::extension::SEARCHES;
+use crate::datagram::frame::Rumor;
+use crate::effects::Effects;
+use crate::ids::NodeId;
+
+/// What the node knows about a copy and its link.
+#[derive(Clone, Copy)]
+pub(super) struct Situation {
+    pub(super) peer_has_payload: bool,
+    /// This node is the flood's origin, or the peer's parent in a tree per sender.
+    pub(super) is_sole_supplier: bool,
+    pub(super) expects_ack: bool,
+    /// See [`LATE_AFTER`](super::LATE_AFTER).
+    pub(super) is_late: bool,
+}
+
+/// How the first queued copy is sent.
+#[derive(Clone, Copy)]
+pub(super) struct Choice {
+    pub(super) form: Form,
+    /// The form that it would have if it were not announced.
+    pub(super) preferred: Form,
+    /// Whether the peer is left to request payloads, because it is far behind or its path is full.
+    pub(super) is_announced: bool,
+    /// Whether chunks may follow a manifest without a request.
+    pub(super) takes_push: bool,
+    /// The longest payload that goes in one frame, even if that exceeds a packet.
+    whole_bytes_max: usize,
+}
+
+impl Choice {
+    /// Returns `None` until the peer's features are known.
+    pub(super) fn new(
+        fx: &Effects,
+        channel: &mut Channel,
+        rumor: &Rumor<'_>,
+        Situation { peer_has_payload, is_sole_supplier, expects_ack, is_late }: Situation,
+    ) -> Option<Self> {
+        let bytes = rumor.payload.len();
+        let takes_push = is_sole_supplier
+            && bytes <= WHOLE_BYTES_MAX
+            && fx.sessions.supports(channel.node, SEARCHES) == Some(true);
+        let is_announced =
+            is_late || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
+
+        // Only repair recovers a copy that has lost a part.
+        let may_use_parts = takes_push && expects_ack && !is_late && !channel.lags(fx.now);
+        let in_parts_bytes_max = if may_use_parts { channel.whole_bytes_max(fx) } else { 0 };
+        let whole_bytes_max = in_parts_bytes_max.max(strategy_whole_bytes_max(fx));
+
+        let preferred = match peer_has_payload {
+            true => Form::Bare,
+            false => Form::for_channel(fx, channel, rumor, whole_bytes_max)?,
+        };
+        let form = match preferred {
+            Form::Whole | Form::Plain if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => {
+                Form::Bare
+            }
+            Form::Manifest if is_late && takes_push => Form::Bare,
+            form => form,
+        };
+        Some(Self { form, preferred, is_announced, takes_push, whole_bytes_max })
+    }
+
+    /// Returns whether a later message may have the same form, as part of a run.
+    pub(super) fn suits(&self, fx: &Effects, to: NodeId, next: &Rumor<'_>) -> bool {
+        !self.preferred.has_payload()
+            || next.payload.len() <= self.whole_bytes_max
+            || !fx.needs_chunks(to, next)
+    }
+}

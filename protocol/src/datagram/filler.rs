@@ -1,0 +1,177 @@
+//! Divides the frames for one receiver among datagrams.
+//!
+//! Segmentation offload sends a *burst* of datagrams in one call only if they have the same size. So
+//! in a burst to another host, each is filled: with padding if little is missing, and otherwise with
+//! the first [part](super::parts) of the frame that does not fit. Outside a burst, a frame is cut
+//! only if it exceeds a datagram.
+
+use crate::datagram::extension::PADDING;
+use crate::datagram::frame::Frame;
+use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Item};
+use crate::datagram::parts::Cutter;
+use crate::datagram::purpose::Purpose;
+
+/// Fewer datagrams are no burst. The pacer allows this many from about 10 Mbit/s.
+const BURST_MIN: usize = 8;
+/// The body of the longest padding frame, whose length then fits one byte.
+const PADDING_MAX: [u8; 250] = [0; 250];
+/// A padding frame's own bytes. A full datagram exceeds the room by as much, and so takes what the
+/// header needs only in an opening with a counter above 2³².
+const PADDING_HEADER_BYTES: usize = 3;
+
+/// What the path to a receiver allows.
+#[derive(Clone, Copy)]
+pub(super) struct Path {
+    /// The bytes of frames in one datagram.
+    pub(super) room: usize,
+    /// Whether it leads to another host, which accepts run frames and padding.
+    pub(super) has_bursts: bool,
+    pub(super) takes_parts: bool,
+    pub(super) is_lossy: bool,
+}
+
+/// What the statistics need to know about a datagram.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub(super) has_rumors: bool,
+    /// The first of payload, repair, signal and idle that any of its frames has.
+    pub(super) purpose: Purpose,
+}
+
+impl Contents {
+    fn add(&mut self, frame: &Encoded) {
+        self.has_rumors |= frame.rumor;
+        self.purpose = self.purpose.min(frame.purpose);
+    }
+}
+
+pub(super) struct Filler<'a> {
+    path: Path,
+    is_burst: bool,
+    buffer: &'a [u8],
+    /// The frame whose next part begins the next datagram.
+    cutting: Option<(Encoded, Cutter<'a>)>,
+    /// What is left of the current item, and the items after it.
+    next: Option<Encoded>,
+    later: std::slice::Iter<'a, Item>,
+    /// The number of finished datagrams, and the bytes of frames in the last.
+    datagrams: usize,
+    previous_bytes: usize,
+    pub(super) frames_cut: u64,
+}
+
+impl<'a> Filler<'a> {
+    pub(super) fn new(path: Path, items: &'a [Item], buffer: &'a [u8]) -> Self {
+        let is_burst = path.has_bursts
+            && items.iter().map(|item| item.frame.len()).sum::<usize>() >= path.room * BURST_MIN;
+        let mut later = items.iter();
+        let next = later.next().map(|item| item.frame);
+
+        Self {
+            path,
+            is_burst,
+            buffer,
+            cutting: None,
+            next,
+            later,
+            datagrams: 0,
+            previous_bytes: 0,
+            frames_cut: 0,
+        }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.cutting.is_none() && self.next.is_none()
+    }
+
+    /// Appends the frames of the next datagram.
+    pub(super) fn fill(&mut self, datagram: &mut Vec<u8>) -> Contents {
+        let start = datagram.len();
+        let mut contents = Contents::default();
+        self.put_part(datagram, start, &mut contents);
+
+        while self.cutting.is_none()
+            && let Some(mut frames) = self.next
+        {
+            let before = datagram.len();
+            let used = before - start;
+            if let Some(frame) = self.take_to_cut(&mut frames, used) {
+                self.cutting = Some((frame, Cutter::new(frame.bytes(self.buffer))));
+                self.frames_cut += 1;
+                self.put_part(datagram, start, &mut contents);
+            } else {
+                self.put_whole(&mut frames, used, datagram);
+            }
+
+            // Whatever does not fit begins the next datagram.
+            if datagram.len() == before && frames.len() > 0 {
+                break;
+            }
+            contents.add(&frames);
+            self.next = Some(frames).filter(|frames| frames.len() > 0);
+            self.next = self.next.or_else(|| self.later.next().map(|item| item.frame));
+        }
+        contents
+    }
+
+    /// Moves the leading `frames` that fit to a datagram of which `used` bytes are taken.
+    fn put_whole(&self, frames: &mut Encoded, used: usize, datagram: &mut Vec<u8>) {
+        let left = self.path.room.saturating_sub(used);
+        if !(self.path.has_bursts && frames.pack_run(self.buffer, left, datagram)) {
+            datagram.extend_from_slice(frames.take_front(self.buffer, left, used == 0));
+        }
+    }
+
+    /// Removes and returns the first of `frames` if its parts should begin after `used` bytes.
+    fn take_to_cut(&self, frames: &mut Encoded, used: usize) -> Option<Encoded> {
+        let Path { room, takes_parts, is_lossy, .. } = self.path;
+        // A cut doubles a short frame's risk of loss.
+        let fills_datagram = self.is_burst && !is_lossy && room == self.part_room();
+        let whole_max = if fills_datagram { room.saturating_sub(used) } else { self.part_room() };
+        let has_room = used + PADDING_MAX.len() < self.part_room();
+        if !takes_parts || !has_room || frames.len() <= whole_max {
+            return None;
+        }
+
+        let mut rest = *frames;
+        let first = rest.take_first(self.buffer)?;
+        if first.len() <= whole_max || !first.may_be_cut(self.buffer) {
+            return None;
+        }
+        *frames = rest;
+        Some(first)
+    }
+
+    /// Appends the next part of the frame that is being cut, if there is one.
+    fn put_part(&mut self, datagram: &mut Vec<u8>, start: usize, contents: &mut Contents) {
+        let left = self.part_room() + PADDING_HEADER_BYTES - (datagram.len() - start);
+        if let Some((frame, cutter)) = &mut self.cutting {
+            cutter.cut(left, datagram);
+            contents.add(frame);
+        }
+        self.cutting.take_if(|(_, cutter)| cutter.is_done());
+    }
+
+    /// Like a chunk, a part may fill one packet even if the configured room is smaller.
+    fn part_room(&self) -> usize {
+        self.path.room.max(FRAME_BYTES_MAX)
+    }
+
+    /// Ends the datagram whose frames begin at `start`. In a burst, datagrams are padded from the
+    /// first whose size differs. The first often has control frames, so the second sets the size.
+    pub(super) fn pad(&mut self, datagram: &mut Vec<u8>, start: usize) {
+        let used = datagram.len() - start;
+        let differs = self.datagrams >= 2 && used != self.previous_bytes;
+        let unused = self.path.room.checked_sub(used);
+        if self.is_burst
+            && differs
+            && !self.is_done()
+            && let Some(body) = unused.and_then(|bytes| PADDING_MAX.get(..bytes))
+        {
+            Frame::Extension { kind: PADDING, body }.encode_into(datagram);
+        }
+
+        self.datagrams += 1;
+        self.previous_bytes = datagram.len() - start;
+    }
+}

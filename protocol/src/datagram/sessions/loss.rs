@@ -1,0 +1,37 @@
+//! Whether the path to a peer is *lossy*, which makes it a poor one for parts.
+//!
+//! A loss in either direction counts for 30 s, less 30 ms for each datagram that is sent since. A busy
+//! path is therefore clean again after 1,000 datagrams, and one that loses 1 % hardly ever.
+
+use std::time::Duration;
+
+use super::Sessions;
+use crate::ids::NodeId;
+use crate::time::Monotonic;
+
+const LOSSY_FOR: Duration = Duration::from_secs(30);
+const DISCOUNT_PER_DATAGRAM: Duration = Duration::from_millis(30);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RecentLoss {
+    until: Monotonic,
+}
+
+impl RecentLoss {
+    pub(super) fn on_sent(&mut self) {
+        self.until = self.until - DISCOUNT_PER_DATAGRAM;
+    }
+}
+
+impl Sessions {
+    /// Notes that a datagram to or from a peer was lost.
+    pub(crate) fn on_loss(&mut self, now: Monotonic, node: NodeId) {
+        if let Ok(index) = self.index_of(node) {
+            self.peers[index].loss.until = now + LOSSY_FOR;
+        }
+    }
+
+    pub(crate) fn is_lossy(&self, now: Monotonic, node: NodeId) -> bool {
+        self.index_of(node).is_ok_and(|index| now < self.peers[index].loss.until)
+    }
+}

@@ -1,0 +1,175 @@
+//! Messages that exceed a datagram, between hosts: in which form they travel, and at what cost.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::broadcast::Draft;
+use crate::datagram::annotation::Retain;
+use crate::datagram::extension::{PARTS, SUPPORTED};
+use crate::datagram::outbox::REMOTE_BYTES_MAX;
+use crate::testing::network::TestNetwork;
+use crate::testing::network::narrow_path::NarrowPath;
+use crate::{Config, NodeId};
+
+const MS: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+const TRIANGLE: [(u32, u32); 3] = [(1, 2), (1, 3), (2, 3)];
+
+fn hosts_with(count: u32, links: &[(u32, u32)], change: fn(&mut Config)) -> TestNetwork {
+    let ip = [192, 0, 2, 1].into();
+    let mut network = TestNetwork::with(count, links, |config| {
+        config.neighbours.iter_mut().for_each(|peer| peer.addr.set_ip(ip));
+        change(config);
+    });
+    network.addresses.iter_mut().for_each(|addr| addr.set_ip(ip));
+    network.run(5 * SECOND);
+    network
+}
+
+fn hosts(count: u32, links: &[(u32, u32)]) -> TestNetwork {
+    hosts_with(count, links, |_| ())
+}
+
+fn chunk_bytes_sent(network: &mut TestNetwork, node: u32) -> u64 {
+    network.node(node).transport_status().counters.chunk_bytes_sent
+}
+
+/// Sends one message from node 1 to node 2, and returns whether it went in chunks.
+fn goes_in_chunks(network: &mut TestNetwork, bytes: usize) -> bool {
+    let stored = network.stored_count(2);
+    let before = chunk_bytes_sent(network, 1);
+    network.send(1, &"x".repeat(bytes));
+    network.run(SECOND);
+
+    assert_eq!(network.stored_count(2), stored + 1);
+    chunk_bytes_sent(network, 1) > before
+}
+
+/// Sends messages of mixed sizes from node 1, in runs as long as the send window allows.
+fn stream(network: &mut TestNetwork, count: usize) {
+    let payloads = Vec::from_iter((0..count).map(|index| vec![7; 650 + index * 337 % 1_700]));
+    let mut rest = &payloads[..];
+    let deadline = network.now + 60 * SECOND;
+    while let [payload, later @ ..] = rest {
+        let now = network.now();
+        let node = network.node(1);
+        let Some(room) = node.send_window(now).checked_sub(1) else {
+            assert!(network.now < deadline, "the send window stayed closed");
+            network.run(MS);
+            continue;
+        };
+
+        let more = &later[..room.min(later.len())];
+        let draft = Draft { topic: "", retain: Retain::No, payload, more, relays: 1 };
+        rest = &later[node.broadcast.send(&mut node.fx, draft).more as usize..];
+    }
+    network.run(5 * SECOND);
+}
+
+#[test]
+fn origin_sends_parts_and_relays_send_no_payload() {
+    let mut network = hosts(3, &TRIANGLE);
+    network.send(1, &"x".repeat(4_000));
+    network.run(network.latency);
+    assert_eq!([2, 3].map(|node| network.stored_count(node)), [1, 1], "after one trip");
+
+    network.run(SECOND);
+    let payloads = [1, 2, 3].map(|node| network.node(node).counters().rumor_payloads_sent);
+    assert_eq!(payloads, [2, 0, 0]);
+    assert_eq!([1, 2, 3].map(|node| chunk_bytes_sent(&mut network, node)), [0; 3]);
+    assert_eq!(network.count(|c| c.rumors_sent), 6, "a copy in parts counts once");
+    assert_eq!(network.count(|c| c.haves_sent + c.repairs_sent), 0);
+}
+
+#[test]
+fn mixed_stream_needs_no_downloads() {
+    let mut network = hosts(2, &[(1, 2)]);
+    stream(&mut network, 2_000);
+
+    assert_eq!(network.stored_count(2), 2_000);
+    assert_eq!((chunk_bytes_sent(&mut network, 1), network.count(|c| c.repairs_sent)), (0, 0));
+    assert!(network.node(2).fx.joiner.is_none(), "an idle node keeps no state for parts");
+}
+
+#[test]
+fn older_peer_gets_neither_parts_nor_fragments() {
+    let mut network = hosts(2, &[(1, 2)]);
+    network.node(1).fx.sessions.set_features(NodeId(2), (SUPPORTED & !PARTS).into());
+    stream(&mut network, 500);
+
+    assert_eq!(network.stored_count(2), 500);
+    assert_eq!(network.node(1).fx.counters.frames_cut, 0);
+    assert!(network.sent.iter().all(|(_, _, bytes)| *bytes <= REMOTE_BYTES_MAX));
+}
+
+#[test]
+fn lost_part_is_repaired_and_that_path_keeps_to_chunks() {
+    let mut network = hosts(3, &[(1, 2), (1, 3)]);
+    let mut datagrams = 0;
+    network.filter = Box::new(move |from, to, frames| {
+        let has_part = from == 1 && to == 2 && crate::datagram::parts::is_at_either_end(frames);
+        datagrams += u32::from(has_part);
+        !has_part || datagrams != 2
+    });
+    network.send(1, &"x".repeat(4_000));
+    network.run(5 * SECOND);
+    assert_eq!(network.stored_count(2), 1);
+    assert_eq!(network.node(2).fx.counters.unfinished_frames_dropped, 1);
+
+    assert!(goes_in_chunks(&mut network, 4_000));
+    let received = network.node(3).transport_status().counters.chunk_bytes_received;
+    assert_eq!((network.stored_count(3), received), (2, 0), "the other path is judged by itself");
+
+    network.run(30 * SECOND);
+    assert!(!goes_in_chunks(&mut network, 4_000));
+}
+
+#[test]
+fn busy_path_soon_forgets_a_loss() {
+    let mut network = hosts(2, &[(1, 2)]);
+    let now = network.now;
+    network.node(1).fx.sessions.on_loss(now, NodeId(2));
+    stream(&mut network, 1_000);
+
+    // Over 128 chunks arrive between two flushes here, which is more than one acknowledgement covers.
+    assert_eq!(network.node(1).transport_status().counters.chunk_bytes_lost, 0);
+    assert!(network.now.since(now) < 10 * SECOND);
+    assert!(!goes_in_chunks(&mut network, 4_000));
+}
+
+#[test]
+fn chunks_remain_where_one_frame_would_not_do() {
+    assert!(goes_in_chunks(&mut hosts(2, &[(1, 2)]), 16_000), "beyond the initial window");
+
+    let mut unrepaired = hosts_with(2, &[(1, 2)], |config| {
+        Arc::make_mut(&mut config.spreading).repair = false;
+    });
+    assert!(goes_in_chunks(&mut unrepaired, 2_000), "nothing would recover a lost part");
+
+    let mut fast = hosts(2, &[(1, 2)]);
+    stream(&mut fast, 2_000);
+    assert!(!goes_in_chunks(&mut fast, 32_000));
+    assert!(goes_in_chunks(&mut fast, 32_001));
+
+    let mut narrow = hosts(2, &[(1, 2)]);
+    narrow.narrow_paths.insert((1, 2), NarrowPath::new(125, SECOND, 0.0));
+    stream(&mut narrow, 100);
+    assert!(goes_in_chunks(&mut narrow, 8_000), "the pacer allows no such burst");
+}
+
+#[test]
+fn short_repairs_go_whole() {
+    for (bytes, is_fetched) in [(4_096, false), (4_097, true)] {
+        let mut network = hosts(2, &[]);
+        network.send(1, &"x".repeat(bytes));
+        network.start(2, 2, &[]);
+        let mut peer = crate::testing::network::addr(2);
+        peer.addr = network.addresses[1];
+        let now = network.now();
+        network.node(1).link(now, &[peer]);
+        network.run(5 * SECOND);
+
+        assert_eq!(network.stored_count(2), 1);
+        assert_eq!(chunk_bytes_sent(&mut network, 1) > 0, is_fetched, "{bytes}");
+    }
+}
