@@ -133,8 +133,15 @@ pub(super) fn write_some_stdout(bytes: &[u8]) -> io::Result<usize> {
         _ => return Ok(0),
     };
 
+    // End with a whole line if possible, because another process may write to the same pipe.
+    let chunk = match bytes.get(..room).filter(|_| bytes.len() > room) {
+        Some(start) => {
+            start.iter().rposition(|byte| *byte == b'\n').map_or(start, |at| &start[..=at])
+        }
+        None => bytes,
+    };
+
     // std's buffer would split the write at its last newline.
-    let chunk = &bytes[..bytes.len().min(room)];
     Unbuffered(stdout.lock()).write_all(chunk)?;
     Ok(chunk.len())
 }
