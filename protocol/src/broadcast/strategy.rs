@@ -188,9 +188,9 @@ pub trait Strategy: Debug + Send {
     /// Returns whether copies carry payloads of up to 60,000 bytes whole, as in protocols that run
     /// over TCP. By default, a large payload is announced and each node fetches it once.
     ///
-    /// This is for comparisons with such protocols. The datagrams exceed the MTU of real paths, so
-    /// one lost IP fragment loses the copy. Repair still uses chunks. The node reads this setting
-    /// once, when the strategy starts.
+    /// This is for comparisons with such protocols. Such a copy spans several packets, and is lost if
+    /// one of them is. Repair then uses chunks. The node reads this setting once, when the strategy
+    /// starts.
     fn pushes_payloads(&self) -> bool {
         false
     }

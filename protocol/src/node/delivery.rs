@@ -1,6 +1,6 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
-use super::Node;
+use super::{Node, RUN_MAX};
 use crate::broadcast::{Broadcast, Draft};
 use crate::datagram::annotation::Retain;
 use crate::datagram::extension::Verdict;
@@ -53,7 +53,17 @@ impl Node {
             return Err(Refused::Full);
         };
 
-        let more = &more[..room.min(more.len())];
+        let mut more = &more[..room.min(more.len()).min(RUN_MAX)];
+
+        // The window may be open for short messages only.
+        let is_long = |bytes: usize| bytes > self.fx.config.limits.short_text_bytes_max;
+        if !is_long(payload.len())
+            && let Some(index) = more.iter().position(|next| is_long(next.len()))
+            && self.broadcast.send_window(&self.fx, more[index].len()) == 0
+        {
+            more = &more[..index];
+        }
+
         let draft = Draft { topic: topic.as_str(), retain: Retain::No, payload, more, relays };
         let ids = self.broadcast.send(&mut self.fx, draft);
         // `ids.more` is the number of ids after the first.

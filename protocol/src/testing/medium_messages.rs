@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::broadcast::Draft;
-use crate::datagram::annotation::Retain;
 use crate::datagram::extension::{PARTS, SUPPORTED};
 use crate::datagram::outbox::REMOTE_BYTES_MAX;
 use crate::testing::network::TestNetwork;
 use crate::testing::network::narrow_path::NarrowPath;
-use crate::{Config, NodeId};
+use crate::{Config, NodeId, Topic};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
@@ -52,16 +50,11 @@ fn stream(network: &mut TestNetwork, count: usize) {
     let deadline = network.now + 60 * SECOND;
     while let [payload, later @ ..] = rest {
         let now = network.now();
-        let node = network.node(1);
-        let Some(room) = node.send_window(now).checked_sub(1) else {
-            assert!(network.now < deadline, "the send window stayed closed");
-            network.run(MS);
-            continue;
-        };
-
-        let more = &later[..room.min(later.len())];
-        let draft = Draft { topic: "", retain: Retain::No, payload, more, relays: 1 };
-        rest = &later[node.broadcast.send(&mut node.fx, draft).more as usize..];
+        match network.node(1).send_run(now, &Topic::default(), (payload, later), 1) {
+            Ok((_, count)) => rest = &rest[count..],
+            Err(_) => network.run(MS),
+        }
+        assert!(network.now < deadline, "the send window stayed closed");
     }
     network.run(5 * SECOND);
 }
@@ -79,6 +72,37 @@ fn origin_sends_parts_and_relays_send_no_payload() {
     assert_eq!([1, 2, 3].map(|node| chunk_bytes_sent(&mut network, node)), [0; 3]);
     assert_eq!(network.count(|c| c.rumors_sent), 6, "a copy in parts counts once");
     assert_eq!(network.count(|c| c.haves_sent + c.repairs_sent), 0);
+}
+
+/// Node 2's manifest reaches node 3 before node 1's parts do, and begins a download there.
+#[test]
+fn copy_that_waits_in_a_download_survives_the_push() {
+    let mut network = hosts(3, &TRIANGLE);
+    network.narrow_paths.insert((1, 3), NarrowPath::new(1_000, SECOND, 0.0));
+    network.send(1, &"x".repeat(4_000));
+    network.run(3 * MS);
+    assert_eq!(network.node(3).transport_status().incomplete_messages, 1);
+
+    network.run(20 * MS);
+    assert_eq!((network.stored_count(3), chunk_bytes_sent(&mut network, 2)), (1, 0));
+    assert_eq!(network.count(|c| c.rumors_received), network.count(|c| c.rumors_sent));
+    assert_eq!([1, 2, 3].map(|node| network.node(node).in_flight()), [0; 3]);
+}
+
+#[test]
+fn without_repair_short_messages_wait_for_no_longer_one() {
+    let mut network = hosts_with(2, &[(1, 2)], |config| {
+        Arc::make_mut(&mut config.spreading).repair = false;
+    });
+    let payloads = Vec::from_iter([100, 20_000, 20_000, 100].map(|bytes| vec![7; bytes]));
+    let now = network.now();
+    let mut rest = &payloads[..];
+    while let [payload, more @ ..] = rest {
+        let sent = network.node(1).send_run(now, &Topic::default(), (payload, more), 1);
+        rest = &rest[sent.unwrap().1..];
+    }
+
+    assert_eq!(network.node(1).transport_status().links[0].queued_messages, 2);
 }
 
 #[test]

@@ -459,17 +459,21 @@ impl Writer<'_> {
         };
 
         let how = match bytes <= PUSHED_BYTES_MAX {
-            true if strategy.pushes_payloads() => "are pushed whole, except by repair",
+            true if strategy.pushes_payloads() => {
+                "are pushed whole, and repaired in chunks after a loss"
+            }
             true if strategy.name() == "flood" => {
                 "are pushed by their origin; relays announce them, and each node fetches them once"
             }
             true if strategy.name() == "tree"
                 && strategy.to_string().contains("roots=separate") =>
             {
-                "are pushed in chunks along their sender's tree, once it has formed"
+                "are pushed along their sender's tree, once it has formed"
             }
             // Its origin pushes them if it acknowledges as a flood does.
-            true if !strategy.is_built_in() => "travel in chunks",
+            true if !strategy.is_built_in() => {
+                "are announced and fetched, unless their origin pushes them"
+            }
             _ => "are announced, and each node fetches them once",
         };
 

@@ -100,13 +100,14 @@ impl Broadcast {
         }
         let run = &run[..relayed.stats.messages()];
 
-        // `on_unknown` has ended any fetch of the first message.
-        run[1..].iter().for_each(|rumor| self.cancel_download(rumor.id));
         self.record(fx, run, relayed);
         self.deliver(fx, inbound.from.node, run);
 
         if onward == Onward::Relay {
             self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
+        }
+        if self.downloads.is_some() {
+            run.iter().for_each(|rumor| self.on_download_overtaken(fx, rumor.id));
         }
         self.evict(fx);
         Handled { count: run.len(), ack: Acknowledge::ByCopy }

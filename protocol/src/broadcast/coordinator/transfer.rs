@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use crate::broadcast::downloads::{Downloads, Revealed};
+use crate::broadcast::downloads::{Download, Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
@@ -297,9 +297,29 @@ impl Broadcast {
         let Some(mut download) = complete else { return };
         let payload = download.take_payload();
 
+        self.replay_copies(fx, id, &download, &payload);
+        self.store.cache_manifest(id, download.manifest);
+    }
+
+    /// Ends the download of a message that has just been stored from a whole copy, if there is one.
+    pub(super) fn on_download_overtaken(&mut self, fx: &mut Effects, id: MessageId) {
+        if let Some(download) = self.downloads.as_mut().and_then(|all| all.remove(id)) {
+            self.replay_copies(fx, id, &download, &[]);
+            self.transport.on_payload_changed(id);
+        }
+    }
+
+    /// Passes the copies that waited in a finished download to the relay path, and records its costs.
+    fn replay_copies(
+        &mut self,
+        fx: &mut Effects,
+        id: MessageId,
+        download: &Download,
+        payload: &[u8],
+    ) {
         for copy in &download.copies {
             // Once the first copy has stored the message, the others need no payload.
-            let payload = if self.store.knows(id) { &[] } else { payload.as_slice() };
+            let payload = if self.store.knows(id) { &[] } else { payload };
             let annotation = copy.annotation_at(fx.now);
             self.on_rumor(fx, copy.from, &copy.rumor(payload, &annotation), None);
         }
@@ -307,12 +327,11 @@ impl Broadcast {
         // Clear this flag only after the loop. It tells the relay path that these copies have
         // waited for the payload, and so are no RTT samples.
         self.store.set_arriving(id, false);
-        self.store.cache_manifest(id, download.manifest);
         self.store.update(id, |record| record.bytes_sent += download.bytes_served);
         download.served.iter().for_each(|peer| self.count_payload(id, *peer));
     }
 
-    /// Ends the download of a message that has arrived whole from a peer without chunk support.
+    /// Ends the download of a message that will not be delivered.
     pub(super) fn cancel_download(&mut self, id: MessageId) {
         if self.downloads.as_mut().is_some_and(|downloads| downloads.remove(id).is_some()) {
             self.store.set_arriving(id, false);

@@ -19,6 +19,7 @@ use super::{LIGHT_BYTES, LIGHT_PERIOD};
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
 use crate::datagram::transfer::{ChunkRange, PacketAck, TransferFrame};
 use crate::effects::Effects;
@@ -201,10 +202,12 @@ impl Flight {
     pub(super) fn on_repair(&mut self, fx: &Effects, to: NodeId, id: MessageId, bytes: usize) {
         let now = fx.now;
         if !self.repaired.insert(id) {
+            // Whatever the configured room, only a frame above one packet has parts.
+            let part_room = self.datagram_room.max(FRAME_BYTES_MAX);
             // A manifest is also repeated if the peer had no room for its download.
-            self.has_new_loss |= bytes > self.datagram_room;
+            self.has_new_loss |= bytes > part_room;
 
-            let longest = if fx.takes_parts(to) { bytes.min(self.datagram_room) } else { bytes };
+            let longest = if fx.takes_parts(to) { bytes.min(part_room) } else { bytes };
             self.black_hole.on_lost(now, longest, self.datagram_room);
             self.lasting_loss.on_lost(now, now, bytes, self.rtt());
         } else if self.repaired.len() > REPAIRED_MAX {

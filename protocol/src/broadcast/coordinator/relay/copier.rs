@@ -89,14 +89,10 @@ impl<'a> Copier<'a> {
         copies: &mut Copies,
         on_first: impl FnMut(LinkId),
     ) -> SendStats {
-        if run.len() > 1 && fx.config.spreading.repair {
+        if run.len() > 1 {
             let nodes =
                 actions.clone().filter_map(|action| components.links.node(action.copied_on()?));
-            let room = nodes.clone().map(|to| components.transport.run_bytes_max(fx, to)).min();
-            if let Some(room) = room.filter(|room| *room < usize::MAX) {
-                run = &run[..run::admitted_count(run, room)];
-                run = nodes.fold(run, |run, to| without_queued_tail(fx, to, run));
-            }
+            run = leaving_together(fx, components.transport, nodes, run);
         }
 
         let stats = SendStats::none(run.len());
@@ -232,10 +228,27 @@ impl<'a> Copier<'a> {
     }
 }
 
-/// Ends a run of short messages before the first that is queued for its size, so that they leave at once.
-fn without_queued_tail<'a>(fx: &Effects, to: NodeId, run: &'a [Rumor<'a>]) -> &'a [Rumor<'a>] {
-    match run.iter().position(|rumor| fx.needs_chunks(to, rumor)) {
-        Some(count @ 1..) => &run[..count],
-        _ => run,
+/// Returns the start of a run whose copies to each of `nodes` either all leave at once, or all wait.
+fn leaving_together<'a>(
+    fx: &Effects,
+    transport: &Transport,
+    nodes: impl Iterator<Item = NodeId> + Clone,
+    mut run: &'a [Rumor<'a>],
+) -> &'a [Rumor<'a>] {
+    let has_window = fx.config.spreading.repair;
+    if has_window {
+        let room = nodes.clone().map(|to| transport.run_bytes_max(fx, to)).min();
+        let Some(room) = room.filter(|room| *room < usize::MAX) else { return run };
+        run = &run[..run::admitted_count(run, room)];
     }
+
+    // A message above one packet is queued. Short ones stay behind it only under congestion control.
+    for to in nodes {
+        run = match run.iter().position(|rumor| fx.needs_chunks(to, rumor)) {
+            Some(count @ 1..) => &run[..count],
+            Some(0) if !has_window => &run[..1],
+            _ => run,
+        };
+    }
+    run
 }

@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use crate::broadcast::transport::form::IN_PARTS_BYTES_MAX;
 use crate::config::Limits;
 use crate::datagram::frame::Rumor;
+use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::ids::set::IdRange;
 
 /// The most messages in a run.
@@ -19,7 +20,7 @@ pub(crate) const RUN_MAX: usize = 64;
 pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
 
 /// Returns whether `next` may follow `last` in a run. Both must be short enough for parts, and
-/// within the node's limit.
+/// within the node's limit. A long path is cut to suit each payload, so it allows no run.
 #[inline]
 pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits: &Limits) -> bool {
     let bytes_max = IN_PARTS_BYTES_MAX.min(limits.text_bytes_max);
@@ -31,6 +32,7 @@ pub(in crate::broadcast) fn continues(last: &Rumor<'_>, next: &Rumor<'_>, limits
         && last.id.origin == next.id.origin
         && (last.relays, last.repaired, last.hops) == (next.relays, next.repaired, next.hops)
         && last.payload.is_empty() == next.payload.is_empty()
+        && last.path.len() <= FRAME_BYTES_MAX
         && same(last.path, next.path)
         && same(last.annotation, next.annotation)
         && last.payload.len().max(next.payload.len()) <= bytes_max

@@ -41,10 +41,12 @@ impl Broadcast {
 
         let requested = self.stop_fetching(fx, from, rumor);
         if self.store.accepts_again(rumor.id) {
+            self.cancel_download(rumor.id);
             self.store_value_again(fx, link, rumor);
             return Handled::one(Acknowledge::ByCopy);
         }
         if !self.may_keep(fx, from, rumor, rumor.payload.len()) {
+            self.cancel_download(rumor.id);
             return Handled::one(Acknowledge::ByCopy);
         }
 
@@ -79,16 +81,14 @@ impl Broadcast {
             && window.room(rumor.id, rumor.payload.len()) == 0
     }
 
-    /// Ends the request and the download of a message that has arrived, if there are any.
+    /// Ends the request for a message that has arrived, if there is one.
     fn stop_fetching(&mut self, fx: &mut Effects, from: Sender, rumor: &Rumor<'_>) -> Requested {
         // The message was lost upstream, so use the short probe timeout for the next copies.
         if rumor.repaired {
             self.links.watched = self.links.watched.max(WATCHED_AFTER_REPAIR);
         }
 
-        let requested = self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor);
-        self.cancel_download(rumor.id);
-        requested
+        self.recovery.repair.on_message(fx, &self.store, &self.links, from, rumor)
     }
 
     /// Stores a message only as its topic's value. It has been delivered before, or reported as a gap.
@@ -138,7 +138,7 @@ impl Broadcast {
     }
 
     /// Returns the first message, which has passed all checks, and the next ones that are no exception
-    /// either. Those need few checks, because a run's messages are small and state the same age.
+    /// either. Those need few checks, because a run's messages are within the size limit and state the same age.
     fn ordinary_prefix<'r, 'a>(&self, run: &'r [Rumor<'a>]) -> &'r [Rumor<'a>] {
         let is_ordinary = |next: &&Rumor<'_>| {
             !next.repaired
