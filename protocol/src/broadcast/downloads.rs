@@ -520,7 +520,7 @@ impl Downloads {
         let sources = self.by_id.get(&id)?.sources.iter();
         let complete = sources.filter(|source| source.is_complete).map(|source| source.node);
 
-        let measured = |node| self.peers.get(&node).and_then(|peer| peer.rate);
+        let measured = |node| self.measured_rate(node);
         let best_rate = complete.clone().filter_map(measured).max().unwrap_or(0);
         let is_too_far = |node| {
             let rtt = fx.sessions.rtt(node).smoothed().unwrap_or_default();
@@ -535,7 +535,13 @@ impl Downloads {
 
     /// Returns a peer's bytes per second, or `u64::MAX` if it was never measured.
     fn rate(&self, node: NodeId) -> u64 {
-        self.peers.get(&node).and_then(|peer| peer.rate).unwrap_or(u64::MAX)
+        self.measured_rate(node).unwrap_or(u64::MAX)
+    }
+
+    /// A slow source stays known between two downloads. Fast ones may send the messages in between whole.
+    fn measured_rate(&self, node: NodeId) -> Option<u64> {
+        let current = self.peers.get(&node).and_then(|peer| peer.rate);
+        current.or_else(|| Some(self.recent_rates.get(&node)?.rate))
     }
 
     /// Sends a request to a complete source if a started download has no current request.
