@@ -220,7 +220,9 @@ impl Broadcast {
 
         timed.retain(|range| {
             let offered =
-                self.store.ledger.unsupplied(*range).find_map(|ids| self.first_offered(fx, ids, 0));
+                self.store.ledger.unsupplied(*range).find_map(|ids| {
+                    self.first_offered(fx, ids, self.last_progress(ids.first_id()), 0)
+                });
             if let Some(ids) = if could_ask { offered } else { Some(*range) } {
                 self.store.ledger.on_supplied(ids);
             }
@@ -275,18 +277,21 @@ impl Broadcast {
     /// Returns the first ids in `range` that a live peer has offered or is sending.
     ///
     /// The peer may have evicted them since. So after half a gap timeout and `extra_rtts` without
-    /// progress, the offer *lapses* if a search can confirm it.
-    fn first_offered(&self, fx: &Effects, range: IdRange, extra_rtts: u32) -> Option<IdRange> {
+    /// progress since `progress_at`, the offer *lapses* if a search can confirm it.
+    fn first_offered(
+        &self,
+        fx: &Effects,
+        range: IdRange,
+        progress_at: Option<Monotonic>,
+        extra_rtts: u32,
+    ) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
         let can_ask = |node| {
             fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) != Some(false)
         };
 
         let may_lapse = self.store.ledger.awaits_few_senders();
-        let lapses_at = may_lapse
-            .then(|| self.last_progress(range.first_id()))
-            .flatten()
-            .map(|at| at + self.search_time(fx) / 2);
+        let lapses_at = progress_at.map(|at| at + self.search_time(fx) / 2);
         let has_lapsed = |node| {
             let extra = fx.sessions.rtt(node).smoothed().unwrap_or_default() * extra_rtts;
             let until = lapses_at.max(self.confirmed_at(node, range.first_id()));
@@ -317,6 +322,11 @@ impl Broadcast {
     fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
         let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
         held.iter().any(|ids| ids.first_id() <= id && Some(id) <= ids.last_id()).then_some(*at)
+    }
+
+    /// Whether the node waits for an earlier message of the same sender.
+    fn awaits_earlier(&self, id: MessageId) -> bool {
+        self.store.ledger.awaited(id.origin, 1, id.sequence.saturating_sub(1)).next().is_some()
     }
 
     /// Returns when the wait for a message began, or last advanced.
@@ -414,9 +424,12 @@ impl Broadcast {
         let mut coming = Vec::new();
         let mut onward = Vec::new();
         for range in self.lacking(&sought) {
-            let promised = self.first_offered(fx, range, CONFIRMING_RTTS);
+            // A node that is still busy with earlier messages may hold an old offer of this one.
+            let id = range.first_id();
+            let progress_at = self.last_progress(id).filter(|_| !self.awaits_earlier(id));
+            let promised = self.first_offered(fx, range, progress_at, CONFIRMING_RTTS);
             coming.extend(promised.filter(|ids| self.can_promise(ids)));
-            let offered = self.first_offered(fx, range, 0);
+            let offered = self.first_offered(fx, range, progress_at, 0);
             let more =
                 offered.map_or(Some(range.more), |ids| (ids.first - range.first).checked_sub(1));
             onward.extend(more.map(|more| IdRange { more, ..range }));
