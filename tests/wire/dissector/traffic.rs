@@ -135,6 +135,9 @@ fn late_capture_from_the_readme_has_copies() {
         let arguments = rest.lines().next().unwrap();
         shell(&format!("'{}/scripts/capture' {arguments}", env!("CARGO_MANIFEST_DIR")));
         lab.ok("stop-network");
+        // The README's loop ends only at its next send.
+        lab.until_empty();
+
         let tshark = Tshark::new(lab.directory(), &lab.directory().join("ring.pcapng"));
         let senders = tshark.fields("gossip.rumor", &["gossip.sender"]);
         assert_eq!(BTreeSet::from_iter(senders).len(), 16);
