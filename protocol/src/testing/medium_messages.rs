@@ -13,14 +13,27 @@ const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 const TRIANGLE: [(u32, u32); 3] = [(1, 2), (1, 3), (2, 3)];
 
-fn hosts_with(count: u32, links: &[(u32, u32)], change: fn(&mut Config)) -> TestNetwork {
+fn unsettled_hosts(count: u32, links: &[(u32, u32)], change: fn(&mut Config)) -> TestNetwork {
     let ip = [192, 0, 2, 1].into();
     let mut network = TestNetwork::with(count, links, |config| {
         config.neighbours.iter_mut().for_each(|peer| peer.addr.set_ip(ip));
         change(config);
     });
     network.addresses.iter_mut().for_each(|addr| addr.set_ip(ip));
+    network
+}
+
+fn hosts_with(count: u32, links: &[(u32, u32)], change: fn(&mut Config)) -> TestNetwork {
+    let mut network = unsettled_hosts(count, links, change);
     network.run(5 * SECOND);
+    network
+}
+
+/// Hosts with an RTT of 80 ms.
+fn far_hosts(count: u32, links: &[(u32, u32)]) -> TestNetwork {
+    let mut network = unsettled_hosts(count, links, |_| ());
+    network.latency = 40 * MS;
+    network.run(30 * SECOND);
     network
 }
 
@@ -41,6 +54,16 @@ fn goes_in_chunks(network: &mut TestNetwork, bytes: usize) -> bool {
 
     assert_eq!(network.stored_count(2), stored + 1);
     chunk_bytes_sent(network, 1) > before
+}
+
+/// Drops the `nth` datagram with a part from node 1 to node 2.
+fn lose_part(network: &mut TestNetwork, nth: u32) {
+    let mut datagrams = 0;
+    network.filter = Box::new(move |from, to, frames| {
+        let has_part = from == 1 && to == 2 && crate::datagram::parts::is_at_either_end(frames);
+        datagrams += u32::from(has_part);
+        !has_part || datagrams != nth
+    });
 }
 
 /// Sends messages of mixed sizes from node 1, in runs as long as the send window allows.
@@ -129,12 +152,7 @@ fn older_peer_gets_neither_parts_nor_fragments() {
 #[test]
 fn lost_part_is_repaired_and_that_path_keeps_to_chunks() {
     let mut network = hosts(3, &[(1, 2), (1, 3)]);
-    let mut datagrams = 0;
-    network.filter = Box::new(move |from, to, frames| {
-        let has_part = from == 1 && to == 2 && crate::datagram::parts::is_at_either_end(frames);
-        datagrams += u32::from(has_part);
-        !has_part || datagrams != 2
-    });
+    lose_part(&mut network, 2);
     network.send(1, &"x".repeat(4_000));
     network.run(5 * SECOND);
     assert_eq!(network.stored_count(2), 1);
@@ -146,6 +164,30 @@ fn lost_part_is_repaired_and_that_path_keeps_to_chunks() {
 
     network.run(30 * SECOND);
     assert!(!goes_in_chunks(&mut network, 4_000));
+}
+
+/// Node 2 has no other supplier, and no later message shows the loss.
+#[test]
+fn lone_message_that_loses_a_part_is_probed_for_at_once() {
+    for lost in 1..=4 {
+        let mut network = far_hosts(2, &[(1, 2)]);
+        lose_part(&mut network, lost);
+
+        // A timeout of up to three RTTs, and then the probe, the request and a repair in chunks.
+        network.send(1, &"x".repeat(4_000));
+        network.run(6 * 2 * network.latency);
+        assert_eq!(network.stored_count(2), 1, "part {lost}");
+        assert_eq!(network.count(|c| c.repairs_sent), 1);
+    }
+}
+
+/// On this ring, the flood returns a copy only after two RTTs.
+#[test]
+fn lone_message_in_parts_needs_no_probe_without_loss() {
+    let mut network = far_hosts(4, &[(1, 2), (2, 3), (3, 4), (4, 1)]);
+    network.send(1, &"x".repeat(4_000));
+    network.run(5 * SECOND);
+    assert_eq!((network.stored_count(3), network.node(1).counters().haves_sent), (1, 0));
 }
 
 #[test]

@@ -102,6 +102,7 @@ impl Broadcast {
 
         self.record(fx, run, relayed);
         self.deliver(fx, inbound.from.node, run);
+        let ack = self.ack_for_new(fx, inbound.from.node, run);
 
         if onward == Onward::Relay {
             self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
@@ -110,7 +111,17 @@ impl Broadcast {
             run.iter().for_each(|rumor| self.on_download_overtaken(fx, rumor.id));
         }
         self.evict(fx);
-        Handled { count: run.len(), ack: Acknowledge::ByCopy }
+        Handled { count: run.len(), ack }
+    }
+
+    /// An origin probes early for a frame in parts, before a copy could return by a detour.
+    fn ack_for_new(&self, fx: &Effects, from: NodeId, run: &[Rumor<'_>]) -> Acknowledge {
+        let came_in_parts = |rumor: &Rumor<'_>| {
+            rumor.id.origin.node == from
+                && fx.needs_chunks(from, rumor)
+                && !self.store.is_arriving(rumor.id)
+        };
+        if run.iter().any(came_in_parts) { Acknowledge::Explicitly } else { Acknowledge::ByCopy }
     }
 
     /// Records the path of a copy whose message is stored in `slot`. It is not delivered again.

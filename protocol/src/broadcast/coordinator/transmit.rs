@@ -140,6 +140,7 @@ impl Broadcast {
         let may_start_run = (form == Form::Bare && choice.is_announced)
             || (!is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_)));
 
+        let mut has_parts = choice.has_parts(fx, to, &rumor);
         let unacked =
             || self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize);
         let is_pushed = form == Form::Manifest
@@ -154,6 +155,7 @@ impl Broadcast {
         if may_start_run && self.strategy.takes_runs {
             self.gather_queued(fx, channel, slot, &on_link, choice, &mut run);
         }
+        has_parts |= run.iter().any(|rumor| choice.has_parts(fx, to, rumor));
 
         // Encode the run, or else the single copy, and send it.
         let count = run.len().max(1);
@@ -177,6 +179,10 @@ impl Broadcast {
         }
 
         let slots = slot.0..slot.0 + count as u64;
+        if has_parts && let Some(link) = self.links.get_mut(copy.link) {
+            link.in_flight.on_parts_sent(slots.clone());
+        }
+
         let is_first = on_link.ack == Ack::Queued;
         self.record_dequeued(fx, copy.link, slots, &lengths, has_payload, is_first);
         Some(count)

@@ -73,6 +73,8 @@ pub(crate) struct InFlight {
     pub(crate) health: Option<Box<LinkHealth>>,
     /// Messages sent, in order, and when that was. Acknowledged ones are skipped lazily.
     pub(crate) pending: VecDeque<(Monotonic, Slot)>,
+    /// The slots of the last run that went in parts while nothing else was in flight.
+    lone_in_parts: Range<u64>,
     /// How many messages are in flight.
     pub(crate) messages: u32,
     /// The number of messages acknowledged or evicted so far. It wraps around.
@@ -94,6 +96,20 @@ impl InFlight {
         if self.timed.is_none_or(|timed| now.since(timed.since) > TIMED_FOR) {
             self.timed = Some(TimedMessage { slot, since: now, was_probed: false });
         }
+    }
+
+    /// Notes that a run of first copies has a frame in parts.
+    pub(crate) fn on_parts_sent(&mut self, slots: Range<u64>) {
+        if u64::from(self.messages) <= slots.end - slots.start {
+            self.lone_in_parts = slots;
+        }
+    }
+
+    /// Returns whether the oldest pending copy went in parts over an idle link. No relay sends its
+    /// payload, and no later copy may reveal its loss, so it gets a tail loss probe (RFC 8985). In a
+    /// stream, such probes would take a growing queue for loss.
+    pub(super) fn awaits_lone_parts(&self) -> bool {
+        self.pending.front().is_some_and(|(_, slot)| self.lone_in_parts.contains(&slot.0))
     }
 
     /// Takes acknowledged or evicted messages of `bytes` in total out of flight.

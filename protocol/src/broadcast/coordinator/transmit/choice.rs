@@ -72,6 +72,11 @@ impl Choice {
         Some(Self { form, preferred, is_announced, takes_push, whole_bytes_max })
     }
 
+    /// Returns whether a message of this form goes in parts instead of being pushed in chunks.
+    pub(super) fn has_parts(&self, fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> bool {
+        self.takes_push && self.form.has_payload() && fx.needs_chunks(to, rumor)
+    }
+
     /// Returns whether a later message may have the same form, as part of a run.
     pub(super) fn suits(&self, fx: &Effects, to: NodeId, next: &Rumor<'_>) -> bool {
         !self.preferred.has_payload()
