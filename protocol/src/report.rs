@@ -118,7 +118,7 @@ pub struct MessageInfo {
     /// Copies sent with the payload. The other copies had none, because they went to neighbours
     /// that had already sent the message to this node.
     pub texts_sent: u32,
-    /// Copies sent in reply to repair requests.
+    /// Copies sent in reply to repair requests. One in chunks counts with its last chunk.
     pub repairs_sent: u32,
     /// Total frame bytes of all copies sent, excluding datagram overhead. A copy counts in full
     /// even if a run frame shortened it.
@@ -291,7 +291,7 @@ counters! {
     rumors_sent,
     /// Frame bytes of the message copies sent by the strategy.
     rumor_bytes_sent,
-    /// Message copies sent by the strategy that included the payload.
+    /// Message copies sent by the strategy that included the payload. One in chunks counts with its last chunk.
     rumor_payloads_sent,
     /// Datagrams sent with at least one message copy.
     rumor_datagrams_sent,
@@ -303,7 +303,7 @@ counters! {
     delivered,
     /// Messages originated by this node.
     accepted,
-    /// Message copies sent in reply to repair requests.
+    /// Message copies sent in reply to repair requests. One in chunks counts with its last chunk.
     repairs_sent,
     /// Frame bytes of the repairs sent.
     repair_bytes_sent,

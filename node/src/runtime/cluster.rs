@@ -304,8 +304,10 @@ fn resend_untransmitted(now: Now, old: &Node, new: &mut Node) {
     let had_session = status.counters.sessions_made > 0;
     let own = own_messages(old, status.node);
     let evicted = status.counters.accepted.saturating_sub(own.len() as u64);
-    let (unsent, sent): (Vec<_>, Vec<_>) =
-        own.into_iter().partition(|it| !had_session || it.copies_sent + it.repairs_sent == 0);
+    // A payload that a peer has fetched need not belong to a copy that was sent.
+    let (unsent, sent): (Vec<_>, Vec<_>) = own.into_iter().partition(|message| {
+        !had_session || message.copies_sent + message.texts_sent + message.repairs_sent == 0
+    });
 
     for message in unsent {
         match new.resend(now, old, message.id) {

@@ -111,13 +111,13 @@ impl Copies {
     }
 
     /// Records that the peer has fetched the payload after a bare copy. If all copies on the link
-    /// were bare, one of them now counts as having carried the payload.
-    pub(crate) fn count_payload(&mut self, link: LinkId) {
-        let Ok(index) = self.search(link) else { return };
+    /// were bare, one of them now counts as having carried the payload. Returns whether one does.
+    pub(crate) fn count_payload(&mut self, link: LinkId) -> bool {
+        let Ok(index) = self.search(link) else { return false };
         let copies = &mut self.links[index];
-        if copies.sent_bare == copies.sent {
-            copies.sent_bare = copies.sent_bare.saturating_sub(1);
-        }
+        let were_all_bare = copies.sent > 0 && copies.sent_bare == copies.sent;
+        copies.sent_bare -= u8::from(were_all_bare);
+        were_all_bare
     }
 
     /// Changes the number of copies on a link whose payload has been sent. If the link has no such

@@ -17,8 +17,8 @@ use std::time::Duration;
 use duplicates::Duplicates;
 use flight::Flight;
 use received::Received;
-pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
-use uploads::{PUSHES_MAX, Uploads};
+pub(super) use uploads::{Available, CountsAs, Payloads, UPLOADS_MAX};
+use uploads::{PUSHES_MAX, Request, Uploads};
 
 use self::chunk_set::ChunkSet;
 use super::links::Links;
@@ -237,12 +237,15 @@ impl Transport {
         id: MessageId,
         chunks: ChunkSet,
     ) -> Option<bool> {
-        let uploads = &mut self.channel(fx, from).uploads;
+        let Channel { uploads, flight, .. } = self.channel(fx, from);
+        let counts_as = if flight.has_repaired(id) { CountsAs::Repair } else { CountsAs::Copy };
+        let request = Request { id, chunks, counts_as };
+
         // An origin serves each neighbour's backlog in another order, so that they can supply each other.
         let is_shuffled = id.origin.node == fx.config.node && uploads.lag(fx.now) > SHUFFLE_FROM;
         let offset_ms =
             if is_shuffled { mix(id.sequence ^ mix(from.0.into())) % SHUFFLE_MS } else { 0 };
-        uploads.request(fx.now + Duration::from_millis(offset_ms), id, chunks)
+        uploads.request(fx.now + Duration::from_millis(offset_ms), request)
     }
 
     /// Notes that chunks of a message have arrived, or that its download has ended.

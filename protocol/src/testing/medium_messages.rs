@@ -223,6 +223,38 @@ fn chunks_remain_where_one_frame_would_not_do() {
     assert!(goes_in_chunks(&mut narrow, 8_000), "the pacer allows no such burst");
 }
 
+/// Node 1 pushes to all, but its chunks never reach node 3, which fetches from node 2 instead.
+#[test]
+fn unfinished_transfer_counts_as_no_payload() {
+    let mut network = hosts(3, &TRIANGLE);
+    network.filter = Box::new(|from, to, _| (from, to) != (1, 3));
+    let id = network.send(1, &"x".repeat(50_000));
+    network.run(SECOND);
+    assert_eq!([2, 3].map(|node| network.stored_count(node)), [1, 1]);
+
+    for (node, payloads) in [(1, 1), (2, 1), (3, 0)] {
+        let node = network.node(node);
+        let counters = node.counters();
+        let traced = node.broadcast.store.get(id).unwrap().info(NodeId(1));
+        assert_eq!(counters.rumor_payloads_sent + counters.repairs_sent, payloads);
+        assert_eq!(u64::from(traced.texts_sent + traced.repairs_sent), payloads);
+    }
+}
+
+#[test]
+fn fetch_after_a_lost_manifest_counts_as_a_repair() {
+    let mut network = hosts(2, &[(1, 2)]);
+    network.filter = Box::new(|from, _, _| from != 1);
+    network.send(1, &"x".repeat(100_000));
+    network.run(20 * MS);
+    network.filter = Box::new(|_, _, _| true);
+    network.run(5 * SECOND);
+
+    let counters = network.node(1).counters();
+    assert_eq!(network.stored_count(2), 1);
+    assert_eq!((counters.rumor_payloads_sent, counters.repairs_sent), (0, 1));
+}
+
 #[test]
 fn short_repairs_go_whole() {
     for (bytes, is_fetched) in [(4_096, false), (4_097, true)] {

@@ -17,7 +17,7 @@ use crate::broadcast::downloads::{Download, Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
-use crate::broadcast::transport::{Available, Payloads};
+use crate::broadcast::transport::{Available, CountsAs, Payloads};
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::{CHUNKS, SEARCHES};
 use crate::datagram::frame::Rumor;
@@ -55,6 +55,18 @@ impl Payloads for AllPayloads<'_> {
             && let Some(download) = self.downloads.as_mut().and_then(|all| all.get_mut(id))
         {
             download.bytes_served += frame_bytes;
+        }
+    }
+
+    fn on_last_chunk_sent(&mut self, id: MessageId, counts_as: CountsAs) {
+        let stored = self.store.update(id, |record| match counts_as {
+            CountsAs::Copy => record.add_chunked_payloads(1),
+            CountsAs::Repair => record.repairs_sent = record.repairs_sent.saturating_add(1),
+        });
+        if stored.is_none()
+            && let Some(download) = self.downloads.as_mut().and_then(|all| all.get_mut(id))
+        {
+            download.payloads_served = download.payloads_served.wrapping_add(1);
         }
     }
 }
@@ -180,7 +192,7 @@ impl Broadcast {
         fx.send_transfer(from.node, &TransferFrame::RunReply(ids));
     }
 
-    /// Returns whether a peer's request for chunks is accepted, and counts a new one in the statistics.
+    /// Returns whether a peer's request for chunks is accepted.
     fn on_fetch(
         &mut self,
         fx: &mut Effects,
@@ -208,20 +220,11 @@ impl Broadcast {
             return outcome.is_some();
         }
 
-        self.count_fetch(fx, from, id);
+        self.record_fetch(fx, from, id);
         true
     }
 
-    fn count_fetch(&mut self, fx: &mut Effects, from: Sender, id: MessageId) {
-        // Count the fetch as a payload sent, unless it follows a repair, which is counted
-        // separately. A fetch is presumed to follow a repair if this node has sent a repair of the
-        // message, and has sent no copy without the payload on this link.
-        let link = self.links.counting_link(from);
-        let follows_repair = self.store.get(id).is_some_and(|record| {
-            record.repairs_sent > 0 && record.copies.get(link).is_none_or(|it| it.sent_bare == 0)
-        });
-        fx.counters.rumor_payloads_sent += u64::from(!follows_repair);
-
+    fn record_fetch(&mut self, fx: &Effects, from: Sender, id: MessageId) {
         // A message that is still arriving has no record yet, so it is counted on completion.
         match self.downloads.as_mut().and_then(|downloads| downloads.get_mut(id)) {
             Some(download) if download.served.len() < fx.config.limits.neighbours_max => {
@@ -231,10 +234,14 @@ impl Broadcast {
         }
     }
 
-    /// Records, for traces, that a peer has fetched the payload of the copy that was sent to it.
+    /// Records that a peer is fetching the payload of the copy that was sent to it.
     fn count_payload(&mut self, id: MessageId, to: Sender) {
         let link = self.links.counting_link(to);
-        self.store.update(id, |record| record.copies.count_payload(link));
+        self.store.update(id, |record| {
+            if record.copies.count_payload(link) {
+                record.add_chunked_payloads(-1);
+            }
+        });
     }
 
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
@@ -327,7 +334,10 @@ impl Broadcast {
         // Clear this flag only after the loop. It tells the relay path that these copies have
         // waited for the payload, and so are no RTT samples.
         self.store.set_arriving(id, false);
-        self.store.update(id, |record| record.bytes_sent += download.bytes_served);
+        self.store.update(id, |record| {
+            record.bytes_sent += download.bytes_served;
+            record.add_chunked_payloads(download.payloads_served);
+        });
         download.served.iter().for_each(|peer| self.count_payload(id, *peer));
     }
 

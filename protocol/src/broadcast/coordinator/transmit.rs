@@ -172,10 +172,13 @@ impl Broadcast {
         if choice.preferred.has_payload() && !has_payload && self.recovery.acks.are_implicit {
             fx.counters.copies_announced += count as u64;
         }
-        fx.outbox.put_first(to, frames.of_copies(count, has_payload));
+        fx.outbox.put_first(to, frames.of_copies(count, form.has_payload()));
         channel.on_sent(fx.now, frames.len());
         if is_pushed {
             channel.push(fx.now, copy.id, bytes);
+            // `record_dequeued` will count the payload, unless the peer's fetch already has.
+            let counted = i8::from(on_link.sent_bare > 0);
+            self.store.update_at(slot, |record| record.add_chunked_payloads(-counted));
         }
 
         let slots = slot.0..slot.0 + count as u64;

@@ -40,6 +40,7 @@ pub(in crate::broadcast) struct Download {
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
     pub(in crate::broadcast) bytes_served: u64,
+    pub(in crate::broadcast) payloads_served: i8,
 }
 
 /// A peer that can supply the chunks.
@@ -167,6 +168,7 @@ impl Download {
             stalled_at: None,
             served: Vec::new(),
             bytes_served: 0,
+            payloads_served: 0,
         }
     }
 

@@ -186,20 +186,23 @@ impl Replies {
                     // Wait if the congestion window is full or the peer's features are unknown.
                     let Some(form) = form.flatten() else { return true };
 
-                    let was_repaired_before = record.repairs_sent > 0;
+                    let was_repaired_before = record.was_requested;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
                     } else if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
                         // The record is in the log, or else kept as the retained value of a topic.
+                        let has_payload = form.has_payload();
                         let count_repair = |it: &mut Record| {
-                            it.repairs_sent = it.repairs_sent.saturating_add(1);
+                            it.was_requested = true;
+                            it.repairs_sent = it.repairs_sent.saturating_add(has_payload.into());
                         };
                         store
                             .update_at(slot, count_repair)
                             .or_else(|| store.kept_mut(id).map(count_repair));
 
-                        fx.outbox.put(*to, frame.of_copies(1, true).with_purpose(Purpose::Repair));
+                        let frame = frame.of_copies(1, has_payload).with_purpose(Purpose::Repair);
+                        fx.outbox.put(*to, frame);
                         channel.on_repair_sent(fx, id, frame.len());
 
                         // The first retransmission usually arrives, so it is not tracked.

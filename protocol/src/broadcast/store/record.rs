@@ -41,13 +41,19 @@ pub(crate) struct Record {
     settled: u32,
     pub(crate) copies_received: u32,
     pub(crate) copies_sent: u32,
-    pub(crate) repairs_sent: u32,
+    /// The repairs whose payload was sent.
+    pub(crate) repairs_sent: u16,
+    /// Corrects the payloads in `copies`, which counts a transfer in chunks from its start: the
+    /// transfers that have ended, less those that it counts. It wraps, so it is right again after a peak.
+    chunked_payloads: i8,
     /// The frame bytes of the copies and repairs sent.
     pub(crate) bytes_sent: u64,
     /// The relay limit: the most copies that a node sends on each link.
     pub(crate) relays: u8,
     /// Whether the first copy was marked as repaired.
     pub(crate) repaired: bool,
+    /// Whether this node has answered a request with a repair, even with only a manifest.
+    pub(crate) was_requested: bool,
     pub(crate) read: bool,
     pub(crate) ack_level: AckLevel,
     /// The number of paths in `body`.
@@ -138,6 +144,8 @@ impl Record {
             copies_received: u32::from(hops > 0),
             copies_sent: sent_copies.sent,
             repairs_sent: 0,
+            chunked_payloads: 0,
+            was_requested: false,
             bytes_sent: sent_copies.bytes,
             relays,
             repaired,
@@ -235,6 +243,10 @@ impl Record {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }
 
+    pub(crate) fn add_chunked_payloads(&mut self, count: i8) {
+        self.chunked_payloads = self.chunked_payloads.wrapping_add(count);
+    }
+
     /// Returns whether a copy received over this link is a valid sample of the time that the flood
     /// takes to return one. The copy must be the first from that link, and no repair may be
     /// involved. A probe sent in the meantime does not invalidate the sample.
@@ -242,7 +254,7 @@ impl Record {
         let is_first = |copies: &LinkCopies| {
             copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
         };
-        let was_repaired = repaired || self.repaired || self.repairs_sent > 0;
+        let was_repaired = repaired || self.repaired || self.was_requested;
         !was_repaired && self.copies.get(from).is_some_and(is_first)
     }
 
@@ -372,8 +384,8 @@ impl Record {
             repaired: self.repaired,
             paths: paths.collect(),
             copies_sent: self.copies_sent,
-            texts_sent: texts.sum(),
-            repairs_sent: self.repairs_sent,
+            texts_sent: texts.sum::<u32>().saturating_add_signed(self.chunked_payloads.into()),
+            repairs_sent: self.repairs_sent.into(),
             bytes_sent: self.bytes_sent,
             copies_received: self.copies_received,
         }

@@ -215,6 +215,11 @@ impl Flight {
         }
     }
 
+    /// Whether the peer was lately sent a repair of this message.
+    pub(super) fn has_repaired(&self, id: MessageId) -> bool {
+        self.repaired.contains(&id)
+    }
+
     pub(super) fn rtt(&self) -> Duration {
         self.controller.rtt.smoothed().unwrap_or_default()
     }

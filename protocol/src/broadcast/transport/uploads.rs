@@ -40,6 +40,22 @@ pub(in crate::broadcast) struct Available<'a> {
 pub(in crate::broadcast) trait Payloads {
     fn get(&self, id: MessageId) -> Option<Available<'_>>;
     fn on_sent(&mut self, id: MessageId, frame_bytes: u64);
+    fn on_last_chunk_sent(&mut self, id: MessageId, counts_as: CountsAs);
+}
+
+/// What an upload counts as, once it has sent the payload's last chunk. A peer may turn to another
+/// source before that, so counting at the start would count one payload several times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::broadcast) enum CountsAs {
+    Copy,
+    Repair,
+}
+
+/// The chunks that a peer asks for.
+pub(super) struct Request {
+    pub(super) id: MessageId,
+    pub(super) chunks: ChunkSet,
+    pub(super) counts_as: CountsAs,
 }
 
 #[derive(Debug)]
@@ -50,6 +66,8 @@ struct Upload {
     unsent: ChunkSet,
     /// The number of its packets that are neither acknowledged nor lost.
     packets: u32,
+    /// `None` once it is counted.
+    counts_as: Option<CountsAs>,
     is_pushed: bool,
     /// Whether a request followed the push. It may have overtaken the cancellation of early chunks.
     ignores_cancel: bool,
@@ -87,7 +105,8 @@ impl Uploads {
     }
 
     /// Records a request. Returns whether it is new, or `None` if there are too many.
-    pub(super) fn request(&mut self, now: Monotonic, id: MessageId, set: ChunkSet) -> Option<bool> {
+    pub(super) fn request(&mut self, now: Monotonic, request: Request) -> Option<bool> {
+        let Request { id, chunks: set, counts_as } = request;
         if let Some(upload) = self.list.iter_mut().find(|upload| upload.id == id) {
             // A repeated request can only remove chunks. Those that it names and that are not in
             // `unsent` are in flight.
@@ -103,17 +122,23 @@ impl Uploads {
         let order = now + DELAY_PER_CHUNK * set.len();
         let index = self.list.partition_point(|upload| upload.order <= order);
         self.sent = self.sent.min(index);
-        self.list.insert(
-            index,
-            Upload { id, order, unsent: set, packets: 0, is_pushed: false, ignores_cancel: false },
-        );
+        let upload = Upload {
+            id,
+            order,
+            unsent: set,
+            packets: 0,
+            counts_as: Some(counts_as),
+            is_pushed: false,
+            ignores_cancel: false,
+        };
+        self.list.insert(index, upload);
         Some(true)
     }
 
     /// Begins the upload of all `count` chunks, unless the peer is fetching the message already.
     pub(super) fn push(&mut self, now: Monotonic, id: MessageId, count: u32) {
-        if self.request(now, id, ChunkSet::of(count, &[ChunkRange { first: 0, count }]))
-            == Some(true)
+        let chunks = ChunkSet::of(count, &[ChunkRange { first: 0, count }]);
+        if self.request(now, Request { id, chunks, counts_as: CountsAs::Copy }) == Some(true)
             && let Some(upload) = self.list.iter_mut().rfind(|upload| upload.id == id)
         {
             upload.is_pushed = true;
@@ -188,8 +213,14 @@ impl Uploads {
                     None => index += 1,
                     Some(_) if !flight.may_send_chunks(fx.now) => return true,
                     Some(first) => {
+                        let last = available.payload.len().saturating_sub(1) / CHUNK_BYTES;
+                        let had_last = upload.unsent.contains(last as u32);
                         let bytes = upload.send_from(fx, to, flight, available, first);
+
                         payloads.on_sent(upload.id, bytes);
+                        if had_last && !upload.unsent.contains(last as u32) {
+                            upload.count(fx, payloads);
+                        }
                     }
                 }
             } else {
@@ -204,6 +235,15 @@ impl Uploads {
 }
 
 impl Upload {
+    fn count(&mut self, fx: &mut Effects, payloads: &mut dyn Payloads) {
+        let Some(counts_as) = self.counts_as.take() else { return };
+        match counts_as {
+            CountsAs::Copy => fx.counters.rumor_payloads_sent += 1,
+            CountsAs::Repair => fx.counters.repairs_sent += 1,
+        }
+        payloads.on_last_chunk_sent(self.id, counts_as);
+    }
+
     /// Sends one frame that starts with the chunk `first`, and returns its size.
     fn send_from(
         &mut self,
