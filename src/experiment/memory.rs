@@ -281,20 +281,24 @@ fn pushed_bytes(Scenario { strategy, workload, .. }: &Scenario, topology: &Built
         PartnerChoice::Everybody => nodes * nodes,
     };
 
-    let parameters = format!("{strategy:#}");
-    let fanout = parameters.split([':', ',']).find_map(|parameter| {
-        parameter.strip_prefix("degree=").or(parameter.strip_prefix("fanout="))?.parse::<u64>().ok()
-    });
-    let fanout = fanout.or(strategy.round().map(|_| 1)).unwrap_or(nodes);
+    let fanout = fanout(strategy).or(strategy.round().map(|_| 1)).unwrap_or(nodes);
 
     link_ends.min(nodes * fanout) / 2 * size as u64
+}
+
+/// How many partners a node has for a message, or in a round, if the strategy says so.
+fn fanout(strategy: &StrategyChoice) -> Option<u64> {
+    format!("{strategy:#}").split([':', ',']).find_map(|parameter| {
+        parameter.strip_prefix("degree=").or(parameter.strip_prefix("fanout="))?.parse().ok()
+    })
 }
 
 /// Roughly how many nodes each node contacts, or is contacted by, even without messages.
 fn idle_partners(Scenario { strategy, workload, interval, messages, .. }: &Scenario) -> u64 {
     let round = strategy.round().filter(|_| strategy.calls_at_rest());
     let time = workload.settle + *interval * messages.saturating_sub(1);
-    2 * time.div_duration_f64(round.unwrap_or(workload.timing.shuffle_interval)) as u64
+    let per_round = round.and(fanout(strategy)).unwrap_or(1);
+    2 * per_round * time.div_duration_f64(round.unwrap_or(workload.timing.shuffle_interval)) as u64
 }
 
 /// Available memory plus free swap, or `u64::MAX` if the kernel does not report them.

@@ -221,8 +221,9 @@ fn push_predictions(experiment: &Experiment, shape: &Shape, strategy_text: &str)
 }
 
 fn mongering_predictions(experiment: &Experiment, shape: &Shape, strategy_text: &str) -> Vec<Law> {
-    let is_basic_variant =
-        strategy_text.contains(":mode=push,stop=counter,feedback=yes,digest=no,");
+    let is_basic_variant = strategy_text
+        .contains(":mode=push,stop=counter,feedback=yes,digest=no,")
+        && parameter(strategy_text, "fanout").is_none_or(|fanout| fanout == 1.0);
     let is_asynchronous = experiment.spreading.rounds == RoundPhase::Random;
     let applies = is_basic_variant
         && is_asynchronous
@@ -351,6 +352,7 @@ mod tests {
         assert_near(&predict("push", neighbours), &[]);
         assert_near(&predict("mongering", aligned), &[]);
         assert_near(&predict("mongering:mode=pull", |_| {}), &[]);
+        assert_near(&predict("mongering:fanout=2", |_| {}), &[]);
         assert_near(&predict("tree", |_| {}), &[]);
     }
 

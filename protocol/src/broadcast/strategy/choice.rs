@@ -19,15 +19,22 @@ const UNAVAILABLE: u8 = u8::MAX;
 /// shorter.
 const TEXT_BYTES_MAX: usize = 1_024;
 
+/// Names from the literature, and the built-in strategy that each stands for.
+const SYNONYMS: [(&str, &str); 7] = [
+    ("pull", "mongering:mode=pull"),
+    ("plumtree", "tree"),
+    ("gossipsub", "mesh"),
+    ("floodsub", "flood"),
+    ("flooding", "flood"),
+    ("rumor-mongering", "mongering"),
+    ("rumour-mongering", "mongering"),
+];
+
 /// The error returned when parsing an invalid [`StrategyChoice`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StrategyError {
     /// The strategy name is unknown.
-    #[error(
-        "unknown strategy {name:?}; expected one of {} (a custom strategy is known only to the \
-         program that registers it)",
-        names()
-    )]
+    #[error("unknown strategy {name:?}; {}", alternatives(name))]
     Unknown {
         /// The rejected name.
         name: String,
@@ -265,19 +272,18 @@ impl FromStr for StrategyChoice {
 }
 
 impl fmt::Display for StrategyChoice {
-    /// Writes the specification in a form that parses back. It has every parameter except those
-    /// that are `auto`, a value that nodes of release 577b404 would reject. The alternate form,
-    /// `{:#}`, includes the `auto` parameters.
+    /// Writes the specification in a form that parses back. It has every parameter except the
+    /// defaults that an earlier release would reject: `auto`, and `fanout=1` of `mongering`. The
+    /// alternate form, `{:#}`, includes those.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.is_available() {
             return f.write_str(registry::unavailable(self.values[0]));
         }
         f.write_str(self.name())?;
-        let shows_auto = f.alternate();
-        let all = self.settings().map(|(it, value)| (it.name, it.values.text(value)));
-        let shown = all.filter(|(_, value)| shows_auto || value != "auto");
-        for (index, (name, value)) in shown.enumerate() {
-            write!(f, "{}{name}={value}", if index == 0 { ':' } else { ',' })?;
+        let shows_all = f.alternate();
+        let shown = self.settings().filter(|(it, value)| shows_all || !it.is_omitted(*value));
+        for (index, (Parameter { name, values, .. }, value)) in shown.enumerate() {
+            write!(f, "{}{name}={}", if index == 0 { ':' } else { ',' }, values.text(value))?;
         }
         Ok(())
     }
@@ -297,8 +303,18 @@ impl TryFrom<String> for StrategyChoice {
     }
 }
 
-fn names() -> String {
-    registry::entries().map(|(_, entry)| entry.factory.name).collect::<Vec<_>>().join(", ")
+/// Says what to write instead of an unknown strategy.
+fn alternatives(unknown: &str) -> String {
+    let synonym = SYNONYMS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unknown));
+    if let Some((_, ours)) = synonym {
+        return format!("did you mean {ours}?");
+    }
+
+    let names = Vec::from_iter(registry::entries().map(|(_, entry)| entry.factory.name));
+    format!(
+        "expected one of {} (a custom strategy is known only to the program that registers it)",
+        names.join(", ")
+    )
 }
 
 /// Lists a strategy's parameters, for error messages.
@@ -337,6 +353,8 @@ mod tests {
             ("push:", "push:fanout=3"),
             ("push:fanout=8", "push:fanout=8"),
             ("mongering:k=2,mode=pull,round=2000ms", &mongering),
+            ("mongering:k=2,mode=pull,round=2s,fanout=1", &mongering),
+            ("mongering:fanout=2,k=2,mode=pull,round=2s", &format!("{mongering},fanout=2")),
             ("tree:graft-timeout=auto", "tree:prune-after=1,optimisation=0,roots=shared"),
             (
                 "tree:graft-retry=1s",
@@ -389,6 +407,15 @@ mod tests {
         assert_eq!(StrategyChoice::from_stored("push"), "push".parse());
         for text in ["", "a b", "shout:\x1b[2J", &format!("shout:{}", "x".repeat(TEXT_BYTES_MAX))] {
             assert!(StrategyChoice::from_stored(text).is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn synonyms_get_advice_that_parses() {
+        for (name, ours) in SYNONYMS {
+            let error = name.to_uppercase().parse::<StrategyChoice>().unwrap_err().to_string();
+            assert!(error.contains(ours) && !error.contains("custom"), "{error}");
+            assert!(ours.parse::<StrategyChoice>().is_ok(), "{ours}");
         }
     }
 

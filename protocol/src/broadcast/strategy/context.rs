@@ -98,6 +98,23 @@ impl<'a> Context<'a> {
         (count > 0).then(|| self.peers.at(self.rng.below(count)))
     }
 
+    /// Returns `count` distinct links at random, or all if there are fewer. A few are drawn without
+    /// visiting the others, by Floyd's algorithm.
+    pub(super) fn random_links(&mut self, count: usize) -> SmallVec<[LinkId; 4]> {
+        let total = self.peers.count();
+        if count * count > total {
+            let links = self.links();
+            return self.rng().sample(links, count).into();
+        }
+
+        let mut chosen = SmallVec::new();
+        for last in total - count..total {
+            let drawn = self.peers.at(self.rng.below(last + 1));
+            chosen.push(if chosen.contains(&drawn) { self.peers.at(last) } else { drawn });
+        }
+        chosen
+    }
+
     /// Returns whether a link is up. A link that has gone down never comes back under the same id.
     #[must_use]
     pub fn has_link(&self, link: LinkId) -> bool {

@@ -1,8 +1,9 @@
 //! Rumor mongering (Demers et al. 1987, section 1.4): a node spreads a message to random partners
 //! in rounds, and stops once its contacts are mostly redundant.
 //!
-//! - `mode`: `push` sends active messages to one random partner per round; `pull` polls one, even
-//!   when idle; `push-pull` does both.
+//! - `mode`: `push` sends active messages to a round's partners; `pull` polls them, even when idle;
+//!   `push-pull` does both.
+//! - `fanout`: how many distinct partners a node draws for each round.
 //! - `feedback`: with `yes`, partners report whether a message was new, and a round counts only if
 //!   it was new to none. With `no`, every round with a contact counts.
 //! - `stop`, `k`: `counter` stops after `k` counted rounds; `coin` stops after each with
@@ -55,6 +56,7 @@ pub(super) fn factory() -> Factory {
                 ),
                 settings.round_phase(),
             ),
+            fanout: settings.about("partners per round").added_integer("fanout", 1, 1..=1_000),
             rumors: BTreeMap::new(),
         }
     })
@@ -73,6 +75,8 @@ struct Mongering {
     digest: bool,
     k: u32,
     rounds: Rounds,
+    /// The number of partners per round, or all if there are fewer.
+    fanout: u32,
     /// The messages being spread. With digests, also those that recently stopped.
     rumors: BTreeMap<MessageId, RumorState>,
 }
@@ -204,12 +208,16 @@ impl Strategy for Mongering {
         });
         self.rumors = rumors;
 
-        if let Some(partner) = cx.random_link() {
-            // Pull first, because the copies may exhaust the limit on actions.
-            if self.pulls {
-                cx.signal_list(partner, SignalKind::CALL, &self.known());
+        let partners = cx.random_links(self.fanout as usize);
+        // Pull first, because the copies may exhaust the limit on actions.
+        if self.pulls {
+            let known = self.known();
+            for &partner in &partners {
+                cx.signal_list(partner, SignalKind::CALL, &known);
             }
-            if self.pushes {
+        }
+        if self.pushes {
+            for &partner in &partners {
                 self.send(cx, partner, &[]);
             }
         }
@@ -293,6 +301,16 @@ mod tests {
             let expected = (0..1_000).fold(0.1, |s: f64, _| (-f64::from(k + 1) * (1.0 - s)).exp());
             let outcomes = outcomes(&strategy, 1_000, RoundPhase::Random, 60);
             assert_near(&strategy, mean(&outcomes, residue), expected);
+        }
+    }
+
+    /// A fanout above the number of nodes reaches them all in one round.
+    #[test]
+    fn partners_of_a_round_are_distinct() {
+        for mode in ["push", "pull", "push-pull"] {
+            let strategy = format!("mongering:mode={mode},fanout=1000,feedback=no,k=2");
+            let outcome = outcomes(&strategy, 50, RoundPhase::Aligned, 1)[0];
+            assert_eq!((outcome.reached, outcome.last_round), (50, 1), "{mode}");
         }
     }
 

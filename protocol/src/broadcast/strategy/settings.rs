@@ -75,6 +75,23 @@ impl<'a> Settings<'a> {
         self.read(name, Some(default), || Some(Values::Integers(*range.start(), *range.end())))
     }
 
+    /// Like [`Settings::integer`], for a parameter that earlier releases lack. A specification
+    /// omits its default, so that those releases can read it, and stored results keep their names.
+    pub(super) fn added_integer(
+        &mut self,
+        name: &'static str,
+        default: u32,
+        range: RangeInclusive<u32>,
+    ) -> u32 {
+        let value = self.integer(name, default, range);
+        if let Mode::Declaring(declared) = &mut self.mode
+            && let Some(parameter) = declared.last_mut()
+        {
+            parameter.is_added = true;
+        }
+        value
+    }
+
     /// Reads a number from 0 to 1, such as a probability, written as `0.25` or `25%`. It has at
     /// most six decimal places, to which the default is rounded.
     pub fn fraction(&mut self, name: &'static str, default: f64) -> f64 {
@@ -167,7 +184,8 @@ impl<'a> Settings<'a> {
                 // An empty list of names accepts no value, so the default is found invalid.
                 let values = default.and(values()).unwrap_or(Values::Names(Vec::new()));
                 let about = std::mem::take(&mut self.about);
-                declared.push(Parameter { name, about, default: default.unwrap_or(0), values });
+                let default = default.unwrap_or(0);
+                declared.push(Parameter { name, about, default, values, is_added: false });
                 None
             }
             Mode::Reading(_) => self.index_of(name).map(|index| self.values[index]),
@@ -189,6 +207,8 @@ pub(super) struct Parameter {
     pub(super) about: &'static str,
     pub(super) default: u32,
     pub(super) values: Values,
+    /// See [`Settings::added_integer`].
+    is_added: bool,
 }
 
 /// A parameter as a field of a form.
@@ -219,6 +239,11 @@ impl Parameter {
     pub(super) fn describe(&self) -> String {
         let Self { name, values, default, .. } = self;
         format!("{name} {} (default {})", values.describe(), values.text(*default))
+    }
+
+    /// Returns whether an earlier release would reject this value, which a specification can omit.
+    pub(super) fn is_omitted(&self, value: u32) -> bool {
+        self.values.text(value) == "auto" || (self.is_added && value == self.default)
     }
 
     /// Returns whether the default is one of the values.
