@@ -59,6 +59,7 @@ mod event_log;
 mod exporter;
 #[cfg(feature = "storage")]
 mod journal;
+mod limit_advice;
 pub(crate) mod members;
 #[cfg(feature = "metrics")]
 mod metrics;
@@ -90,6 +91,8 @@ pub use command_queue::Stopper;
 use command_queue::{CommandQueue, Commands};
 use debug_log::DebugLog;
 use event_log::EventLog;
+#[doc(hidden)]
+pub use limit_advice::LimitAdvice;
 use members::MemberWaits;
 use readers::Readers;
 use replicas::ReplicaWaits;

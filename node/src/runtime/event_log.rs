@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use gossip_protocol::{Event, Node, NodeId};
 use tracing::{Level, enabled, info, warn};
 
+use super::LimitAdvice;
+
 #[derive(Debug, Default)]
 pub(super) struct EventLog {
     /// The peers' addresses at the last event, because the node forgets a dropped peer at once.
@@ -64,7 +66,12 @@ fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
         Event::MessageStuck { id, node } => {
             log_peer!(warn, node, %id, "cannot deliver a message; retrying with backoff");
         }
-        Event::LimitHit { ref limit } => warn!(%limit, "reached a limit"),
+        Event::LimitHit { ref limit } => {
+            let advice = LimitAdvice::of(limit);
+            let meaning = advice.map(|advice| advice.meaning);
+            let action = advice.map(|advice| advice.action);
+            warn!(%limit, meaning, action, "reached a limit");
+        }
         Event::IncarnationRaised { before, known, now } => warn!(
             before,
             known, now, "raised the incarnation, because the clock was wrong at one of the starts"

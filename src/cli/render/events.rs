@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_node::runtime::LimitAdvice;
 use gossip_protocol::{Event, NodeId, Wall};
 
 use super::payload::Payload;
@@ -36,7 +37,12 @@ pub(crate) fn words(event: &Event, payload: Payload<'_>) -> String {
         Event::MessageStuck { id, node } => {
             format!("cannot deliver {id} to node {node}; retrying with backoff")
         }
-        Event::LimitHit { limit } => format!("reached a limit: {}", escape::text(limit)),
+        Event::LimitHit { limit } => match LimitAdvice::of(limit) {
+            Some(LimitAdvice { meaning, action }) => {
+                format!("reached a limit: {limit} ({meaning}. Action: {action})")
+            }
+            None => format!("reached a limit: {}", escape::text(limit)),
+        },
         Event::IncarnationRaised { before, known, now } => format!(
             "raised its incarnation from {before} to {now}: peers know incarnation {known}, so the clock was wrong at one of its starts"
         ),
