@@ -56,6 +56,22 @@ fn container_leaves_host_networks_alone() {
     assert_eq!(lab.json("list-networks")["networks"][0]["up"], 3);
 }
 
+/// A record of an earlier boot differs only in the name of its directory.
+#[test]
+fn advises_a_new_start_after_a_reboot() {
+    let lab = Lab::new();
+    let earlier = lab.network_dir("default").with_file_name("default@0123456789abcdef");
+    make_trusted_directory(&earlier);
+    fs::write(earlier.join("network.json"), r#"{"host": "laptop"}"#).unwrap();
+
+    let error = lab.fails("send-message 1 apple");
+    let (_, advice) = error.split_once("next:").unwrap();
+    assert!(advice.trim_start().starts_with("`gossip start-network`"), "{error}");
+
+    lab.start("circular -n 3");
+    lab.ok("send-message 1 apple");
+}
+
 /// A symbolic link in the state directory must not redirect writes to unrelated files.
 #[test]
 fn refuses_symbolic_links() {

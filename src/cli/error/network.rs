@@ -203,7 +203,9 @@ fn next(error: &E) -> String {
         E::Name(_) => "choose another --network".into(),
         E::NoHome => "set HOME or XDG_STATE_HOME to an absolute path".into(),
         E::NotRunning(_, hosts, _) if !hosts.is_empty() => {
-            "run the command there, or use the node's HTTP API (run-node --api)".into()
+            "`gossip start-network` starts one here, as is needed after a reboot; if the other one \
+             still runs, run the command there, or use a node's HTTP API (run-node --api)"
+                .into()
         }
         E::NotRunning(.., running) if !running.is_empty() => {
             "`gossip start-network` starts it; --network NAME selects a running one".into()
