@@ -25,5 +25,5 @@ jobs:
       # The runners have rustup, but their Rust can be several versions old.
       - run: rustup update stable --no-self-update && rustup default stable
       - run: scripts/demo
-      - run: cargo test
+      - run: cargo test --no-fail-fast
         if: ${{ !cancelled() }}
