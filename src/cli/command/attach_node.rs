@@ -21,8 +21,8 @@ use crate::platform::tool;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  gossip attach-node 7000 --key-file my.key &
-  gossip attach-node 7000 --key-file my.key --network shop &
+  gossip attach-node 7000 --key-file cluster.key &
+  gossip attach-node 7000 --key-file cluster.key --network shop &
 
 For a node that another program embeds, with `Builder::control_port`. While this command runs, the
 others see that node as a local one: try `gossip status` or `gossip follow-messages local`. If the

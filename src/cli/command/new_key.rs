@@ -12,12 +12,12 @@ use crate::cli::{Error, Global, args, output};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  gossip new-key farm.key
-  gossip run-node 1 --listen 192.0.2.1:7001 --peer 2@192.0.2.2:7002 --key-file farm.key
+  gossip new-key cluster.key
+  gossip run-node 1 --listen 192.0.2.1:7001 --peer 2@192.0.2.2:7002 --key-file cluster.key
 
 Nodes communicate only if they have the same key. Keep the file secret.
 
-To rotate the key of a running cluster, append a new one (`gossip new-key - >> farm.key`) and copy the
+To rotate the key of a running cluster, append a new one (`gossip new-key - >> cluster.key`) and copy the
 file to every host. Then move it to the first line everywhere, and then remove the old one. After
 each step, wait until `gossip list-members` shows the same keys for all members.";
 

@@ -34,9 +34,9 @@ mod printer;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  gossip run-node --join seeds.example --key-file my.key
-  gossip run-node --join seeds.example --key-file my.key --data-dir /var/lib/gossip
-  gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file my.key
+  gossip run-node --join seeds.example --key-file cluster.key
+  gossip run-node --join seeds.example --key-file cluster.key --data-dir /var/lib/gossip
+  gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file cluster.key
 
 Create the key file with `gossip new-key`. The first example is the same on every host, including
 the seeds. The other commands also work with nodes started this way on this machine. Events go to

@@ -40,7 +40,7 @@ Examples:
   gossip start-network random 5
   gossip start-network small-world:4,0.1 -n 30
   gossip start-network circular --num-nodes=32 --network ring
-  gossip start-network -n 8 --join seed.example.org --key-file my.key
+  gossip start-network -n 8 --join seed.example.org --key-file cluster.key
 
 The file name after --plot is optional: `--plot circular` starts a ring and plots it to the
 default file. To plot to a file named like a topology, write ./circular. With --open, Ctrl-C
