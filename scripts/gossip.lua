@@ -1523,8 +1523,8 @@ local function parse(bytes, length)
   return datagram
 end
 
--- One line for the Info column.
-local function sentence(datagram)
+-- What a datagram does, without its sender.
+local function predicate(datagram)
   local problem = datagram.problem
   if problem and not problem.cut then return "malformed: " .. problem.reason end
   local phrases, bytes = {}, 0
@@ -1546,8 +1546,7 @@ local function sentence(datagram)
     phrases[#phrases + 1] = phrase
   end
   if problem then phrases[#phrases + 1] = problem.reason end
-  if not datagram.sender then return table.concat(phrases, "; ") end
-  return ("node %d %s"):format(datagram.sender.value, table.concat(phrases, "; "))
+  return table.concat(phrases, "; ")
 end
 
 --------------------------------------------------------------------------------------------------
@@ -1556,13 +1555,13 @@ end
 
 local messages -- By id and time: the copies of a message so far.
 local copies -- By place in the capture: the copy there.
-local numbers -- By address: the node that sends from there.
+local tenants -- By address: the nodes that have sent from there, each with its first packet.
 
 local reassembly = {} -- The functions and the state of "Frames in parts", below.
 
 -- Called before a capture is read, and again before it is read anew.
 function proto.init()
-  messages, copies, numbers = {}, {}, {}
+  messages, copies, tenants = {}, {}, {}
   reassembly.reset()
 end
 
@@ -1867,14 +1866,28 @@ local malformed = ProtoExpert.new(
 )
 proto.experts = { malformed, reassembly.invalid }
 
--- Only handshakes name their receiver. But a node sends from the address at which it listens.
-local function show_receiver(datagram, tree, pinfo)
-  if datagram.problem or pinfo.in_error_pkt then return end
-  numbers[place(pinfo.net_src, pinfo.src_port)] = datagram.sender.value
-  local receiver = numbers[place(pinfo.net_dst, pinfo.dst_port)]
-  if receiver and not datagram.receiver then
-    tree:add(fields["gossip.receiver"], receiver):set_generated()
+local function note_sender(datagram, pinfo)
+  if datagram.problem or pinfo.in_error_pkt or pinfo.visited then return end
+  local from = place(pinfo.net_src, pinfo.src_port)
+  local list = tenants[from] or {}
+  tenants[from] = list
+  if #list == 0 or list[#list].node ~= datagram.sender.value then
+    list[#list + 1] = { node = datagram.sender.value, since = pinfo.number }
   end
+end
+
+-- Only handshakes name their receiver. But a node sends from the address at which it listens, so the
+-- receiver is the last node that has sent from there, or else the first that will.
+local function receiver_of(datagram, pinfo)
+  if datagram.receiver then return datagram.receiver.value end
+  local list = tenants[place(pinfo.net_dst, pinfo.dst_port)] or {}
+  local at = #list
+  while at > 1 and list[at].since > pinfo.number do at = at - 1 end
+  return list[at] and list[at].node
+end
+
+local function party(number, port)
+  return number and ("node %d"):format(number) or ("port %d"):format(port)
 end
 
 -- Gives each copy of a run frame the id, text and links that a frame of its own would have. `first` is
@@ -1985,15 +1998,21 @@ local function segment_size(tvb, pinfo)
   return second and second - 1
 end
 
--- Returns the datagram's sentence if it completes a frame.
+-- Returns the datagram's line for the Info column if it completes a frame.
 local function show_datagram(tvb, pinfo, tree, prefix)
   local ours = is_ours(tvb)
   local datagram = parse(tvb:raw(), tvb:reported_len())
   reassembly.on_datagram(datagram, tvb, pinfo)
-  local says = sentence(datagram)
+  note_sender(datagram, pinfo)
+  local receiver = receiver_of(datagram, pinfo)
+  local is_malformed = datagram.problem and not datagram.problem.cut
+  local sender = not is_malformed and datagram.sender and datagram.sender.value
+  local does = predicate(datagram)
+  local says = sender and ("node %d %s"):format(sender, does) or does
+  local row = ("%s → %s: %s"):format(party(sender, pinfo.src_port), party(receiver, pinfo.dst_port), does)
   if prefix and not pinfo.in_error_pkt then
     pinfo.cols.protocol = "Gossip"
-    pinfo.cols.info = prefix .. says
+    pinfo.cols.info = prefix .. row
   end
   local item = tree:add(proto, tvb(), "Gossip, " .. says)
   if ours then item:add(fields["gossip.magic"], tvb(0, #MAGIC)) end
@@ -2001,12 +2020,14 @@ local function show_datagram(tvb, pinfo, tree, prefix)
     local part = datagram[name]
     if part then part.kind.show(part, item, tvb, "gossip." .. name) end
   end
-  show_receiver(datagram, item, pinfo)
+  if receiver and not (datagram.receiver or datagram.problem or pinfo.in_error_pkt) then
+    item:add(fields["gossip.receiver"], receiver):set_generated()
+  end
   for _, one in ipairs(datagram.frames) do show_frame(one, item, tvb, pinfo, datagram) end
   if datagram.problem then show_problem(datagram, item, tvb) end
   -- In another version the tag may be elsewhere.
   if datagram.sender and tvb:len() == tvb:reported_len() then show_tag(item, tvb) end
-  return datagram.completes_frame and says
+  return datagram.completes_frame and row
 end
 
 function proto.dissector(tvb, pinfo, tree)
@@ -2025,8 +2046,8 @@ function proto.dissector(tvb, pinfo, tree)
       tree:add(proto, tvb(at), "Cut short: the rest of the burst was not captured")
       break
     end
-    local says = show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
-    completed = completed or says
+    local row = show_datagram(tvb(at, length):tvb(), pinfo, tree, at == 0 and prefix)
+    completed = completed or row
   end
   -- A burst is often one message in parts, and its first datagram would not show the text.
   if completed then pinfo.cols.info = prefix .. completed end

@@ -258,6 +258,37 @@ fn dissects_documented_cluster_examples() {
     );
 }
 
+/// Node 9 sends to a port from which first node 10 and then node 11 sends.
+#[test]
+#[ignore = "needs tshark"]
+fn each_row_names_its_receiver() {
+    let lab = Lab::new();
+    let mut pcap = Pcap::new();
+    for owner in [10, 11] {
+        pcap.datagram(PORT, &datagram("09"));
+        pcap.datagram(PORT + 1, &datagram_from(owner, "09"));
+    }
+    pcap.datagram(PORT, &datagram("18"));
+    let tshark = pcap.into_tshark(lab.directory());
+
+    let routes = |options| {
+        let rows = tshark.rows(options);
+        Vec::from_iter(rows.iter().map(|row| row.split(':').next().unwrap().to_owned()))
+    };
+    let mut expected = [
+        format!("node 9 → port {PORT}"),
+        format!("node 10 → port {}", PORT + 1),
+        "node 9 → node 10".into(),
+        format!("node 11 → port {}", PORT + 1),
+        format!("port {} → node 11", PORT - 1),
+    ];
+    assert_eq!(routes(&[]), expected);
+
+    // Like Wireshark's window, a second pass knows the whole capture.
+    expected[0] = "node 9 → node 10".into();
+    assert_eq!(routes(&["-2"]), expected);
+}
+
 #[test]
 #[ignore = "needs tshark"]
 fn flags_malformed_datagrams_with_reason() {

@@ -152,8 +152,20 @@ impl Tshark {
 
     /// The Info column of each packet.
     #[track_caller]
-    pub(crate) fn info(&self) -> Vec<String> {
+    pub(crate) fn rows(&self, options: &[&str]) -> Vec<String> {
         let column = r#"gui.column.format:"Info","%i""#;
-        self.read(&["-T", "tabs", "-o", column]).lines().map(str::to_owned).collect()
+        let arguments = [options, &["-T", "tabs", "-o", column]].concat();
+        self.read(&arguments).lines().map(str::to_owned).collect()
+    }
+
+    /// The Info column of each packet, without its receiver, and without a sender that is only a port.
+    #[track_caller]
+    pub(crate) fn info(&self) -> Vec<String> {
+        let shorten = |row: String| {
+            let Some((sender, rest)) = row.split_once(" → ") else { return row };
+            let Some((_, does)) = rest.split_once(": ") else { return row };
+            if sender.starts_with("port ") { does.to_owned() } else { format!("{sender} {does}") }
+        };
+        self.rows(&[]).into_iter().map(shorten).collect()
     }
 }
