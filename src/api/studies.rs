@@ -196,6 +196,8 @@ pub(crate) struct Simulated {
     pub(crate) coverage: Option<f64>,
     /// Delivery latency over all messages: `p50`, `p90`, `p99` and `max`.
     pub(crate) latency_percentiles_us: BTreeMap<String, Option<u64>>,
+    /// The rounds until the last delivery; null unless a single message spread in aligned rounds.
+    pub(crate) last_delivery_round: Option<u64>,
     /// The most hops that a first copy took.
     pub(crate) last_delivery_hop: u32,
     /// m / (n - 1) - 1 for m copies with a payload and n nodes reached; null if nothing was

@@ -100,6 +100,71 @@ fn costs_are_split_by_purpose() {
     }
 }
 
+/// The payloads are dots, so a capture shows how many crossed the wire. After a partition, several
+/// peers offer each message, and a node may begin to fetch it from more than one.
+#[test]
+#[ignore = "slow"]
+fn payload_count_matches_the_captured_bytes() {
+    const SIZE: usize = 50_000;
+    let lab = Lab::new();
+    let strategies = "flood push mongering mongering:mode=pull push-pull tree tree:roots=separate mesh mesh:large=push";
+
+    for strategy in strategies.split(' ') {
+        for conditions in ["--repair off", "--interval 20ms", "--partition 50% --heal --at 3s"] {
+            let json = lab.json(&format!(
+                "simulate random 6 -n 30 -m 10 --size {SIZE} --delay 40ms --uplink 50Mbit --seed 1 \
+                 --strategy {strategy} {conditions} --capture all.pcapng"
+            ));
+
+            let capture = fs::read(lab.directory().join("all.pcapng")).unwrap();
+            let runs = capture.split(|byte| *byte != b'.').map(<[u8]>::len);
+            let captured = runs.filter(|length| *length >= 8).sum::<usize>() as f64 / SIZE as f64;
+            let counted = json["with_text"].as_f64().unwrap();
+            let what = format!("{strategy} {conditions}: {counted} counted, {captured} captured");
+
+            // An unfinished transfer is no payload. A new tree per sender has hundreds, because it
+            // floods at first, and its nodes cancel the duplicates after a few chunks.
+            let unfinished_max = if strategy == "tree:roots=separate" { 0.1 } else { 0.02 };
+            assert!(counted <= captured.ceil(), "{what}");
+            assert!(counted >= captured * (1.0 - unfinished_max), "{what}");
+        }
+    }
+}
+
+/// The expected rounds are those of independent models: push, pull and both, without and with loss.
+#[test]
+#[ignore = "slow"]
+fn push_against_pull_matches_the_model() {
+    let lab = Lab::new();
+    let file = include_str!("../../experiments/push-against-pull.toml");
+    fs::write(lab.directory().join("exercise.toml"), file).unwrap();
+    let json = lab.json("run-experiment exercise.toml");
+
+    let expected = [10.6, 12.6, 8.9, 13.3, 6.2, 8.1];
+    assert_eq!(cases(&json).len(), expected.len());
+    for (case, expected) in cases(&json).iter().zip(expected) {
+        assert_close(mean(case, "rounds"), expected, 0.05, &case["values"].to_string());
+    }
+}
+
+#[test]
+fn tables_show_rounds_and_the_cost_until_coverage() {
+    let lab = Lab::new();
+    let line = "full -n 32 --round-phase aligned --repair off --until covered --seed 1";
+    let strategy = "mongering:fanout=2,feedback=no,k=1000";
+    let compare = format!("compare-strategies {line} --runs 1 --warm-up 0 --strategies {strategy}");
+
+    let run = lab.json(&format!("simulate {line} --strategy {strategy}"));
+    let text = lab.ok(&compare);
+    let rows = Vec::from_iter(text.lines().filter(|line| line.starts_with(strategy)));
+    let cells = Vec::from_iter(rows.iter().flat_map(|row| row.split_whitespace()));
+
+    assert!(!cells.contains(&"-"), "{text}");
+    assert!(rows[0].ends_with(&format!(" {}.0", run["last_delivery_round"])), "{text}");
+    assert!(rows[1].contains(&format!(" {}.0 ", run["with_text"])), "{text}");
+    assert_eq!(lab.json(&format!("simulate {line}"))["last_delivery_round"], Value::Null);
+}
+
 #[test]
 fn idle_rate_excludes_failure_detection() {
     let lab = Lab::new();

@@ -410,8 +410,8 @@ fn ctrl_c_stops_the_processes() {
 #[ignore = "slow"]
 fn the_bundled_experiments_meet_expectations() {
     const BUNDLED: &str = "demers-1 demers-2 demers-3 flood-under-loss gossip-glomers \
-        gossip-glomers-partition massive-failure path-length plumtree push-to-all rounds-to-all \
-        strategies-under-loss vac-gossipsub";
+        gossip-glomers-partition massive-failure path-length plumtree push-against-pull push-to-all \
+        rounds-to-all strategies-under-loss vac-gossipsub";
     let lab = Lab::new();
     let experiments = Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments");
     let files: Vec<_> = BUNDLED

@@ -1,7 +1,7 @@
 //! The columns of a comparison, grouped into tables that each fit a terminal.
 
 /// One table of a comparison.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Section {
     pub(crate) title: &'static str,
     pub(crate) columns: &'static [Column],
@@ -21,14 +21,18 @@ const fn column(metric: &'static str, heading: &'static str, meaning: &'static s
     Column { metric, heading, meaning }
 }
 
-/// The tables, in reading order.
-pub(crate) const SECTIONS: [Section; 5] = [
-    Section { title: "Delivery", columns: DELIVERY },
-    MISSES,
-    DETECTION,
-    Section { title: "Cost per message, and idle traffic per node", columns: COST },
-    Section { title: "Datagrams and bytes per message, by purpose", columns: PURPOSES },
-];
+pub(crate) const DELIVERY: Section = Section { title: "Delivery", columns: REACH };
+/// The same without the last column, for cases that have no rounds.
+pub(crate) const DELIVERY_WITHOUT_ROUNDS: Section =
+    Section { columns: REACH.split_at(REACH.len() - 1).0, ..DELIVERY };
+
+/// The table that is shown only if a run ends at full coverage, before its whole cost is known.
+pub(crate) const COST_SO_FAR: Section =
+    Section { title: "Payloads sent until the run ended", columns: PAYLOADS };
+pub(crate) const COST: Section =
+    Section { title: "Cost per message, and idle traffic per node", columns: TOTALS };
+pub(crate) const PURPOSES: Section =
+    Section { title: "Datagrams and bytes per message, by purpose", columns: BY_PURPOSE };
 
 /// The table that is shown only if a message missed a node, or a queue dropped a datagram.
 pub(crate) const MISSES: Section = Section { title: "Nodes missed, by cause", columns: CAUSES };
@@ -63,7 +67,7 @@ const CAUSES: &[Column] = &[
     column("queue_drops", "queue drops", "The datagrams that full queues dropped in a run."),
 ];
 
-const DELIVERY: &[Column] = &[
+const REACH: &[Column] = &[
     column("coverage", "coverage", "The fraction of nodes that received a message."),
     column("atomic_share", "all reached", "The fraction of messages that reached every node."),
     column("repaired_share", "by repair", "The fraction of deliveries with a repair on the path."),
@@ -71,11 +75,20 @@ const DELIVERY: &[Column] = &[
     column("time_to_95_us", "to 95 %", "The time until 95 % of the nodes have it."),
     column("time_to_100_us", "to 100 %", "The time until all nodes have it."),
     column("last_delivery_hop", "hops", "The most links that a first copy crossed."),
+    column("rounds", "rounds", "The aligned rounds until the last delivery."),
 ];
 
-const COST: &[Column] = &[
+const REDUNDANCY: Column =
+    column("relative_message_redundancy", "redundancy", "Payloads sent per delivery, minus 1.");
+
+const PAYLOADS: &[Column] = &[
+    column("with_text", "payloads", "Copies with the payload that all nodes had sent by then."),
+    REDUNDANCY,
+];
+
+const TOTALS: &[Column] = &[
     column("payloads_per_node", "payloads/node", "Copies with the payload that a node sends."),
-    column("relative_message_redundancy", "redundancy", "Payloads sent per delivery, minus 1."),
+    REDUNDANCY,
     column("payload_load", "max load", "The payloads that the busiest node sends."),
     column("datagrams_per_message", "datagrams", "All datagrams that a message causes."),
     column("bytes_per_message", "bytes", "Their size, without IP and UDP headers."),
@@ -87,7 +100,7 @@ const COST: &[Column] = &[
     column("idle_bytes_per_node_second", "idle B/s", "The same in bytes."),
 ];
 
-const PURPOSES: &[Column] = &[
+const BY_PURPOSE: &[Column] = &[
     column("payload_datagrams_per_message", "payload", "Datagrams with a strategy's payload."),
     column(
         "signal_datagrams_per_message",
@@ -104,9 +117,9 @@ const PURPOSES: &[Column] = &[
     column("repair_bytes_per_message", "repair B", "The bytes of the repair datagrams."),
 ];
 
-/// The columns of all tables.
+/// The columns of a run that has ended by itself.
 pub(crate) fn columns() -> impl Iterator<Item = &'static Column> {
-    SECTIONS.iter().flat_map(|section| section.columns)
+    [DELIVERY, MISSES, DETECTION, COST, PURPOSES].into_iter().flat_map(|section| section.columns)
 }
 
 #[cfg(test)]
@@ -119,7 +132,7 @@ mod tests {
     fn every_column_is_a_metric_and_is_documented() {
         let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/study/experiments.md");
         let docs = std::fs::read_to_string(docs).unwrap();
-        for column in columns() {
+        for column in columns().chain(COST_SO_FAR.columns) {
             assert!(metric(column.metric).is_some(), "{column:?}");
             let defines =
                 |line: &str| line.contains(column.metric) && line.contains(column.heading);

@@ -25,7 +25,7 @@ impl Comparison<'_> {
         let plots = curves.into_iter().chain(cost_plot::plots(self, &colours));
         let mut blocks: Vec<Block> = plots.map(Block::Plot).collect();
 
-        for section in self.sections() {
+        for section in &self.sections() {
             let meanings = section.columns.iter().map(|it| (it.heading, it.meaning));
             let meanings =
                 meanings.chain([INTERVAL]).map(|(term, text)| (term.into(), text.into()));

@@ -3,8 +3,12 @@
 use gossip_protocol::StrategyChoice;
 use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
+use gossip_sim::simulator::experiment::Until;
 
-use super::comparison_columns::{self, Column, DETECTION, MISSES, SECTIONS, Section};
+use super::comparison_columns::{
+    self, COST, COST_SO_FAR, Column, DELIVERY, DELIVERY_WITHOUT_ROUNDS, DETECTION, MISSES,
+    PURPOSES, Section,
+};
 use super::{description, incidents, metric_format};
 use crate::api::{self, Mean};
 use crate::cli::Error;
@@ -75,21 +79,42 @@ impl Comparison<'_> {
         pairs
     }
 
-    /// The tables that apply to this comparison.
-    pub(crate) fn sections(&self) -> impl Iterator<Item = &'static Section> {
-        let occurs = move |column: &Column| {
-            let mut means = (0..self.cases.len()).filter_map(|it| self.summary(it, column.metric));
-            means.any(|summary| summary.estimate.mean > 0.0)
-        };
+    /// The tables that apply to this comparison, in reading order.
+    pub(crate) fn sections(&self) -> Vec<Section> {
+        let mut sections =
+            vec![if self.is_known("rounds") { DELIVERY } else { DELIVERY_WITHOUT_ROUNDS }];
+
+        if MISSES.columns.iter().any(|column| self.occurs(column.metric)) {
+            sections.push(MISSES);
+        }
+
         // Any loss causes false suspicions, whose totals grow with the length of a run. On their
         // own, they matter only to a study of the timings.
         let varies_timing = self.axes.iter().any(|axis| axis.starts_with("timing"));
-        let matters = move |column: &&Column| varies_timing || column.metric != "false_suspicions";
-        SECTIONS.iter().filter(move |section| match section.title {
-            title if title == MISSES.title => section.columns.iter().any(occurs),
-            title if title == DETECTION.title => section.columns.iter().filter(matters).any(occurs),
-            _ => true,
-        })
+        let mut accusations = DETECTION.columns.iter().map(|column| column.metric);
+        if accusations.any(|it| (varies_timing || it != "false_suspicions") && self.occurs(it)) {
+            sections.push(DETECTION);
+        }
+
+        let ends_early = self.cases.iter().any(|case| case.scenario.until == Until::Covered);
+        if ends_early {
+            sections.push(COST_SO_FAR);
+        }
+        if !ends_early || self.is_known("datagrams_per_message") {
+            sections.extend([COST, PURPOSES]);
+        }
+        sections
+    }
+
+    /// Whether any case has this metric.
+    fn is_known(&self, metric: &str) -> bool {
+        (0..self.cases.len()).any(|case| self.summary(case, metric).is_some())
+    }
+
+    /// Whether this metric is above zero in any case.
+    fn occurs(&self, metric: &str) -> bool {
+        let mut summaries = (0..self.cases.len()).filter_map(|case| self.summary(case, metric));
+        summaries.any(|summary| summary.estimate.mean > 0.0)
     }
 
     /// For each case, the mean and the confidence interval of each column of a table.
@@ -112,7 +137,8 @@ impl Comparison<'_> {
 
     /// The tables for a terminal, followed by the predictions and the notes.
     pub(crate) fn text(&self) -> String {
-        let mut parts: Vec<String> = self.sections().map(|it| self.section_text(it)).collect();
+        let mut parts: Vec<String> =
+            self.sections().iter().map(|it| self.section_text(it)).collect();
         if !self.predictions.is_empty() {
             let rows = self.predictions.iter().map(|it| self.prediction_row(it)).collect();
             let headings = ["", "", ">measured", ">95 % interval", ">theory", ">ratio", "source"];

@@ -99,7 +99,7 @@ pub(crate) fn markdown(
     blocks.push(markdown::paragraphs(&format!("{}.", introduction.join(";\n"))));
 
     if verdicts.is_empty() {
-        for section in comparison.sections() {
+        for section in &comparison.sections() {
             blocks.push(markdown::heading(3, section.title));
             blocks.push(markdown::table(&comparison.table(section)));
         }

@@ -7,7 +7,7 @@ use gossip_sim::analysis::accounting::{Accounting, Detection};
 use gossip_sim::analysis::metrics::Cost;
 use gossip_sim::analysis::misses::Cause;
 use gossip_sim::analysis::run_metrics::metric;
-use gossip_sim::analysis::summary::Unit;
+use gossip_sim::analysis::summary::{self, Unit};
 use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED, Running};
 
 use crate::api;
@@ -115,6 +115,15 @@ impl Sent {
     }
 }
 
+/// The aligned rounds until the last delivery of a single message.
+fn rounds(setup: &Setup, outcome: &Outcome) -> Option<u64> {
+    let spreading = &setup.experiment.spreading;
+    // The deliveries of several messages are not worth copying.
+    spreading.strategy.round().filter(|_| outcome.messages.len() == 1)?;
+    let measured = summary::Measured::of(outcome.clone().into(), spreading);
+    measured.value("rounds").map(|rounds| rounds as u64)
+}
+
 /// The run as text.
 pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
     let spread = &outcome.spread;
@@ -125,15 +134,17 @@ pub(super) fn text(setup: &Setup, outcome: &Outcome, sent: &Sent) -> String {
     let redundancy = spread.relative_message_redundancy(cost.payloads);
     let repaired = sent.accounting.repaired_share.map(|it| metric_format::value(Unit::Share, it));
 
+    let rounds = rounds(setup, outcome).map(|rounds| ("rounds", rounds.to_string()));
+
     let rows = [
-        ("latency", latency.join(", ")),
         ("last delivery hop", spread.last_delivery_hop().to_string()),
         ("relative message redundancy", redundancy.map_or("-".into(), |it| format!("{it:.3}"))),
         ("copies sent", format!("{}, {} of them by repair", cost.copies, cost.repairs)),
         ("  with payload", cost.payloads.to_string()),
         ("delivered by repair", repaired.unwrap_or("-".into())),
     ];
-    let rows = rows.into_iter().chain(sent.detection_rows());
+    let rows = [("latency", latency.join(", "))].into_iter().chain(rounds).chain(rows);
+    let rows = rows.chain(sent.detection_rows());
     let rows = sent.coverage_rows(outcome).into_iter().chain(rows.map(|it| (it.0.into(), it.1)));
     let rows =
         rows.map(|(name, value)| format!("{name:<27}  {value}\n")).collect::<Vec<_>>().concat();
@@ -182,6 +193,7 @@ pub(super) fn json(setup: &Setup, seed: u64, outcome: &Outcome, sent: &Sent) -> 
         elapsed_us: micros(outcome.elapsed),
         coverage: sent.coverage(outcome),
         latency_percentiles_us: latency.into(),
+        last_delivery_round: rounds(setup, outcome),
         last_delivery_hop: spread.last_delivery_hop(),
         relative_message_redundancy: spread.relative_message_redundancy(cost.payloads),
         copies: cost.copies,

@@ -2,6 +2,7 @@
 
 use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
+use gossip_sim::simulator::experiment::Until;
 use serde_json::Number;
 
 use crate::api::{self, Mean};
@@ -13,7 +14,7 @@ use crate::cli::study::{description, incidents, metric_format};
 use crate::experiment::Run;
 
 /// The metrics in the text, each with whether it is part of a preceding total. JSON has all.
-const SHOWN: [(&str, bool); 20] = [
+const SHOWN: [(&str, bool); 21] = [
     ("coverage", false),
     ("atomic_share", false),
     ("repaired_share", false),
@@ -21,6 +22,7 @@ const SHOWN: [(&str, bool); 20] = [
     ("time_to_90_us", false),
     ("time_to_99_us", false),
     ("time_to_100_us", false),
+    ("rounds", false),
     ("last_delivery_hop", false),
     ("relative_message_redundancy", false),
     ("payloads_per_node", false),
@@ -44,8 +46,10 @@ fn summary(runs: &[Run], name: &str) -> Option<Summary> {
 pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     let row = |(name, is_part)| {
         let summary = summary(runs, name)?;
+        let title =
+            if name == "with_text" { "payloads until coverage" } else { summary.figure.title };
         Some([
-            format!("{}{}", if is_part { "  " } else { "" }, summary.figure.title),
+            format!("{}{title}", if is_part { "  " } else { "" }),
             metric_format::mean(&summary),
             metric_format::interval(&summary),
             summary.estimate.runs.to_string(),
@@ -56,6 +60,8 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     let misses = MISSES.columns.iter().map(|column| column.metric).filter(occurs);
     let [coverage, rest @ ..] = SHOWN;
     let shown = [coverage].into_iter().chain(misses.map(|name| (name, false))).chain(rest);
+    let ends_early = setup.experiment.until == Until::Covered;
+    let shown = shown.chain(ends_early.then_some(("with_text", false)));
     let detection = DETECTION.columns.iter().map(|column| (column.metric, false));
     let has_detection = detection.clone().any(|(name, _)| occurs(&name));
     let shown = shown.chain(detection.filter(|_| has_detection));
