@@ -32,6 +32,7 @@ fn documents() -> Vec<String> {
         "benches/README.md",
         "deploy/README.md",
         "docs/README.md",
+        "experiments/results.md",
         "node/README.md",
         "protocol/README.md",
         "scripts/README.md",
