@@ -536,7 +536,8 @@ table! {
     ///
     /// Default: 1ms.
     ack_timeout_min = Duration::from_millis(1);
-    /// Maximum wait for an acknowledgement before probing the neighbour, if longer than 16 RTTs.
+    /// Maximum wait for an acknowledgement before probing the neighbour. On a path where 16 RTTs
+    /// take longer, they are the maximum instead.
     ///
     /// On a large ring, an acknowledgement takes a full lap. Shorter values cause spurious probes;
     /// longer ones detect losses later and let a distant broken link stall senders for as long.
@@ -544,8 +545,8 @@ table! {
     ///
     /// Default: 2s.
     ack_timeout_max = Duration::from_secs(2);
-    /// Acknowledgement timeout until an acknowledgement has been timed, if longer than 16 RTTs.
-    /// Until an RTT is known, the maximum timeout applies instead.
+    /// Wait for the first acknowledgements, before any has been timed. On a path where 16 RTTs take
+    /// longer, the node waits for those. Until the RTT is known, it waits for `ack_timeout_max`.
     ///
     /// Shorter values cause spurious probes for the first messages; longer ones detect their loss
     /// later.
