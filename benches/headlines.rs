@@ -33,12 +33,16 @@ const TABLES: &[Table] = &[
         ("hosts/sizes/5/1/2000/flood", "2 kB on 5 hosts"),
         ("hosts/sizes/5/1/16000/flood", "16 kB on 5 hosts"),
     ] },
-    Table { title: "Confirmed by 2 of 3 hosts", reference: "JetStream", rows: &[
+    Table { title: "Confirmed by 2 of 3 hosts (`--replicas 1`)", reference: "JetStream", rows: &[
         ("confirmed/100", "A stream of 100 B messages"),
         ("confirmed/1000", "1 kB"),
         ("confirmed/16000", "16 kB"),
+        ("confirmed/audit", "Audit events: 0.65 to 5.4 kB, with a median of 1.2 kB"),
+        ("confirmed/deployed", "The same with `--encrypt`, a data directory and `--json`; JetStream with files, without TLS"),
+        ("confirmed/webhooks", "Webhooks: 0.9 to 27 kB, with a median of 7.9 kB"),
         ("confirmed/one-at-a-time", "100 B, one at a time"),
-        ("confirmed/crash", "Longest pause when our seed or its leader dies"),
+        ("confirmed/crash", "Longest pause when our seed or its leader dies, at 200 messages of 1 kB a second"),
+        ("confirmed/busy-crash", "The same at 15,000 a second"),
     ] },
     Table { title: "The same streams", reference: "Without `--replicas`", rows: &[
         ("confirmed/100/plain", "100 B"),
@@ -49,21 +53,21 @@ const TABLES: &[Table] = &[
         ("hosts/large/default", "25 messages of 4 MiB from one host to another"),
     ] },
     Table { title: "Median time to all subscribers", reference: "Serf", rows: &[
-        ("serf/0/all-subscribers", "One short message among 32 nodes on loopback"),
+        ("serf/0/all-subscribers", "One message of 6 B among 32 nodes on loopback"),
         ("serf/20/all-subscribers", "The same with 20 % loss"),
         ("members/serf/join", "News of a join, without loss"),
         ("members/serf/crash", "News of a crash"),
     ] },
     Table { title: "Cost of an option", reference: "Without it", rows: &[
-        ("encryption/latency/random/32", "`--encrypt`: one message reaches 32 nodes on loopback"),
+        ("encryption/latency/random/32", "`--encrypt`: one message of 6 B reaches 32 nodes on loopback"),
         ("durable/stream", "Data directory: 100 B messages stream through 3 embedded nodes"),
         ("durable/one-by-one", "The same, but each send waits for its own commit"),
         ("api/memory/post", "Peak memory with a full store, under a burst of 256 HTTP posts of 4 MiB"),
     ] },
     Table { title: "HTTP API", reference: "Command on a pipe", rows: &[
         ("api/send", "Send 100 B and wait for the id"),
-        ("api/bulk", "Send in bulk, over 8 connections"),
-        ("api/follow", "Read 90,000 stored messages"),
+        ("api/bulk", "Send 100 B in bulk, over 8 connections"),
+        ("api/follow", "Read 90,000 stored messages of 100 B"),
     ] },
     Table { title: "On one machine", reference: "Bare forwarder", rows: &[
         ("memory/64", "Memory per idle node, among 64"),

@@ -1,4 +1,4 @@
-//! A JetStream cluster with one stream in memory, of which each host has a replica.
+//! A JetStream cluster with one stream, of which each host has a replica.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -21,6 +21,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const ATTEMPTS_MAX: u32 = 100;
 
+#[derive(Clone, Copy)]
+pub(crate) enum Storage {
+    Memory,
+    File,
+}
+
 pub(crate) struct JetStream<'a> {
     site: &'a Site,
     testbed: &'a Testbed,
@@ -30,7 +36,7 @@ pub(crate) struct JetStream<'a> {
 
 impl<'a> JetStream<'a> {
     /// The stream retains as much as a node does by default.
-    pub(crate) fn form(site: &'a Site, testbed: &'a Testbed) -> Outcome<Self> {
+    pub(crate) fn form(site: &'a Site, testbed: &'a Testbed, storage: Storage) -> Outcome<Self> {
         let directory = site.state_home.join("jetstream");
         if directory.exists() {
             std::fs::remove_dir_all(&directory)?;
@@ -54,7 +60,10 @@ impl<'a> JetStream<'a> {
         let stream = json!({
             "name": "bench",
             "subjects": ["t"],
-            "storage": "memory",
+            "storage": match storage {
+                Storage::Memory => "memory",
+                Storage::File => "file",
+            },
             "num_replicas": testbed.host_count(),
             "max_msgs": limits.messages_max,
             "max_bytes": limits.retained_bytes_max,

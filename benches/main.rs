@@ -26,6 +26,7 @@ mod load;
 mod namespace;
 mod nats_cluster;
 mod options;
+mod payloads;
 mod report;
 mod serf_cluster;
 mod table;

@@ -5,16 +5,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use rand::SeedableRng;
-use rand::distr::{Alphanumeric, SampleString};
-use rand::rngs::Xoshiro256PlusPlus;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::hosts::Variant;
 use crate::counting_client::{Client, Protocol, exchange};
 use crate::environment::Site;
-use crate::jetstream_cluster::JetStream;
-use crate::load::SEED;
+use crate::jetstream_cluster::{JetStream, Storage};
+use crate::payloads::Payloads;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
 use crate::system::Children;
 use crate::testbed::{self, Testbed};
@@ -26,26 +23,37 @@ const STREAM_TIME: Duration = Duration::from_secs(3);
 /// What a publisher may leave unacknowledged.
 const WINDOW_MESSAGES: usize = 4_000;
 const WINDOW_BYTES: usize = 8_000_000;
-/// Payloads repeat only after this many bytes, because JetStream compresses what it replicates.
-const DISTINCT_BYTES: usize = 4_000_000;
-/// While a host dies, messages are sent at this interval, for at least this time.
-const CRASH_INTERVAL: Duration = Duration::from_millis(5);
+/// While a host dies, messages are sent for at least this time.
 const CRASH_TIME: Duration = Duration::from_secs(7);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Work {
-    Stream { bytes: usize },
+    Stream(Payloads),
+    /// A stream with encryption, a data directory and JSON output.
+    Deployed(Payloads),
     OneAtATime,
-    Crash,
+    Crash {
+        per_second: u32,
+    },
 }
 
-const WORKS: [(&str, Work); 5] = [
-    ("confirmed/100", Work::Stream { bytes: 100 }),
-    ("confirmed/1000", Work::Stream { bytes: 1_000 }),
-    ("confirmed/16000", Work::Stream { bytes: 16_000 }),
+impl Work {
+    fn is_crash(self) -> bool {
+        matches!(self, Self::Crash { .. })
+    }
+}
+
+const WORKS: [(&str, Work); 9] = [
+    ("confirmed/100", Work::Stream(Payloads::Fixed { bytes: 100 })),
+    ("confirmed/1000", Work::Stream(Payloads::Fixed { bytes: 1_000 })),
+    ("confirmed/16000", Work::Stream(Payloads::Fixed { bytes: 16_000 })),
+    ("confirmed/audit", Work::Stream(Payloads::AUDIT)),
+    ("confirmed/webhooks", Work::Stream(Payloads::WEBHOOKS)),
+    ("confirmed/deployed", Work::Deployed(Payloads::AUDIT)),
     ("confirmed/one-at-a-time", Work::OneAtATime),
-    ("confirmed/crash", Work::Crash),
+    ("confirmed/crash", Work::Crash { per_second: 200 }),
+    ("confirmed/busy-crash", Work::Crash { per_second: 15_000 }),
 ];
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
@@ -62,11 +70,11 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         eprintln!("{name}");
         report.add_rounds(site.options.rounds_or(3, 1), |report| {
             let trial = Trial { site, testbed: Testbed::bridged(HOSTS)?, work };
-            let unit = if work == Work::Crash { "ms" } else { MESSAGES_PER_SECOND };
+            let unit = if work.is_crash() { "ms" } else { MESSAGES_PER_SECOND };
 
             let ours = vec![vec![trial.gossip("--replicas 1")?]];
             report.add(name.into(), unit, ours.clone(), vec![vec![trial.jetstream()?]]);
-            if let Work::Stream { .. } = work {
+            if let Work::Stream(Payloads::Fixed { .. }) = work {
                 report.add(format!("{name}/plain"), unit, ours, vec![vec![trial.gossip("")?]]);
             }
             Ok(())
@@ -86,7 +94,11 @@ struct Trial<'a> {
 impl Trial<'_> {
     fn gossip(&self, send_options: &str) -> Outcome<f64> {
         std::fs::write(self.site.state_home.join("api.token"), TOKEN)?;
-        let variant = Variant::Options("--api 7080 --api-token-file ../api.token");
+        let is_deployed = matches!(self.work, Work::Deployed(_));
+        let variant = match is_deployed {
+            true => Variant::Deployed,
+            false => Variant::Options("--api 7080 --api-token-file ../api.token"),
+        };
         let nodes = variant.start(self.site, &self.testbed)?;
 
         let mut commands = Children::default();
@@ -102,8 +114,9 @@ impl Trial<'_> {
             Work::OneAtATime => self.http_publisher(HOSTS)?,
             _ => start(HOSTS, &format!("send-message local - -q {send_options}"))?,
         }];
+        let format = if is_deployed { "--json" } else { "" };
         for host in 1..=HOSTS {
-            clients.push(start(host, "follow-messages local -q")?);
+            clients.push(start(host, &format!("follow-messages local -q {format}"))?);
         }
 
         let seed_host = 1;
@@ -120,13 +133,17 @@ impl Trial<'_> {
     }
 
     fn jetstream(&self) -> Outcome<f64> {
-        let mut cluster = JetStream::form(self.site, &self.testbed)?;
+        let storage = match self.work {
+            Work::Deployed(_) => Storage::File,
+            _ => Storage::Memory,
+        };
+        let mut cluster = JetStream::form(self.site, &self.testbed, storage)?;
         let consumers = (1..=HOSTS).map(|host| cluster.consumer(host));
         let mut clients = consumers.collect::<Outcome<Vec<_>>>()?;
 
         // Publishing at the leader saves a hop, but the publisher must survive the crash.
         let leader = cluster.leader()?;
-        let host = if self.work == Work::Crash { leader % HOSTS + 1 } else { leader };
+        let host = if self.work.is_crash() { leader % HOSTS + 1 } else { leader };
         clients.insert(0, cluster.publisher(host)?);
 
         self.run(clients, leader, cluster.servers.0[usize::from(leader) - 1].id())
@@ -140,20 +157,23 @@ impl Trial<'_> {
         clients.iter_mut().for_each(|client| client.count = 0);
 
         match self.work {
-            Work::Stream { bytes } => {
-                self.rate(&mut clients, bytes, WINDOW_MESSAGES.min(WINDOW_BYTES / bytes))
+            Work::Stream(payloads) | Work::Deployed(payloads) => {
+                self.rate(&mut clients, payloads, WINDOW_MESSAGES)
             }
-            Work::OneAtATime => self.rate(&mut clients, 100, 1),
-            Work::Crash => {
+            Work::OneAtATime => self.rate(&mut clients, Payloads::Fixed { bytes: 100 }, 1),
+            Work::Crash { per_second } => {
                 clients.remove(victim.into());
-                self.pause(&mut clients, victim, pid)
+                self.pause(&mut clients, per_second, victim, pid)
             }
         }
     }
 
     /// Returns the messages a second that are acknowledged and reach every consumer.
-    fn rate(&self, clients: &mut [Client], bytes: usize, window: usize) -> Outcome<f64> {
-        let frames = random_frames(&clients[0], bytes);
+    fn rate(&self, clients: &mut [Client], payloads: Payloads, window_max: usize) -> Outcome<f64> {
+        let frames = frames(&clients[0], payloads);
+        let mean_bytes = frames.iter().map(String::len).sum::<usize>() / frames.len();
+        let window = window_max.min(WINDOW_BYTES / mean_bytes);
+
         let start = clock::monotonic();
         let mut sent = 0;
 
@@ -171,8 +191,9 @@ impl Trial<'_> {
 
     /// Returns the longest time in milliseconds for which a surviving consumer gets no message, or
     /// the publisher no acknowledgement.
-    fn pause(&self, clients: &mut [Client], victim: u8, pid: u32) -> Outcome<f64> {
-        let frames = random_frames(&clients[0], 1_000);
+    fn pause(&self, clients: &mut [Client], per_second: u32, victim: u8, pid: u32) -> Outcome<f64> {
+        let frames = frames(&clients[0], Payloads::Fixed { bytes: 1_000 });
+        let interval = Duration::from_secs(1) / per_second;
 
         // The host is unplugged first, so that its sockets close unseen, as in a power failure.
         self.testbed.cut_off(victim, || {
@@ -185,8 +206,9 @@ impl Trial<'_> {
 
             let mut sent = 0;
             self.until(clients, |clients| {
-                let is_due = start + CRASH_INTERVAL * sent as u32 <= clock::monotonic();
-                if is_due && clients[0].offer(&frames[sent % frames.len()]) {
+                while start + interval * sent as u32 <= clock::monotonic()
+                    && clients[0].offer(&frames[sent % frames.len()])
+                {
                     sent += 1;
                 }
                 clients.iter().all(|client| client.counted_at >= start + CRASH_TIME)
@@ -219,8 +241,6 @@ impl Trial<'_> {
     }
 }
 
-fn random_frames(publisher: &Client, bytes: usize) -> Vec<String> {
-    let mut rng = Xoshiro256PlusPlus::seed_from_u64(SEED);
-    let frame = |_| publisher.frame(&Alphanumeric.sample_string(&mut rng, bytes));
-    (0..DISTINCT_BYTES / bytes).map(frame).collect()
+fn frames(publisher: &Client, payloads: Payloads) -> Vec<String> {
+    payloads.generate().iter().map(|payload| publisher.frame(payload)).collect()
 }

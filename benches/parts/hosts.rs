@@ -23,6 +23,8 @@ const SMALL_BUFFER_BYTES: usize = 212_992;
 pub(super) enum Variant {
     /// With these options of `run-node`.
     Options(&'static str),
+    /// With encryption and a data directory.
+    Deployed,
     AddedRtt,
     SmallBuffers,
 }
@@ -157,16 +159,20 @@ fn large(
 
 impl Variant {
     pub(super) fn start<'a>(self, site: &'a Site, testbed: &'a Testbed) -> Outcome<Nodes<'a>> {
-        let options = if let Self::Options(options) = self { options } else { "" };
         // A `--program` of an earlier release may lack this timing, and the probe below.
         let timing =
             if site.options.program.is_none() { "--timing discovery-time=500ms" } else { "" };
-        let nodes = Nodes::join(site, testbed, format!("{options} {timing}").trim())?;
+        let nodes = Nodes::join_with(site, testbed, |host| match self {
+            Self::Options(options) => format!("{options} {timing}"),
+            Self::Deployed => format!("--encrypt --data-dir data-{host} {timing}"),
+            Self::AddedRtt | Self::SmallBuffers => timing.to_owned(),
+        })?;
+
         for (host, pid) in nodes.hosts().zip(nodes.pids()) {
             // Followers of a node that is catching up wait for its history.
             let _ = nodes.run(host, "check-node --caught-up --timeout 60s");
             match self {
-                Self::Options(_) => {}
+                Self::Options(_) | Self::Deployed => {}
                 Self::AddedRtt => nodes.run(host, "inject-faults --delay 500us")?,
                 Self::SmallBuffers => system::set_udp_buffers(pid, SMALL_BUFFER_BYTES)?,
             }
