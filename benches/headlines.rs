@@ -70,7 +70,6 @@ const TABLES: &[Table] = &[
         ("api/follow", "Read 90,000 stored messages of 100 B"),
     ] },
     Table { title: "On one machine", reference: "Bare forwarder", rows: &[
-        ("memory/64", "Memory per idle node, among 64"),
         ("start-up/64", "Start 64 nodes and wait until all answer"),
         ("simulate/100000", "Simulate one message among 100,000 nodes with 4 links each"),
         ("simulate memory/100000", "Peak memory of that simulation"),
