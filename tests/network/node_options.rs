@@ -1,8 +1,9 @@
 //! Options such as `--retention-age` apply to the nodes of `start-network` and of `simulate`.
 
+use rustix::process::Signal;
 use serde_json::json;
 
-use crate::harness::{Lab, wait_for};
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
 
 #[test]
 fn options_apply_to_restarted_nodes() {
@@ -49,4 +50,30 @@ fn min_members_needs_the_table() {
         assert!(error.contains("--member-table on"), "{error}");
     }
     lab.run("simulate line --member-table on --min-members 20001").fails_usage("too many");
+}
+
+/// Once its retention is full, a healthy node warns. The warning must say that this is harmless.
+#[test]
+fn limit_warning_has_meaning_and_action() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let port = lab.ports_origin() + 1;
+    let line = format!(
+        "run-node 1 --listen 127.0.0.1:{port} --key-file my.key --events off --limit messages-max=32"
+    );
+    let mut node = lab.command(&line).spawn().unwrap();
+    let mut log = Lines::of(node.stderr.take().unwrap());
+    log.next("the node to listen");
+
+    for _ in 0..33 {
+        lab.ok("send-message 1 apple");
+    }
+
+    let warning = log.until("the warning", |line| line.contains("reached a limit"));
+    for field in ["limit=limit_messages_evicted", "meaning=", "action=\"none"] {
+        assert!(warning.contains(field), "{warning}");
+    }
+
+    signal(node.id().try_into().unwrap(), Signal::INT);
+    assert_eq!(finish(node).code, Some(0));
 }
