@@ -1555,7 +1555,7 @@ end
 
 local messages -- By id and time: the copies of a message so far.
 local copies -- By place in the capture: the copy there.
-local tenants -- By address: the nodes that have sent from there, each with its first packet.
+local tenants -- By address: the last node to send from there, its first packet, and the node of each session.
 
 local reassembly = {} -- The functions and the state of "Frames in parts", below.
 
@@ -1866,24 +1866,27 @@ local malformed = ProtoExpert.new(
 )
 proto.experts = { malformed, reassembly.invalid }
 
-local function note_sender(datagram, pinfo)
+local function note_sender(datagram, session, pinfo)
   if datagram.problem or pinfo.in_error_pkt or pinfo.visited then return end
   local from = place(pinfo.net_src, pinfo.src_port)
-  local list = tenants[from] or {}
-  tenants[from] = list
-  if #list == 0 or list[#list].node ~= datagram.sender.value then
-    list[#list + 1] = { node = datagram.sender.value, since = pinfo.number }
+  local tenant = tenants[from] or { by_session = {} }
+  tenants[from] = tenant
+  if tenant.node ~= datagram.sender.value then
+    tenant.node = datagram.sender.value
+    tenant.since = pinfo.number
   end
+  if session then tenant.by_session[session] = tenant.node end
 end
 
 -- Only handshakes name their receiver. But a node sends from the address at which it listens, so the
--- receiver is the last node that has sent from there, or else the first that will.
-local function receiver_of(datagram, pinfo)
+-- receiver is the node that sends from there in the same session, or else the one that has held the
+-- address since before this packet.
+local function receiver_of(datagram, session, pinfo)
   if datagram.receiver then return datagram.receiver.value end
-  local list = tenants[place(pinfo.net_dst, pinfo.dst_port)] or {}
-  local at = #list
-  while at > 1 and list[at].since > pinfo.number do at = at - 1 end
-  return list[at] and list[at].node
+  local tenant = tenants[place(pinfo.net_dst, pinfo.dst_port)]
+  if not tenant then return end
+  local partner = session and tenant.by_session[session]
+  return partner or (tenant.since <= pinfo.number and tenant.node) or nil
 end
 
 local function party(number, port)
@@ -1988,13 +1991,28 @@ local function ask(other, tvb, pinfo, tree)
 end
 
 -- With offload, a capture shows a burst of datagrams as one packet. Returns their size: the distance
--- at which the header repeats, up to the session. Loopback has no bursts.
+-- at which the header repeats, up to the sender and in any form. Loopback has no bursts.
 local function segment_size(tvb, pinfo)
   local bytes, to = tvb:raw(), tostring(pinfo.net_dst)
-  local version, form, sender = bytes:byte(3, 5)
-  if to:find("^127%.") or to == "::1" or version ~= VERSION or not sender or form < 2 then return end
-  local header = bytes:sub(1, 9 + (WIDTHS[sender] or 0))
-  local second = bytes:find(header, #header + TAG_BYTES, true)
+  local version, _, sender = bytes:byte(3, 5)
+  if to:find("^127%.") or to == "::1" or version ~= VERSION or not sender then return end
+  local header = bytes:sub(1, 5 + (WIDTHS[sender] or 0))
+
+  -- A payload may look like a header by chance, but not at every multiple of its distance.
+  local function repeats_every(size)
+    for at = size, #bytes - #header, size do
+      local is_header = bytes:sub(at + 1, at + 3) == header:sub(1, 3)
+        and headers[bytes:byte(at + 4)]
+        and bytes:sub(at + 5, at + #header) == header:sub(5)
+      if not is_header then return false end
+    end
+    return size + #header <= #bytes
+  end
+
+  local second = bytes:find(MAGIC, #header + TAG_BYTES, true)
+  while second and not repeats_every(second - 1) do
+    second = bytes:find(MAGIC, second + 1, true)
+  end
   return second and second - 1
 end
 
@@ -2003,8 +2021,9 @@ local function show_datagram(tvb, pinfo, tree, prefix)
   local ours = is_ours(tvb)
   local datagram = parse(tvb:raw(), tvb:reported_len())
   reassembly.on_datagram(datagram, tvb, pinfo)
-  note_sender(datagram, pinfo)
-  local receiver = receiver_of(datagram, pinfo)
+  local session = not datagram.problem and datagram.session and bytes_of(datagram.session, tvb):raw()
+  note_sender(datagram, session, pinfo)
+  local receiver = receiver_of(datagram, session, pinfo)
   local is_malformed = datagram.problem and not datagram.problem.cut
   local sender = not is_malformed and datagram.sender and datagram.sender.value
   local does = predicate(datagram)

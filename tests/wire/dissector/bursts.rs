@@ -1,7 +1,7 @@
 //! With offload, a capture has several datagrams in one packet.
 
 use super::chunks::RUMOR;
-use super::examples::datagram;
+use super::examples::{datagram, session_datagram};
 use super::tshark::{Pcap, udp};
 use crate::harness::Lab;
 
@@ -18,6 +18,21 @@ fn burst_is_split_into_its_datagrams() {
     let filter =
         "count(gossip.tag) == 3 && gossip.rumor.copy == 2 && gossip.padding && !gossip.malformed";
     assert_eq!(tshark.fields(filter, &["gossip.ack_delay.microseconds"]), [["2000"]]);
+}
+
+/// After a host has restarted under a new number, its peers have two sessions with its address.
+#[test]
+#[ignore = "needs tshark"]
+fn burst_may_mix_sessions() {
+    let (lab, mut pcap) = (Lab::new(), Pcap::new());
+    let burst = [1, 2, 1].map(|session| session_datagram(9, session, "0b 00"));
+    let mut packet = udp(7_001, &burst.concat());
+    packet[16..20].copy_from_slice(&[192, 0, 2, 1]);
+    pcap.packet(&packet, packet.len());
+
+    let tshark = pcap.into_tshark(lab.directory());
+    let filter = "count(gossip.tag) == 3 && !gossip.malformed";
+    assert_eq!(tshark.fields(filter, &["frame.number"]), [["1"]]);
 }
 
 #[test]

@@ -16,8 +16,13 @@ pub(crate) fn datagram(frames: &str) -> Vec<u8> {
 
 /// Like [`datagram`], from any node.
 fn datagram_from(node: u8, frames: &str) -> Vec<u8> {
+    session_datagram(node, 0x0102_0304, frames)
+}
+
+/// Like [`datagram_from`], in any session.
+pub(super) fn session_datagram(node: u8, session: u32, frames: &str) -> Vec<u8> {
     // Magic, version, form (3 is a session datagram), sender, session id and counter.
-    let header = format!("67c5 02 03 {node:02x} 01020304 00");
+    let header = format!("67c5 02 03 {node:02x} {session:08x} 00");
     bytes(&[&header, frames, TAG].join(" "))
 }
 
@@ -258,15 +263,17 @@ fn dissects_documented_cluster_examples() {
     );
 }
 
-/// Node 9 sends to a port from which first node 10 and then node 11 sends.
+/// Node 9 sends to a port from which first node 10 and then node 11 sends, each in its own session.
+/// Its first datagram is of a session with an earlier node, which sends nothing.
 #[test]
 #[ignore = "needs tshark"]
 fn each_row_names_its_receiver() {
     let lab = Lab::new();
     let mut pcap = Pcap::new();
+    pcap.datagram(PORT, &session_datagram(9, 1, "09"));
     for owner in [10, 11] {
-        pcap.datagram(PORT, &datagram("09"));
-        pcap.datagram(PORT + 1, &datagram_from(owner, "09"));
+        pcap.datagram(PORT, &session_datagram(9, owner.into(), "09"));
+        pcap.datagram(PORT + 1, &session_datagram(owner, owner.into(), "09"));
     }
     pcap.datagram(PORT, &datagram("18"));
     let tshark = pcap.into_tshark(lab.directory());
@@ -277,6 +284,7 @@ fn each_row_names_its_receiver() {
     };
     let mut expected = [
         format!("node 9 → port {PORT}"),
+        format!("node 9 → port {PORT}"),
         format!("node 10 → port {}", PORT + 1),
         "node 9 → node 10".into(),
         format!("node 11 → port {}", PORT + 1),
@@ -285,7 +293,8 @@ fn each_row_names_its_receiver() {
     assert_eq!(routes(&[]), expected);
 
     // Like Wireshark's window, a second pass knows the whole capture.
-    expected[0] = "node 9 → node 10".into();
+    expected[1] = "node 9 → node 10".into();
+    expected[3] = "node 9 → node 11".into();
     assert_eq!(routes(&["-2"]), expected);
 }
 
