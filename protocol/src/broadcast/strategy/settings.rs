@@ -208,7 +208,7 @@ pub(super) struct Parameter {
     pub(super) default: u32,
     pub(super) values: Values,
     /// See [`Settings::added_integer`].
-    is_added: bool,
+    pub(super) is_added: bool,
 }
 
 /// A parameter as a field of a form.
