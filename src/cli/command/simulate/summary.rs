@@ -47,7 +47,7 @@ pub(super) fn text(setup: &Setup, runs: &[Run]) -> String {
     let row = |(name, is_part)| {
         let summary = summary(runs, name)?;
         let title =
-            if name == "with_text" { "payloads until coverage" } else { summary.figure.title };
+            if name == "with_text" { "payloads until the end" } else { summary.figure.title };
         Some([
             format!("{}{title}", if is_part { "  " } else { "" }),
             metric_format::mean(&summary),
