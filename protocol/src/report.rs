@@ -116,9 +116,10 @@ pub struct MessageInfo {
     /// Copies sent by the strategy.
     pub copies_sent: u32,
     /// Copies sent with the payload. The other copies had none, because they went to neighbours
-    /// that had already sent the message to this node.
+    /// that had already sent the message to this node. A repair that only announces a large message
+    /// reduces this by one, so that its sum with `repairs_sent` is the number of payloads sent.
     pub texts_sent: u32,
-    /// Copies sent in reply to repair requests. One in chunks counts with its last chunk.
+    /// Copies sent in reply to repair requests.
     pub repairs_sent: u32,
     /// Total frame bytes of all copies sent, excluding datagram overhead. A copy counts in full
     /// even if a run frame shortened it.
@@ -303,7 +304,7 @@ counters! {
     delivered,
     /// Messages originated by this node.
     accepted,
-    /// Message copies sent in reply to repair requests. One in chunks counts with its last chunk.
+    /// Message copies sent in reply to repair requests.
     repairs_sent,
     /// Frame bytes of the repairs sent.
     repair_bytes_sent,

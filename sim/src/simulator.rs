@@ -231,6 +231,8 @@ pub struct Simulation {
     exited_traffic: TrafficCounters,
     /// The copies that those nodes announced.
     exited_announced: u64,
+    /// The payloads that those nodes sent as repairs.
+    exited_repair_payloads: u64,
     /// The number of running and paused nodes.
     live_nodes: u64,
     /// Scratch buffers shared by all nodes. Each node borrows them until its next flush.
@@ -317,6 +319,7 @@ impl Simulation {
             exited_counters: Counters::default(),
             exited_traffic: TrafficCounters::default(),
             exited_announced: 0,
+            exited_repair_payloads: 0,
             live_nodes: 0,
             buffers: Buffers::default(),
             out: Outputs::default(),
@@ -544,6 +547,7 @@ impl Simulation {
             self.exited_counters.add(&node.counters());
             self.exited_traffic = self.exited_traffic + node.traffic();
             self.exited_announced += node.copies_announced();
+            self.exited_repair_payloads += node.repair_payloads_sent();
             self.live_nodes -= 1;
             self.checker.ended(&self.members[index]);
         }

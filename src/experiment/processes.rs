@@ -13,7 +13,7 @@ use gossip_node::control::payloads::SendError;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Effect, FaultRule, MessageId, Monotonic, NodeId};
 use gossip_sim::analysis::accounting::{Accounting, IdleRate};
-use gossip_sim::analysis::metrics::{Cost, Delivery, Message, Spread};
+use gossip_sim::analysis::metrics::{Delivery, Message, Spread};
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::analysis::statistics::Proportion;
 use gossip_sim::analysis::summary::Account;
@@ -24,7 +24,7 @@ use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::Particulars;
 use gossip_sim::topology::file::link_traits::LinkTraits;
 use rustix::process::{WaitOptions, wait};
-use snapshot::Snapshot;
+use snapshot::{NodeSnapshot, Snapshot};
 pub(super) use workload::check;
 
 use super::case::{Backend, Case, PlannedRun, Run, Shortfall};
@@ -450,7 +450,7 @@ impl<'a> Network<'a> {
         all.nodes = self.saved.nodes.clone().into_iter().chain(all.nodes).collect();
         let sent = all.since(&self.before);
 
-        let costs = || sent.nodes.values().map(|node| Cost::of(&node.counters));
+        let costs = || sent.nodes.values().map(NodeSnapshot::cost);
         let spreads: Vec<Spread> = traces.iter().map(spread).collect();
         let sum = |of: fn(&Spread) -> u64| spreads.iter().map(of).sum();
         let message = |((after, id), spread)| Message::of(id, after, spread);

@@ -17,8 +17,8 @@ use std::time::Duration;
 use duplicates::Duplicates;
 use flight::Flight;
 use received::Received;
-pub(super) use uploads::{Available, CountsAs, Payloads, UPLOADS_MAX};
-use uploads::{PUSHES_MAX, Request, Uploads};
+pub(super) use uploads::{Available, Payloads, UPLOADS_MAX};
+use uploads::{CountsAs, PUSHES_MAX, Request, Uploads};
 
 use self::chunk_set::ChunkSet;
 use super::links::Links;

@@ -160,7 +160,8 @@ impl Encoded {
         match (u64::from(self.copies), self.purpose) {
             (0, _) => {}
             (copies, Purpose::Repair) => {
-                counters.repairs_sent += if self.has_payload { copies } else { 0 };
+                counters.repairs_sent += copies;
+                counters.repair_payloads_sent += if self.has_payload { copies } else { 0 };
                 counters.repair_bytes_sent += self.len() as u64;
             }
             (copies, _) => {

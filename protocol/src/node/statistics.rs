@@ -11,6 +11,13 @@ impl Node {
         self.fx.counters.copies_announced
     }
 
+    /// Likewise. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repair_payloads_sent(&self) -> u64 {
+        self.fx.counters.repair_payloads_sent
+    }
+
     /// Returns all of the node's counters and gauges.
     #[must_use]
     pub fn statistics(&self) -> Statistics {

@@ -68,6 +68,8 @@ with_statistics! {
         pub members_dropped: u64 as Counter,
         /// Copies that the flood sent without their payload, because the path was full or the peer behind.
         pub copies_announced: u64 as Counter,
+        /// Repairs sent that included the payload. One in chunks counts with its last chunk.
+        pub repair_payloads_sent: u64 as Counter,
         /// Copies and chunks that were cut into parts, so that they span datagrams.
         pub frames_cut: u64 as Counter,
         /// Copies and chunks of which only some parts arrived in time. They are recovered like lost ones.

@@ -236,7 +236,7 @@ fn unfinished_transfer_counts_as_no_payload() {
         let node = network.node(node);
         let counters = node.counters();
         let traced = node.broadcast.store.get(id).unwrap().info(NodeId(1));
-        assert_eq!(counters.rumor_payloads_sent + counters.repairs_sent, payloads);
+        assert_eq!(counters.rumor_payloads_sent + node.repair_payloads_sent(), payloads);
         assert_eq!(u64::from(traced.texts_sent + traced.repairs_sent), payloads);
     }
 }
@@ -252,7 +252,32 @@ fn fetch_after_a_lost_manifest_counts_as_a_repair() {
 
     let counters = network.node(1).counters();
     assert_eq!(network.stored_count(2), 1);
-    assert_eq!((counters.rumor_payloads_sent, counters.repairs_sent), (0, 1));
+    assert_eq!((counters.rumor_payloads_sent, network.node(1).repair_payloads_sent()), (0, 1));
+}
+
+/// Traces measure the loss as the difference between the copies sent and received, so a repair must
+/// count as a copy before its chunks are sent.
+#[test]
+fn announced_repair_is_a_copy_without_a_payload() {
+    let mut network = hosts(2, &[(1, 2)]);
+    network.filter = Box::new(|from, _, _| from != 1);
+    let id = network.send(1, &"x".repeat(1_000_000));
+    network.run(20 * MS);
+    network.filter = Box::new(|_, _, _| true);
+    let is_repaired = (0..5_000).any(|_| {
+        network.run(MS);
+        network.node(1).counters().repairs_sent > 0
+    });
+    assert!(is_repaired);
+
+    let node = network.node(1);
+    let counters = node.counters();
+    assert_eq!(counters.rumor_payloads_sent + node.repair_payloads_sent(), 0);
+
+    let traced = node.message(id).unwrap();
+    let copies = counters.rumors_sent + counters.repairs_sent;
+    assert_eq!(u64::from(traced.copies_sent + traced.repairs_sent), copies);
+    assert_eq!(traced.texts_sent + traced.repairs_sent, 0);
 }
 
 #[test]

@@ -186,14 +186,32 @@ pub struct Cost {
 
 impl Cost {
     /// Reads the cost from the counters of a node, or from their sum over a network.
+    ///
+    /// Each repair counts as a payload, although that of a large message only announces it. The
+    /// counters of an experiment's outcome are corrected for this; those of a node are not.
     #[must_use]
     pub fn of(counters: &Counters) -> Self {
         let bytes = counters.rumor_bytes_sent + counters.repair_bytes_sent;
         Self::new(counters.rumors_sent, counters.rumor_payloads_sent, counters.repairs_sent, bytes)
     }
 
+    /// Corrects `counters` for [`Cost::of`], given how many of the repairs sent their payload. The
+    /// others are deducted from the strategy's payloads, or else become copies without a payload.
+    /// Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn correct(mut counters: Counters, repair_payloads: u64) -> Counters {
+        let payloads = counters.rumor_payloads_sent + repair_payloads;
+        let repairs = counters.repairs_sent.min(payloads);
+
+        counters.rumors_sent += counters.repairs_sent - repairs;
+        counters.rumor_payloads_sent = payloads - repairs;
+        counters.repairs_sent = repairs;
+        counters
+    }
+
     /// Combines the copies that the strategy sent (`rumors`, of which `rumor_payloads` carried the
-    /// payload) with the repairs, which always carry the payload.
+    /// payload) with the repairs, which count as one payload each.
     pub(super) fn new(rumors: u64, rumor_payloads: u64, repairs: u64, bytes: u64) -> Self {
         // `rumors` omits a payload that a peer fetched after an announcement, but such a payload is
         // a copy too. There are therefore at least as many copies as payloads.
@@ -226,6 +244,24 @@ mod tests {
     fn spread(nodes: u64, hops: impl IntoIterator<Item = u32>) -> Spread {
         let delivery = |hops| Delivery { after: HOP * hops, hops };
         Spread::new(1, nodes, hops.into_iter().map(delivery).collect())
+    }
+
+    #[test]
+    fn announced_repairs_are_copies_but_no_payloads() {
+        let cost = |repairs_sent, repair_payloads| {
+            let counters = Counters {
+                rumors_sent: 9,
+                rumor_payloads_sent: 4,
+                repairs_sent,
+                ..Counters::default()
+            };
+            let cost = Cost::of(&Cost::correct(counters, repair_payloads));
+            (cost.copies, cost.repairs, cost.payloads)
+        };
+
+        assert_eq!(cost(3, 3), (12, 3, 7));
+        assert_eq!(cost(3, 1), (12, 3, 5));
+        assert_eq!(cost(6, 1), (15, 5, 5));
     }
 
     #[test]

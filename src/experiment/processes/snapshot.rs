@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_protocol::{Counters, Incarnation, NodeId, PeerInfo, PeerState, TrafficCounters};
+use gossip_sim::analysis::metrics::Cost;
 use gossip_sim::analysis::trace::NodeState;
 
 use crate::network::query::{self, Reply};
@@ -16,8 +17,15 @@ pub(super) struct NodeSnapshot {
     pub(super) messages: u64,
     traffic: TrafficCounters,
     announced: u64,
+    repair_payloads: u64,
     /// Whether it has a copy to send or awaits an acknowledgement.
     is_busy: bool,
+}
+
+impl NodeSnapshot {
+    pub(super) fn cost(&self) -> Cost {
+        Cost::of(&Cost::correct(self.counters.clone(), self.repair_payloads))
+    }
 }
 
 /// What the nodes of a network reported.
@@ -45,15 +53,16 @@ impl Snapshot {
             node.counters.subtract(&earlier.counters);
             node.traffic = node.traffic - earlier.traffic;
             node.announced = node.announced.saturating_sub(earlier.announced);
+            node.repair_payloads = node.repair_payloads.saturating_sub(earlier.repair_payloads);
         }
         self
     }
 
-    /// The sum of all nodes' counters.
+    /// The sum of all nodes' counters, corrected for [`Cost::of`].
     pub(super) fn counters(&self) -> Counters {
         let mut sum = Counters::default();
         self.nodes.values().for_each(|node| sum.add(&node.counters));
-        sum
+        Cost::correct(sum, self.nodes.values().map(|node| node.repair_payloads).sum())
     }
 
     /// The sum of all nodes' traffic.
@@ -75,7 +84,9 @@ impl Snapshot {
 fn ask(client: &mut Client) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
     let Some(status) = query::status(client)? else { return Ok(None) };
     let Some(traffic) = client.traffic()? else { return Ok(None) };
-    let Some(announced) = client.statistics()?.get("copies_announced") else { return Ok(None) };
+    let statistics = client.statistics()?;
+    let Some(announced) = statistics.get("copies_announced") else { return Ok(None) };
+    let Some(repair_payloads) = statistics.get("repair_payloads_sent") else { return Ok(None) };
     let is_awaited = |peer: &PeerInfo| peer.state == PeerState::Alive && peer.in_flight > 0;
     let is_busy = status.owes_copies || status.peers.iter().any(is_awaited);
     let node = NodeSnapshot {
@@ -83,6 +94,7 @@ fn ask(client: &mut Client) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
         messages: status.messages,
         traffic,
         announced,
+        repair_payloads,
         is_busy,
     };
     Ok(Some(((status.node, status.incarnation), node)))

@@ -17,7 +17,7 @@ use crate::broadcast::downloads::{Download, Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
-use crate::broadcast::transport::{Available, CountsAs, Payloads};
+use crate::broadcast::transport::{Available, Payloads};
 use crate::config::WHOLE_BYTES_MAX;
 use crate::datagram::extension::{CHUNKS, SEARCHES};
 use crate::datagram::frame::Rumor;
@@ -58,15 +58,12 @@ impl Payloads for AllPayloads<'_> {
         }
     }
 
-    fn on_last_chunk_sent(&mut self, id: MessageId, counts_as: CountsAs) {
-        let stored = self.store.update(id, |record| match counts_as {
-            CountsAs::Copy => record.add_chunked_payloads(1),
-            CountsAs::Repair => record.repairs_sent = record.repairs_sent.saturating_add(1),
-        });
+    fn on_last_chunk_sent(&mut self, id: MessageId) {
+        let stored = self.store.update(id, |record| record.add_chunked_payloads(1));
         if stored.is_none()
             && let Some(download) = self.downloads.as_mut().and_then(|all| all.get_mut(id))
         {
-            download.payloads_served = download.payloads_served.wrapping_add(1);
+            download.payloads_served = download.payloads_served.saturating_add(1);
         }
     }
 }

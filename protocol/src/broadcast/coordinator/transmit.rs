@@ -177,7 +177,7 @@ impl Broadcast {
         if is_pushed {
             channel.push(fx.now, copy.id, bytes);
             // `record_dequeued` will count the payload, unless the peer's fetch already has.
-            let counted = i8::from(on_link.sent_bare > 0);
+            let counted = i16::from(on_link.sent_bare > 0);
             self.store.update_at(slot, |record| record.add_chunked_payloads(-counted));
         }
 

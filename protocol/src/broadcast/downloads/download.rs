@@ -40,7 +40,7 @@ pub(in crate::broadcast) struct Download {
     /// The peers that fetched chunks from this node meanwhile, and the frame bytes sent to them.
     pub(in crate::broadcast) served: Vec<Sender>,
     pub(in crate::broadcast) bytes_served: u64,
-    pub(in crate::broadcast) payloads_served: i8,
+    pub(in crate::broadcast) payloads_served: i16,
 }
 
 /// A peer that can supply the chunks.

@@ -153,9 +153,9 @@ impl Acks {
         id: MessageId,
     ) -> bool {
         let Lookup::Held(slot) = store.find(id) else { return false };
-        let is_timed = store
-            .at(slot)
-            .is_some_and(|record: &Record| record.awaits_ack_from(link) && !record.was_requested);
+        let is_timed = store.at(slot).is_some_and(|record: &Record| {
+            record.awaits_ack_from(link) && record.repairs_sent == 0
+        });
         // A large message's transfer time does not predict the RTT of short messages.
         let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
         // After a loss, probes are sent early, so their answer comes before the flood returns a

@@ -186,7 +186,7 @@ impl Replies {
                     // Wait if the congestion window is full or the peer's features are unknown.
                     let Some(form) = form.flatten() else { return true };
 
-                    let was_repaired_before = record.was_requested;
+                    let was_repaired_before = record.repairs_sent > 0;
                     if form == Form::Unsupported {
                         fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
                         failures.push((*to, id, Failure::Unsupported));
@@ -194,8 +194,8 @@ impl Replies {
                         // The record is in the log, or else kept as the retained value of a topic.
                         let has_payload = form.has_payload();
                         let count_repair = |it: &mut Record| {
-                            it.was_requested = true;
-                            it.repairs_sent = it.repairs_sent.saturating_add(has_payload.into());
+                            it.repairs_sent = it.repairs_sent.saturating_add(1);
+                            it.add_chunked_payloads(-i16::from(!has_payload));
                         };
                         store
                             .update_at(slot, count_repair)

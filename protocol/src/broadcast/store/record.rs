@@ -41,19 +41,16 @@ pub(crate) struct Record {
     settled: u32,
     pub(crate) copies_received: u32,
     pub(crate) copies_sent: u32,
-    /// The repairs whose payload was sent.
     pub(crate) repairs_sent: u16,
-    /// Corrects the payloads in `copies`, which counts a transfer in chunks from its start: the
-    /// transfers that have ended, less those that it counts. It wraps, so it is right again after a peak.
-    chunked_payloads: i8,
+    /// Corrects the payloads in `copies` and `repairs_sent`, which count a transfer in chunks in
+    /// advance: the transfers that have ended, less those that they count.
+    chunked_payloads: i16,
     /// The frame bytes of the copies and repairs sent.
     pub(crate) bytes_sent: u64,
     /// The relay limit: the most copies that a node sends on each link.
     pub(crate) relays: u8,
     /// Whether the first copy was marked as repaired.
     pub(crate) repaired: bool,
-    /// Whether this node has answered a request with a repair, even with only a manifest.
-    pub(crate) was_requested: bool,
     pub(crate) read: bool,
     pub(crate) ack_level: AckLevel,
     /// The number of paths in `body`.
@@ -145,7 +142,6 @@ impl Record {
             copies_sent: sent_copies.sent,
             repairs_sent: 0,
             chunked_payloads: 0,
-            was_requested: false,
             bytes_sent: sent_copies.bytes,
             relays,
             repaired,
@@ -243,8 +239,8 @@ impl Record {
         self.copies.get(from).is_some_and(LinkCopies::is_in_flight)
     }
 
-    pub(crate) fn add_chunked_payloads(&mut self, count: i8) {
-        self.chunked_payloads = self.chunked_payloads.wrapping_add(count);
+    pub(crate) fn add_chunked_payloads(&mut self, count: i16) {
+        self.chunked_payloads = self.chunked_payloads.saturating_add(count);
     }
 
     /// Returns whether a copy received over this link is a valid sample of the time that the flood
@@ -254,7 +250,7 @@ impl Record {
         let is_first = |copies: &LinkCopies| {
             copies.sent > 0 && copies.received == 0 && copies.ack != Ack::Queued
         };
-        let was_repaired = repaired || self.repaired || self.was_requested;
+        let was_repaired = repaired || self.repaired || self.repairs_sent > 0;
         !was_repaired && self.copies.get(from).is_some_and(is_first)
     }
 
@@ -371,7 +367,14 @@ impl Record {
             path.push(Some(node));
             PathInfo { hops: stored.hops, path }
         });
+
+        // The report's payloads are its texts plus its repairs. If there were fewer payloads than
+        // repairs, the surplus repairs are reported as bare copies.
         let texts = self.copies.iter().map(|it| u32::from(it.sent.saturating_sub(it.sent_bare)));
+        let all_repairs = u32::from(self.repairs_sent);
+        let payloads =
+            (texts.sum::<u32>() + all_repairs).saturating_add_signed(self.chunked_payloads.into());
+        let repairs = all_repairs.min(payloads);
 
         MessageInfo {
             id: self.id,
@@ -383,9 +386,9 @@ impl Record {
             hops: self.first_path().0,
             repaired: self.repaired,
             paths: paths.collect(),
-            copies_sent: self.copies_sent,
-            texts_sent: texts.sum::<u32>().saturating_add_signed(self.chunked_payloads.into()),
-            repairs_sent: self.repairs_sent.into(),
+            copies_sent: self.copies_sent + (all_repairs - repairs),
+            texts_sent: payloads - repairs,
+            repairs_sent: repairs,
             bytes_sent: self.bytes_sent,
             copies_received: self.copies_received,
         }

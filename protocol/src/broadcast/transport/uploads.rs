@@ -40,13 +40,13 @@ pub(in crate::broadcast) struct Available<'a> {
 pub(in crate::broadcast) trait Payloads {
     fn get(&self, id: MessageId) -> Option<Available<'_>>;
     fn on_sent(&mut self, id: MessageId, frame_bytes: u64);
-    fn on_last_chunk_sent(&mut self, id: MessageId, counts_as: CountsAs);
+    fn on_last_chunk_sent(&mut self, id: MessageId);
 }
 
 /// What an upload counts as, once it has sent the payload's last chunk. A peer may turn to another
 /// source before that, so counting at the start would count one payload several times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::broadcast) enum CountsAs {
+pub(super) enum CountsAs {
     Copy,
     Repair,
 }
@@ -239,9 +239,9 @@ impl Upload {
         let Some(counts_as) = self.counts_as.take() else { return };
         match counts_as {
             CountsAs::Copy => fx.counters.rumor_payloads_sent += 1,
-            CountsAs::Repair => fx.counters.repairs_sent += 1,
+            CountsAs::Repair => fx.counters.repair_payloads_sent += 1,
         }
-        payloads.on_last_chunk_sent(self.id, counts_as);
+        payloads.on_last_chunk_sent(self.id);
     }
 
     /// Sends one frame that starts with the chunk `first`, and returns its size.

@@ -81,7 +81,7 @@ pub struct Receipt {
     /// The number of copies sent, excluding repairs.
     pub copies_sent: u32,
     /// The number of those copies that carried the payload. The rest went to neighbours that had
-    /// already sent it to this node.
+    /// already sent it to this node. A repair that only announces a large message reduces this by one.
     pub texts_sent: u32,
     /// The number of copies sent by repair.
     pub repairs_sent: u32,

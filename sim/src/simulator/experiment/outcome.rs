@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Counters, MessageId, TrafficCounters};
+use gossip_protocol::{Counters, MessageId, Node, TrafficCounters};
 
 use super::deliveries::DeliveryReport;
 use super::{Ending, Incident};
@@ -41,7 +41,8 @@ pub struct Outcome {
     pub warm_up: Duration,
     /// The virtual time that the run took.
     pub elapsed: Duration,
-    /// The sum of all nodes' counters since the warm-up.
+    /// The sum of all nodes' counters since the warm-up. `rumor_payloads_sent` excludes one payload
+    /// for each repair that sent none, so that [`Cost::of`] gives the payloads sent.
     pub counters: Counters,
     /// The largest number of copies sent by one node since it last started.
     pub load: u64,
@@ -54,6 +55,7 @@ pub(super) struct Baseline {
     counters: Counters,
     queue_drops: u64,
     announced: u64,
+    repair_payloads: u64,
     pub(super) traffic: TrafficCounters,
     /// What each node had sent.
     costs: Vec<Cost>,
@@ -67,7 +69,9 @@ impl Baseline {
         let traffic = simulation.traffic_by_purpose();
         let queue_drops = simulation.queue_drops;
         let announced = copies_announced(simulation);
-        Self { at, counters, queue_drops, announced, traffic, costs: costs(simulation).collect() }
+        let repair_payloads = repair_payloads(simulation);
+        let costs = costs(simulation).collect();
+        Self { at, counters, queue_drops, announced, repair_payloads, traffic, costs }
     }
 
     /// The load of the busiest node: the largest increase since this snapshot, at any one node, of
@@ -112,10 +116,16 @@ fn copies_announced(simulation: &Simulation) -> u64 {
     running.fold(simulation.exited_announced, |sum, node| sum + node.copies_announced())
 }
 
+fn repair_payloads(simulation: &Simulation) -> u64 {
+    let running = simulation.members.iter().filter_map(|member| member.node.as_ref());
+    running.fold(simulation.exited_repair_payloads, |sum, node| sum + node.repair_payloads_sent())
+}
+
 /// What each node has sent since it last started.
 fn costs(simulation: &Simulation) -> impl Iterator<Item = Cost> {
     let nodes = (1..=simulation.nodes()).map(|node| simulation.node_at_last(node));
-    nodes.map(|node| node.map(|node| Cost::of(&node.counters())).unwrap_or_default())
+    let cost = |node: &Node| Cost::of(&Cost::correct(node.counters(), node.repair_payloads_sent()));
+    nodes.map(move |node| node.map(cost).unwrap_or_default())
 }
 
 /// The metrics of one simulated message: those of [`Message`], plus its coverage curve.
@@ -167,6 +177,7 @@ impl Outcome {
 
         let mut counters = simulation.counters();
         counters.subtract(&baseline.counters);
+        let repair_payloads = repair_payloads(simulation).saturating_sub(baseline.repair_payloads);
         let is_fully_delivered =
             unsent == 0 && simulation.is_fully_delivered() && !simulation.is_extinct(baseline.at);
 
@@ -182,7 +193,7 @@ impl Outcome {
             ending,
             warm_up: Duration::from_nanos(baseline.at),
             elapsed: since(simulation.at),
-            counters,
+            counters: Cost::correct(counters, repair_payloads),
             load: baseline.load(simulation, |cost| cost.copies),
         }
     }
