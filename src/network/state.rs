@@ -236,11 +236,21 @@ impl NetworkDir {
 
             // The previous holder may have removed the network, including this file. A lock on an
             // unlinked file protects nothing, so retry in that case.
-            if is_same_file(&file, &path) {
-                // If this fails, a command that times out on the lock cannot name the holder.
-                let _ = write_pid(&file);
-                return Ok(Lock { _file: file });
+            if !is_same_file(&file, &path) {
+                continue;
             }
+
+            // Opening creates the file again if the removal has yet to reach the directory, and then
+            // keeps that from going. Finish the removal in that case.
+            if fs::read_dir(&self.path).is_ok_and(|entries| entries.count() == 1) {
+                let _ = fs::remove_file(&path);
+                let _ = fs::remove_dir(&self.path);
+                return Err(self.not_running());
+            }
+
+            // If this fails, a command that times out on the lock cannot name the holder.
+            let _ = write_pid(&file);
+            return Ok(Lock { _file: file });
         }
     }
 
@@ -260,7 +270,7 @@ impl NetworkDir {
             let path = self.path.join(name);
             ignore_not_found(fs::remove_file(&path)).map_err(Error::state("remove", &path))?;
         }
-        // This fails, as it should, if another command is waiting to create the same network.
+        // This fails if another command has just opened the lock, or is creating the same network.
         let _ = fs::remove_dir(&self.path);
         Ok(())
     }
@@ -436,6 +446,17 @@ mod tests {
         drop(held);
         // The waiter fails whether it opened the lock file before or after the removal.
         assert!(matches!(waiting.join().unwrap(), Err(Error::NotRunning(..))));
+        assert!(!dir.path.exists());
+    }
+
+    #[test]
+    fn locking_a_half_removed_network_fails_and_leaves_nothing() {
+        let temp = TempDir::new();
+        let dir = temp.state().network("default").unwrap();
+        // Just before its last step, a removal has left the empty directory.
+        make_directory(&dir.path).unwrap();
+
+        assert!(matches!(dir.lock_existing(), Err(Error::NotRunning(..))));
         assert!(!dir.path.exists());
     }
 }
