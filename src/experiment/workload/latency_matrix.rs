@@ -66,6 +66,8 @@ impl LatencyMatrix {
         }
 
         let mut first_error = None;
+        // A lone region needs no latency, but names that contain a separator can resemble one.
+        let mut without_latencies = None;
         for separator in rows::SEPARATORS {
             let rows = rows::split(text, separator);
             // The most distinctive form is first.
@@ -75,8 +77,12 @@ impl LatencyMatrix {
                 if layout.as_ref().is_ok_and(|it| hides(it, first_error.as_ref(), separator)) {
                     continue;
                 }
+
+                let has_latencies =
+                    layout.as_ref().is_ok_and(|it| it.entries.iter().any(Entry::is_given));
                 match layout.and_then(|layout| Self::from_layout(layout, options)) {
-                    Ok(matrix) => return Ok(matrix),
+                    Ok(matrix) if has_latencies => return Ok(matrix),
+                    Ok(matrix) => without_latencies = without_latencies.or(Some(matrix)),
                     Err(error) => first_error = first_error.or(Some(error)),
                 }
             }
@@ -86,7 +92,7 @@ impl LatencyMatrix {
                 break;
             }
         }
-        Err(first_error.unwrap_or(MatrixError::NoTable))
+        without_latencies.ok_or(first_error.unwrap_or(MatrixError::NoTable))
     }
 
     /// The lowest and the highest latency.

@@ -97,6 +97,17 @@ fn long_first_pair_is_no_header() {
 }
 
 #[test]
+fn separators_in_names_do_not_hide_the_table() {
+    let names = ["r-yy", "r;,éqgg", "ro,;r;p", "ryktg"].map(String::from);
+    let times = vec![vec![7_000; 4]; 4];
+    let matrix = read(&write(&cells(Form::Pairs, &names, &times, "us"), Some(b'|')));
+    assert_eq!(matrix.names, names);
+    assert_eq!(micros(&matrix), [[7_000; 4]; 4]);
+
+    assert_eq!(read(",eu\neu,\n").names, ["eu"]);
+}
+
+#[test]
 fn fills_an_empty_diagonal() {
     for text in [
         ",a,b,c\na,,50,80\nb,50,-,90\nc,80,90,\n",
