@@ -16,6 +16,7 @@ const WITH_SPARED: &[u8] = include_bytes!("stored/data-dir-75a20af1.redb.gz");
 const WITH_PASSED_OVER: &[u8] = include_bytes!("stored/data-dir-9dce3985.redb.gz");
 const WITH_GIVEN_UP: &[u8] = include_bytes!("stored/data-dir-ef19f55b.redb.gz");
 const WITH_MIXED_SIZES: &[u8] = include_bytes!("stored/data-dir-a8b69d2e.redb.gz");
+const AFTER_A_CRASH: &[u8] = include_bytes!("stored/data-dir-3e25d850.redb.gz");
 
 fn unpack(compressed: &[u8], to: &Path) {
     std::io::copy(&mut GzDecoder::new(compressed), &mut File::create(to).unwrap()).unwrap();
@@ -44,6 +45,16 @@ fn history(node: &Handle) -> Vec<String> {
     };
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     items.into_iter().map(text).collect()
+}
+
+#[test]
+fn directory_of_a_crashed_node_opens_intact() {
+    let lab = Lab::new();
+    let node = open(&lab, AFTER_A_CRASH);
+
+    let expected = ["red", "apple", &"x".repeat(3_000), &"y".repeat(20_000), "pear", "plum"];
+    assert_eq!(history(&node), expected);
+    assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
 }
 
 #[test]
