@@ -14,8 +14,8 @@
 
 use catch_up::{Mark, Owed};
 use delivery::Delivery;
+use gaps::Search;
 use history::History;
-use search::Search;
 use signals::Signals;
 
 use super::anti_entropy::{AntiEntropy, Context, heads};
@@ -42,18 +42,16 @@ use crate::time::Monotonic;
 mod catch_up;
 mod delivery;
 mod duplicates;
-mod early_gaps;
+mod gaps;
 mod history;
-mod partition_wait;
 mod relay;
-mod search;
 mod signals;
 mod strategy_driver;
 mod transfer;
 mod transmit;
 
 pub(crate) use catch_up::{Members, describe_discovery};
-pub(crate) use partition_wait::{Presence, Reachability};
+pub(crate) use gaps::{Presence, Reachability};
 pub(crate) use relay::Draft;
 pub(crate) use relay::run::{RUN_MAX, Run};
 

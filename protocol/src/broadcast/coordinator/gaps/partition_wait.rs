@@ -19,6 +19,13 @@ use crate::time::Monotonic;
 const ABSENT_MAX: usize = 32;
 /// A failure that only the roll call or a cut link reveals takes up to this many detection times.
 const SLOW_DETECTIONS: u32 = 4;
+/// Members count as lost together if that was noticed within this many detection times. One fault
+/// shows first on the node's own link, after `suspect-after`, and then in the verdicts of others.
+const TOGETHER_DETECTIONS: f64 = 0.5;
+/// A crash is listed within this many detection times of the silence: one, and a margin for the
+/// offers that were still trusted and for the verdict's way. A later verdict points to a one-way
+/// partition, whose other verdicts may be later still.
+const CRASH_DETECTIONS: f64 = 1.5;
 
 /// What membership and the member table know about other members.
 pub(crate) trait Reachability {
@@ -161,11 +168,12 @@ impl Silence {
 
     /// Returns the members besides the sender that were lost with it, or as the silence began.
     fn lost_together(&self, unreachable: &[(NodeId, Monotonic)]) -> Vec<NodeId> {
+        let together = self.times.detection.mul_f64(TOGETHER_DETECTIONS);
         let mut group = Vec::new();
         for &(node, at) in unreachable {
             // The node may have learned of the message only later.
             let is_with_sender = matches!(self.presence.unreachable_since(), Some(sender_at)
-                if at.since(sender_at).max(sender_at.since(at)) <= self.times.detection / 2);
+                if at.since(sender_at).max(sender_at.since(at)) <= together);
             if is_with_sender
                 || (self.sender.since..=self.verdicts_due()).contains(&at.min(self.times.now))
             {
@@ -187,8 +195,9 @@ impl Silence {
             // A reachable sender is silent too about the messages that it has forgotten.
             Presence::Listed => !self.sender.may_be_forgotten,
             Presence::Unlinked(_) => true,
-            // A crash is detected promptly. A slow verdict points to a one-way partition.
-            Presence::Failed(at) => now <= at || at > self.sender.since + detection * 3 / 2,
+            Presence::Failed(at) => {
+                now <= at || at > self.sender.since + detection.mul_f64(CRASH_DETECTIONS)
+            }
             _ => false,
         };
         may_be_pending && gap_timeout >= detection && now < self.verdicts_due()

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Broadcast;
+use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::Entry;
 use crate::broadcast::store::{Usage, held_back_share};
 use crate::config::DeliveryOptions;
@@ -74,7 +74,7 @@ impl Broadcast {
     }
 
     /// Call this after messages have been stored.
-    pub(super) fn check_room_behind_holes(&mut self, fx: &mut Effects) {
+    pub(in crate::broadcast) fn check_room_behind_holes(&mut self, fx: &mut Effects) {
         if self.store.ledger.waiting_since().is_none() {
             return;
         }

@@ -15,10 +15,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::Broadcast;
-use super::delivery::GAP_NEIGHBOURS_MAX;
 use super::early_gaps::EarlyGaps;
 use super::partition_wait::{PartitionWaits, Reachability, Times};
+use crate::broadcast::Broadcast;
+use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
 use crate::broadcast::transport::form::withheld_from;
 use crate::config::DeliveryOptions;
 use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
@@ -55,15 +55,15 @@ const FRAMES_PER_ROUND_MAX: u8 = 16;
 const TOKENS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-pub(super) struct Search {
+pub(in crate::broadcast) struct Search {
     /// When the node last looked for its own awaited messages.
     searched_at: Monotonic,
     /// That time, plus the strategy's delay as it was then.
     strategy_until: Monotonic,
     /// The first round since the node last had a live neighbour.
-    pub(super) isolated_since: Option<Monotonic>,
+    pub(in crate::broadcast) isolated_since: Option<Monotonic>,
     /// When each neighbour was first asked since its latest echo.
-    pub(super) unechoed: BTreeMap<NodeId, Monotonic>,
+    pub(in crate::broadcast) unechoed: BTreeMap<NodeId, Monotonic>,
     pub(super) early_gaps: EarlyGaps,
     partition_waits: PartitionWaits,
     questions: Flooded,
@@ -117,7 +117,7 @@ fn one_packet(lists: impl Iterator<Item: Iterator<Item = IdRange>>) -> Vec<IdRan
 
 impl Broadcast {
     /// Returns when the next round is due.
-    pub(super) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
+    pub(in crate::broadcast) fn gap_deadline(&self, fx: &Effects) -> Option<Monotonic> {
         let first = self.store.ledger.waiting_since()?;
         let searched_at = self.search.as_ref().map_or(Monotonic(0), |search| search.searched_at);
         Some(searched_at.max(first) + self.round(fx))
@@ -135,7 +135,7 @@ impl Broadcast {
 
     /// The time that the strategy gets before a search. It falls no faster than time passes, or a
     /// lower RTT could end a wait before the node has asked anyone.
-    pub(super) fn strategy_delay(&self, fx: &Effects) -> Duration {
+    pub(in crate::broadcast) fn strategy_delay(&self, fx: &Effects) -> Duration {
         let earlier = self.search.as_ref().map(|search| search.strategy_until.since(fx.now));
         self.strategy.max_delay().max(earlier.unwrap_or_default())
     }
@@ -146,7 +146,11 @@ impl Broadcast {
     }
 
     /// Runs a round if it is due, and gives up on the messages that have timed out.
-    pub(super) fn tick_gaps(&mut self, fx: &mut Effects, members: Option<&dyn Reachability>) {
+    pub(in crate::broadcast) fn tick_gaps(
+        &mut self,
+        fx: &mut Effects,
+        members: Option<&dyn Reachability>,
+    ) {
         let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
@@ -346,7 +350,7 @@ impl Broadcast {
         }
     }
 
-    pub(super) fn on_search(
+    pub(in crate::broadcast) fn on_search(
         &mut self,
         fx: &mut Effects,
         from: NodeId,
@@ -392,7 +396,7 @@ impl Broadcast {
 
     /// Stops awaiting the predecessors of a message behind the horizon, which would be refused too.
     /// One that is on its way may be a new retained value, so the wait goes on then.
-    pub(super) fn give_up_before(&mut self, id: MessageId) {
+    pub(in crate::broadcast) fn give_up_before(&mut self, id: MessageId) {
         let Some(earlier) = IdRange::between(0, id) else { return };
         let offered = self.recovery.repair.first_offered(&self.store, earlier, |_| true);
         let arriving = self.store.arriving().and_then(|it| it.ids().common_with(earlier).next());
@@ -447,7 +451,12 @@ impl Broadcast {
     }
 
     /// Handles values that the neighbour `holder` has had for a gap timeout, and this node lacks.
-    pub(super) fn on_overdue(&mut self, fx: &mut Effects, holder: NodeId, heads: &[Head]) {
+    pub(in crate::broadcast) fn on_overdue(
+        &mut self,
+        fx: &mut Effects,
+        holder: NodeId,
+        heads: &[Head],
+    ) {
         let heads = self.mark_overdue(fx, heads);
         // What a node fetches while it catches up is no news to the others.
         if !heads.is_empty() && self.catch_up.is_done() && fx.is_relaying {
@@ -470,7 +479,7 @@ impl Broadcast {
     }
 
     /// Forgets the overdue values that no holder confirms any more.
-    pub(super) fn tick_overdue(&mut self, fx: &mut Effects) {
+    pub(in crate::broadcast) fn tick_overdue(&mut self, fx: &mut Effects) {
         if self.store.has_overdue() {
             let heartbeats = fx.config.timing.summary_interval_max * OVERDUE_HEARTBEATS;
             self.store.lapse_overdue(fx.now - self.gap_timeout(fx).max(heartbeats));

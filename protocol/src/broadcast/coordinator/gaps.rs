@@ -1,0 +1,42 @@
+//! Decides when a missing message becomes a gap. These are all the rules, with their files below
+//! `broadcast`. The three without a directory are in this module.
+//!
+//! **When the wait begins, and how long it is**
+//!
+//! | Rule | File |
+//! |---|---|
+//! | A later id, or a peer's word that it has evicted the message, makes it awaited | `ledger.rs`, `anti_entropy/dates.rs` |
+//! | The gap timeout is at least eight RTTs, plus the strategy's pauses | `coordinator/delivery.rs` |
+//! | A message that nobody supplies for one timeout is given up | `ledger/gaps.rs` |
+//!
+//! **What makes it longer**
+//!
+//! | Rule | File |
+//! |---|---|
+//! | A live peer's offer, or an answer to a search, supplies the message. Offers lapse | `search.rs` |
+//! | So does a strategy that expects the message from another peer | `anti_entropy.rs` |
+//! | Being supplied stops counting once the transfer has stalled | `ledger/gaps.rs` |
+//! | Silence does not count while an answer may be in a queue | `search.rs` |
+//! | Nor does it while the node is suspended, or has no neighbour to ask | `search.rs` |
+//! | The gap waits for members that were lost together, and then for one more search | `partition_wait.rs` |
+//! | It also waits for the verdicts that would show such a loss | `partition_wait.rs` |
+//!
+//! **What makes it shorter**
+//!
+//! | Rule | File |
+//! |---|---|
+//! | No partition postpones the messages up to one that is known to be evicted | `ledger/gaps.rs`, `anti_entropy/dates.rs` |
+//! | A hole is given up before the store evicts the messages behind it | `early_gaps.rs` |
+//! | Likewise before they reach the retention age | `early_gaps.rs` |
+//! | A message that is too large, too old or behind the horizon is a gap at once | `coordinator/relay/unknown.rs` |
+//! | So are the predecessors of a message behind the horizon, unless they are on their way | `search.rs` |
+//! | A full ledger gives up its oldest holes and senders | `ledger/room.rs` |
+//!
+//! A follower also gets a gap for what was evicted before it read it; see [`crate::subscription`].
+
+mod early_gaps;
+mod partition_wait;
+mod search;
+
+pub(crate) use partition_wait::{Presence, Reachability};
+pub(super) use search::Search;
