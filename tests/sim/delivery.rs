@@ -13,6 +13,7 @@ mod alerts;
 mod clocks;
 mod confirmations;
 mod gaps;
+mod healing;
 mod holders;
 mod holes;
 mod partitions;

@@ -351,7 +351,7 @@ impl Broadcast {
     /// Handles a request for these messages.
     pub(crate) fn on_want(&mut self, fx: &mut Effects, from: Sender, ids: &[IdRange]) {
         self.on_needed(fx, from.node, ids);
-        let unsent = self.recovery.on_want(
+        self.recovery.on_want(
             fx,
             &mut self.store,
             &mut self.links,
@@ -359,9 +359,9 @@ impl Broadcast {
             from,
             ids,
         );
-        // Report the age of the requested messages that were evicted, or are old and were not sent.
+
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-        anti_entropy.dates.on_want(&mut cx, from.node, ids, &unsent);
+        anti_entropy.dates.on_want(&mut cx, from.node, ids);
     }
 
     /// Handles a peer's notice that it cannot supply these messages.

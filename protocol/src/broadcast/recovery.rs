@@ -186,8 +186,6 @@ impl Recovery {
     }
 
     /// Handles a request for messages.
-    ///
-    /// Returns the stored messages that are not sent.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
@@ -196,16 +194,15 @@ impl Recovery {
         Outgoing { transport, strategy }: Outgoing<'_>,
         from: Sender,
         ranges: &[IdRange],
-    ) -> Vec<IdRange> {
+    ) {
         probes::on_answer(fx, store, links, from);
         let propagation =
             Propagation { store, links, transport, strategy, is_flooding: self.acks.are_implicit };
-        let (lost, unsent) = self.replies.on_want(fx, &propagation, from, ranges);
+        let lost = self.replies.on_want(fx, &propagation, from, ranges);
         self.probes.on_losses(links, fx.now, lost);
         if lost > 0 {
             fx.sessions.on_loss(fx.now, from.node);
         }
-        unsent
     }
 
     /// Forgets a peer. Messages requested from it are requested elsewhere at the next tick.

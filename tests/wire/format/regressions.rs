@@ -71,15 +71,16 @@ fn repeated_capabilities_cause_one_clock_request() {
 }
 
 /// Node 8 requests a message that it has sent itself. At first the two may have crossed, so it gets
-/// only the date. Later it must have forgotten the message.
+/// no copy, and no date either, which would stand for an eviction. Later it must have forgotten
+/// the message, and the copy tells it the age.
 #[test]
-fn request_for_a_returned_message_gets_its_date_and_then_a_copy() {
+fn request_for_a_returned_message_gets_no_date_and_then_a_copy() {
     let a_minute_old =
         "17 0a 1e 08 01 01 fd15cd853dfe9c9717 03 01 01 01 08 06 62616e616e61 05 00 00 fb60ea";
     let mut fixture = Fixture::new().joined();
     fixture.feed(8, a_minute_old);
     let sent = fixture.feed(8, WANT_FIRST);
-    assert_eq!((count(&sent, 8, DATES), count(&sent, 8, a_minute_old)), (1, 0));
+    assert_eq!((count(&sent, 8, DATES), count(&sent, 8, a_minute_old)), (0, 0));
     advance_with_neighbours(&mut fixture, 2);
     assert_eq!(count(&fixture.feed(8, WANT_FIRST), 8, a_minute_old), 1);
 }

@@ -5,6 +5,9 @@
 //! can leave that gap out of a subscription that began after they were sent. Dates are not
 //! retransmitted, because a lost one costs only an unnecessary gap, or a later one.
 //!
+//! **A date is also the news of an eviction.** The peer stops waiting through a partition for that
+//! message and all earlier ones, so a node never sends the date of a message that it can supply.
+//!
 //! Not every release understands dates, so they wait until a *capability probe* has revealed the
 //! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
 //! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
@@ -71,24 +74,16 @@ impl Dates {
         }
     }
 
-    /// Sends the dates of the `wanted` messages that were evicted after they had been offered, and
-    /// of the stored but `unsent` ones that were already old when they arrived here. The other
-    /// unsent ones are still spreading, and reach the peer by another path.
+    /// Sends the dates of the `wanted` messages that were evicted after they had been offered.
     pub(in crate::broadcast) fn on_want(
         &mut self,
         cx: &mut Context<'_>,
         to: NodeId,
         wanted: &[IdRange],
-        unsent: &[IdRange],
     ) {
-        let is_old = |range: &IdRange| {
-            let record = range.last_id().and_then(|id| cx.store.get(id));
-            record.is_some_and(|record| !record.first_copy().age().is_zero())
-        };
         let evicted = wanted.iter().flat_map(|range| cx.store.held().missing_in(*range));
-        let lacking = evicted.chain(unsent.iter().copied().filter(is_old));
-        let lacking: Vec<IdRange> = lacking.take(cx.fx.config.limits.wanted_per_peer_max).collect();
-        self.send(cx, to, &lacking);
+        let evicted: Vec<IdRange> = evicted.take(cx.fx.config.limits.wanted_per_peer_max).collect();
+        self.send(cx, to, &evicted);
     }
 
     /// Records the dates that a peer sent. They may overtake the frame that names their ids.

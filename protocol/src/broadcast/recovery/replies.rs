@@ -65,15 +65,14 @@ pub(super) struct Propagation<'a> {
 
 impl Replies {
     /// Queues the requested messages, and answers [`Frame::Lacks`] for those that it will not send.
-    /// Returns how many earlier copies the request shows to be lost, and the stored messages that
-    /// are not sent, because they are declined or presumed to be in transit.
+    /// Returns how many earlier copies the request shows to be lost.
     pub(super) fn on_want(
         &mut self,
         fx: &mut Effects,
         propagation: &Propagation<'_>,
         from: Sender,
         ranges: &[IdRange],
-    ) -> (u64, Vec<IdRange>) {
+    ) -> u64 {
         let Propagation { store, links, .. } = propagation;
 
         // Evicted messages cannot be sent, so they are reported as lacking.
@@ -84,7 +83,6 @@ impl Replies {
 
         let ids = ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX);
         let mut lost = 0;
-        let mut in_transit = Vec::new();
         let is_needed = |id: &MessageId| {
             // A child's queued copy leaves with its payload, however late it is.
             let strategy = &propagation.strategy.handlers;
@@ -97,9 +95,6 @@ impl Replies {
             };
 
             lost += u64::from(fate == Some(Fate::Lost));
-            if fate == Some(Fate::InTransit) {
-                in_transit.push(*id);
-            }
             fate != Some(Fate::InTransit)
         };
 
@@ -108,8 +103,7 @@ impl Replies {
         };
         let (declined, ids): (Vec<MessageId>, Vec<MessageId>) =
             ids.filter(is_needed).partition(is_declined);
-        let declined = set::to_ranges(declined);
-        fx.send_ids(from.node, Frame::Lacks, declined.clone());
+        fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
 
         let Self { queues, queued, stuck, .. } = self;
         let queue_index =
@@ -130,7 +124,7 @@ impl Replies {
             }
         }
 
-        (lost, [declined, set::to_ranges(in_transit)].concat())
+        lost
     }
 
     /// Returns whether any peer has a queue.

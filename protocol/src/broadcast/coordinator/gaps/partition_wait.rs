@@ -62,6 +62,11 @@ impl Presence {
         }
     }
 
+    /// Whether a member can be asked again, after it was in the state `before`.
+    fn is_back(self, before: Self) -> bool {
+        self == Self::Linked || (self == Self::Listed && before.unreachable_since().is_some())
+    }
+
     /// Whether a member that was unreachable still is. Its record may expire meanwhile.
     fn is_still_absent(self) -> bool {
         self.unreachable_since().is_some() || self == Self::Unknown
@@ -85,8 +90,10 @@ pub(super) struct PartitionWaits(BTreeMap<Origin, Wait>);
 struct Wait {
     /// The possible holders besides the sender that have yet to return.
     absent: Vec<NodeId>,
-    /// One gap timeout after `absent` was last not empty.
+    /// The end of the last search: one gap timeout after a possible holder was last known to be away.
     until: Monotonic,
+    /// The sender's presence in the last round, if that round awaited verdicts.
+    pending: Option<Presence>,
     /// When the sender became unreachable. A node that joins later waits no longer than the others.
     sender_lost_at: Option<Monotonic>,
     has_timed_out: bool,
@@ -132,10 +139,14 @@ impl PartitionWaits {
                 wait.absent = silence.lost_together(&unreachable);
             }
 
-            if !wait.absent.is_empty() {
+            // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
+            let has_sender_returned = wait.pending.is_some_and(|before| presence.is_back(before));
+            if !wait.absent.is_empty() || has_sender_returned {
                 wait.until = times.now + times.gap_timeout;
             }
-            if times.now < wait.until || silence.awaits_verdicts() {
+
+            wait.pending = silence.awaits_verdicts().then_some(presence);
+            if times.now < wait.until || wait.pending.is_some() {
                 self.0.insert(sender.origin, wait);
             }
         }
