@@ -257,7 +257,7 @@ impl Builder {
     }
 
     /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout`,
-    /// `retention_age`, `min_members` and `discovery_time` have set.
+    /// `partition_wait`, `retention_age`, `min_members` and `discovery_time` have set.
     pub fn options(self, options: NodeOptions) -> Self {
         Self { options, ..self }
     }
@@ -277,6 +277,12 @@ impl Builder {
     /// Sets [`NodeOptions::gap_timeout`].
     pub fn gap_timeout(mut self, timeout: Duration) -> Self {
         self.options.gap_timeout = timeout;
+        self
+    }
+
+    /// Sets [`NodeOptions::partition_wait`]. `Duration::ZERO` turns the wait off, as a cache should.
+    pub fn partition_wait(mut self, time: Duration) -> Self {
+        self.options.partition_wait = Some(time);
         self
     }
 

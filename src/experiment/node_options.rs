@@ -71,6 +71,17 @@ pub(crate) const KEYS: &[Key] = &[
             value::integer(text, 1..=MEMBERS_MAX as u64).map(|it| options.min_members = it as usize)
         },
     },
+    Key {
+        name: "partition-wait",
+        value_name: "TIME|off",
+        help: "How long to wait for a missing message if several members became unreachable \
+               together; at most 24h. Turn it off for a cache [default: 60 gap timeouts]",
+        set: |options, text| {
+            let time = time_or_off(text, NodeOptions::PARTITION_WAIT_MAX, "24h")?;
+            options.partition_wait = Some(time);
+            Ok(())
+        },
+    },
 ];
 
 /// Whether `min-members` is set, but there is no member table in which to count them.
@@ -78,13 +89,17 @@ pub(crate) fn lacks_table(options: &NodeOptions, is_on_by_default: bool) -> bool
     options.min_members > 1 && !options.member_table.unwrap_or(is_on_by_default)
 }
 
-/// Parses a batch time; `0` and `off` turn batching off.
 fn batch(text: &str) -> Result<Duration, ValueError> {
+    time_or_off(text, BATCH_MAX, "1s")
+}
+
+/// Parses a time of up to `max`, which errors call `max_text`. `0` and `off` mean zero.
+fn time_or_off(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
     match parse_duration(text) {
-        Ok(batch) if batch > BATCH_MAX => Err(ValueError::TooLarge("1s")),
-        Ok(batch) => Ok(batch),
+        Ok(time) if time > max => Err(ValueError::TooLarge(max_text)),
+        Ok(time) => Ok(time),
         Err(_) if matches!(text, "0" | "off") => Ok(Duration::ZERO),
-        Err(_) => Err(ValueError::Duration),
+        Err(_) => Err(ValueError::DurationOrOff),
     }
 }
 
@@ -118,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_key_sets_only_its_field(text in "skip|on|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
+        fn a_key_sets_only_its_field(text in "skip|on|off|[0-9.]{1,5}(us|ms|s|d)?|.{0,8}") {
             for key in KEYS {
                 let mut options = NodeOptions::default();
                 let is_valid = (key.set)(&mut options, &text).is_ok();

@@ -29,6 +29,8 @@ pub(crate) enum ValueError {
     FractionTooLarge,
     #[error("expected a duration with a unit, such as 200us, 50ms, 1.5s or 2min")]
     Duration,
+    #[error("expected off, or a duration with a unit, such as 50ms, 1.5s or 2min")]
+    DurationOrOff,
     #[error("must be at most {0}")]
     TooLarge(&'static str),
     #[error("expected a node number, starting at 1")]

@@ -28,6 +28,18 @@ fn simulations_take_and_report_options() {
 }
 
 #[test]
+fn partition_wait_is_a_bounded_time_or_off() {
+    let lab = Lab::new();
+    for (value, micros) in [("off", 0_u64), ("1min", 60_000_000), ("24h", 86_400_000_000)] {
+        let run = lab.json(&format!("simulate line -n 3 --seed 1 --partition-wait {value}"));
+        assert_eq!(run["workload"]["node_options"], json!({"partition_wait_us": micros}));
+    }
+    for value in ["25h", "60", "on"] {
+        lab.run(&format!("simulate line --partition-wait {value}")).fails_usage(value);
+    }
+}
+
+#[test]
 fn node_below_min_members_is_ready_but_cut_off() {
     let lab = Lab::new();
     lab.start("line -n 2 --member-table on --min-members 3");

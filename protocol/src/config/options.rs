@@ -30,8 +30,8 @@ pub struct NodeOptions {
     pub batch: Duration,
     /// How long the node waits for a missing message that no reachable node can supply, before it
     /// reports a gap. The sender's later messages are held back meanwhile. The actual wait is up to
-    /// twice this, and longer on paths with a long RTT. While the node has no live neighbour, or has
-    /// lost several members together, it is up to 60 times this. It ends early if the node would
+    /// twice this, and longer on paths with a long RTT. While the node has no live neighbour, it is up
+    /// to 60 times this; see also [`NodeOptions::partition_wait`]. It ends early if the node would
     /// otherwise evict the later messages.
     ///
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
@@ -59,6 +59,15 @@ pub struct NodeOptions {
     /// caught up. Running members poll their seeds often enough for that, so all nodes of a network
     /// should have the same time. The default is 7.5 s, and times above an hour are capped.
     pub discovery_time: Duration,
+    /// The longest wait for a missing message after two or more members became unreachable together.
+    /// They may have it behind a partition, or may have crashed. Its sender's later messages are held
+    /// back meanwhile.
+    ///
+    /// `None`, the default, means 60 [gap timeouts](NodeOptions::gap_timeout). Zero turns the wait
+    /// off, which suits a cache: it would rather have its gap. A node without a live neighbour waits
+    /// for 60 gap timeouts in any case, or for this time if that is longer. Times above a day are
+    /// capped.
+    pub partition_wait: Option<Duration>,
 }
 
 impl NodeOptions {
@@ -71,11 +80,16 @@ impl NodeOptions {
         member_table: None,
         min_members: 1,
         discovery_time: Duration::from_millis(7_500),
+        partition_wait: None,
     };
 
     /// The longest [`NodeOptions::discovery_time`]. Not a stable API.
     #[doc(hidden)]
     pub const DISCOVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
+
+    /// The longest [`NodeOptions::partition_wait`]. Not a stable API.
+    #[doc(hidden)]
+    pub const PARTITION_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 
     pub(crate) fn delivery(&self) -> DeliveryOptions {
         DeliveryOptions { gap_timeout: self.gap_timeout, retention_age: self.retention_age }

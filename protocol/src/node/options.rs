@@ -25,6 +25,12 @@ impl Node {
             self.broadcast.set_delivery(&mut self.fx, options.delivery());
         }
 
+        options.partition_wait =
+            options.partition_wait.map(|time| time.min(NodeOptions::PARTITION_WAIT_MAX));
+        if options.partition_wait != self.options().partition_wait {
+            self.broadcast.delivery.get_or_insert_default().partition_wait = options.partition_wait;
+        }
+
         self.broadcast.flow.slow_peers = options.slow_peers;
         options.discovery_time = options.discovery_time.min(NodeOptions::DISCOVERY_TIME_MAX);
         self.fx.discovery_time = options.discovery_time;

@@ -8,12 +8,13 @@ use std::time::Duration;
 use gossip_protocol::members::State;
 use gossip_protocol::{MessageId, NodeId, NodeOptions};
 
+use super::allowances::GAP_TIMEOUTS;
 use super::member::{Life, Member};
 use super::observed::GRACE;
 use super::{Checks, Simulation, nanos};
 
-/// guarantees.md: a follower waits "for 5 minutes", less the age of the gap timer at the fault.
-const PARTITION_TIMEOUTS_MIN: u32 = 58;
+/// delivery.md: "60 gap timeouts, or 5 minutes by default".
+const PARTITION_TIMEOUTS: u32 = 60;
 /// protocol.md: "Verdicts can take up to 20 s".
 const VERDICTS_MAX: Duration = Duration::from_secs(20);
 
@@ -36,6 +37,10 @@ struct Separation {
     is_noticeable: bool,
     /// The other's starts until then.
     starts: u32,
+}
+
+fn partition_wait(options: &NodeOptions) -> Duration {
+    options.partition_wait.unwrap_or(options.gap_timeout.saturating_mul(PARTITION_TIMEOUTS))
 }
 
 impl Simulation {
@@ -103,7 +108,8 @@ impl Simulation {
     pub(super) fn separated_holder(&self, member: &Member, id: MessageId) -> Option<NodeId> {
         let Outages { separated, confirmed, .. } = &self.checker.outages;
         let observed = &self.checker.observed;
-        let timeout = member.node.as_ref()?.options().gap_timeout;
+        let options = member.node.as_ref()?.options();
+        let timeout = options.gap_timeout;
         if !confirmed.contains(&id)
             || !self.config.spreading.repair
             || timeout < NodeOptions::default().gap_timeout
@@ -119,7 +125,9 @@ impl Simulation {
         };
         let since = separated_at(id.origin.node)?;
         let lasted = Duration::from_nanos(self.at - since);
-        if !(GRACE..timeout * PARTITION_TIMEOUTS_MIN).contains(&lasted) {
+        // The gap timer may have been running at the fault.
+        let wait = partition_wait(options).saturating_sub(timeout * GAP_TIMEOUTS);
+        if !(GRACE..wait).contains(&lasted) {
             return None;
         }
 
@@ -131,6 +139,10 @@ impl Simulation {
     /// member that was there at about the time of the send, and that it did not lose alone.
     pub(super) fn may_wait_for_partition(&self, member: &Member, id: MessageId) -> bool {
         let Some(sent) = self.checker.sent.get(&id) else { return false };
+        if member.node.as_ref().is_some_and(|node| partition_wait(node.options()).is_zero()) {
+            return false;
+        }
+
         let pairs = (member.id, NodeId(0))..=(member.id, NodeId(u32::MAX));
         let Outages { impaired, losses, .. } = &self.checker.outages;
 

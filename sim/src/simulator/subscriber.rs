@@ -429,7 +429,8 @@ impl Subscriber {
 
             delay.had_neighbour |= !simulation.neighbours(member.id.0).is_empty();
             let stall = if delay.had_neighbour { STALL_MIN + usual } else { Duration::ZERO };
-            let limit = stall.max(self.timeout * EXTENDED_GAP_TIMEOUTS) + GRACE;
+            let configured = simulation.node_options.partition_wait.unwrap_or_default() + usual;
+            let limit = stall.max(self.timeout * EXTENDED_GAP_TIMEOUTS).max(configured) + GRACE;
             if waited > limit {
                 on_exceeded(waited, limit, format!("has waited for {id} for {waited:?}"))?;
             }

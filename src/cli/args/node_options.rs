@@ -1,11 +1,12 @@
 //! The flags that set [`NodeOptions`], for `run-node`, `start-network` and the simulator.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command};
 use gossip_protocol::NodeOptions;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cli::Error;
 use crate::cli::limit_options::{kebab_case, shown};
@@ -72,6 +73,7 @@ pub(crate) fn text(options: &NodeOptions) -> Vec<String> {
     let describe = |(name, value): (String, Value)| match value {
         Value::String(word) => format!("{} {word}", kebab_case(&name)),
         Value::Bool(is_on) => format!("{} {}", kebab_case(&name), if is_on { "on" } else { "off" }),
+        value if value == json!(Duration::ZERO) => format!("{} off", kebab_case(&name)),
         value => format!("{} {}", kebab_case(&name), shown(&value)),
     };
     changed(options).into_iter().map(describe).collect()

@@ -184,6 +184,7 @@ mod tests {
         ("retention-age", &["1h"]),
         ("member-table", &["on", "off"]),
         ("min-members", &["3"]),
+        ("partition-wait", &["off", "1min"]),
         ("loss", &["10%", "10.5%"]),
         ("delay", &["1010us", "1020us"]),
         ("jitter", &["1ms", "2ms"]),

@@ -68,10 +68,18 @@ fn after_double_crash(change: impl FnOnce(&mut Simulation)) -> Simulation {
     simulation
 }
 
+/// Sets the longest wait through a partition on all nodes.
+fn set_partition_wait(simulation: &mut Simulation, time: Duration) {
+    let mut options = NodeOptions::default();
+    options.member_table = Some(true);
+    options.partition_wait = Some(time);
+    simulation.set_node_options(options);
+}
+
 /// Runs until node 3 reads the gap and the message behind it.
 fn time_to_gap(simulation: &mut Simulation) -> Duration {
     let has_gap = |s: &Simulation| s.node(3).unwrap().delivery_status().gaps > 0;
-    let took = simulation.run_until(secs(400), millis(100), has_gap).unwrap().unwrap();
+    let took = simulation.run_until(secs(1_000), millis(100), has_gap).unwrap().unwrap();
     let (messages, gaps) = take_delivered(simulation, 3);
     assert_eq!((messages.len(), gaps.len()), (1, 1));
     took
@@ -138,6 +146,39 @@ fn double_crash_postpones_the_gap_for_sixty_timeouts() {
 fn node_without_a_table_postpones_no_gap() {
     let took = time_to_gap(&mut after_double_crash(|simulation| keep_tables(simulation, false)));
     assert!(took < secs(10), "{took:?}");
+}
+
+#[test]
+fn wait_that_is_off_postpones_no_gap() {
+    let off = after_double_crash(|simulation| set_partition_wait(simulation, Duration::ZERO));
+    let without_table = after_double_crash(|simulation| keep_tables(simulation, false));
+    let [off, without_table] = [off, without_table].map(|mut it| time_to_gap(&mut it));
+    assert!(off.abs_diff(without_table) <= millis(400), "{off:?}, {without_table:?}");
+}
+
+/// The longest outlasts the records of the failed members.
+#[test]
+fn option_sets_the_length_of_the_wait() {
+    for wait in [secs(8), secs(30), secs(900)] {
+        let took = time_to_gap(&mut after_double_crash(|it| set_partition_wait(it, wait)));
+        assert!((wait - secs(1)..wait + secs(5)).contains(&took), "{took:?} instead of {wait:?}");
+    }
+}
+
+#[test]
+fn longer_wait_outlasts_a_longer_partition() {
+    for nodes in [3, 5] {
+        let mut simulation = cluster(Kind::Full, nodes, 1);
+        set_partition_wait(&mut simulation, secs(900));
+        assert_nothing_skipped(simulation, partition(HOLDERS, FOLLOWERS), secs(700));
+    }
+}
+
+#[test]
+fn lone_node_waits_although_the_wait_is_off() {
+    let mut simulation = cluster(Kind::Full, 3, 1);
+    set_partition_wait(&mut simulation, Duration::ZERO);
+    assert_nothing_skipped(simulation, partition(HOLDERS, FOLLOWERS), secs(60));
 }
 
 #[test]

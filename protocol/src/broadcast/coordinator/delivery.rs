@@ -21,6 +21,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct Delivery {
     pub(crate) options: DeliveryOptions,
+    /// See [`NodeOptions::partition_wait`](crate::NodeOptions::partition_wait).
+    pub(crate) partition_wait: Option<Duration>,
     pub(super) expiry: Due,
     /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
     pub(crate) storage: Option<Result<(), String>>,

@@ -3,7 +3,7 @@
 //! A confirmed message has at least two holders. If it goes missing as one member fails, it had no
 //! other holder, and its gap is due. But if two or more members become unreachable *together*, they
 //! may be running behind a partition. The gap is then postponed until they are back or forgotten, plus
-//! one gap timeout for the search, within the bound that a node without neighbours has too.
+//! one gap timeout for the search, within [`NodeOptions::partition_wait`](crate::NodeOptions).
 //!
 //! A node that has no member table cannot tell, and postpones nothing.
 
@@ -11,10 +11,14 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::{Ledger, QuietSender};
+use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
 use crate::time::Monotonic;
 
+/// By default, a node waits this many gap timeouts for a partition to heal, or for a neighbour.
+pub(super) const TIMEOUTS_DEFAULT: u32 = 60;
 /// The most absent members that one wait remembers. One is enough to continue it.
 const ABSENT_MAX: usize = 32;
 /// A failure that only the roll call or a cut link reveals takes up to this many detection times.
@@ -73,13 +77,53 @@ impl Presence {
     }
 }
 
+impl Broadcast {
+    /// Returns the longest wait through a partition, which is zero if that is turned off.
+    pub(super) fn partition_wait(&self, fx: &Effects) -> Duration {
+        let configured = self.delivery.as_ref().and_then(|delivery| delivery.partition_wait);
+        configured.unwrap_or_else(|| self.gap_timeout(fx).saturating_mul(TIMEOUTS_DEFAULT))
+    }
+
+    fn waits_for_partitions(&self, fx: &Effects) -> bool {
+        fx.config.spreading.repair && !self.partition_wait(fx).is_zero()
+    }
+
+    /// Begins and ends the waits. Call this in each round of the search.
+    pub(super) fn update_partition_waits(
+        &mut self,
+        fx: &mut Effects,
+        members: Option<&dyn Reachability>,
+    ) {
+        let members = members.filter(|_| self.waits_for_partitions(fx));
+        let times = Times {
+            now: fx.now,
+            gap_timeout: self.gap_timeout(fx),
+            wait_max: self.partition_wait(fx),
+            detection: detection_time(fx),
+        };
+
+        let waits = &mut self.search.get_or_insert_default().partition_waits;
+        waits.update(times, &self.store.ledger, members);
+    }
+
+    /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
+    pub(crate) fn is_parked(&self, origin: Origin) -> bool {
+        let wait = self.search.as_ref().and_then(|search| search.partition_waits.0.get(&origin));
+        wait.is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
+    }
+}
+
+/// How long it takes until a neighbour's failure is listed: suspicion, the probes and the grace period.
+fn detection_time(fx: &Effects) -> Duration {
+    fx.config.timing.suspect_after * 5 / 2
+}
+
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Times {
-    pub(super) now: Monotonic,
-    pub(super) gap_timeout: Duration,
-    pub(super) wait_max: Duration,
-    /// How long it takes until a neighbour's failure is listed.
-    pub(super) detection: Duration,
+struct Times {
+    now: Monotonic,
+    gap_timeout: Duration,
+    wait_max: Duration,
+    detection: Duration,
 }
 
 /// The senders whose gaps are postponed.
@@ -104,18 +148,7 @@ impl PartitionWaits {
         self.0.contains_key(&origin)
     }
 
-    /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
-    pub(super) fn is_parked(&self, origin: Origin) -> bool {
-        self.0.get(&origin).is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
-    }
-
-    /// Begins and ends the waits. Call this in each round of the search.
-    pub(super) fn update(
-        &mut self,
-        times: Times,
-        ledger: &Ledger,
-        members: Option<&dyn Reachability>,
-    ) {
+    fn update(&mut self, times: Times, ledger: &Ledger, members: Option<&dyn Reachability>) {
         let mut waits = std::mem::take(&mut self.0);
         let Some(members) = members else { return };
         let unreachable = LazyCell::new(|| members.unreachable());
@@ -133,7 +166,8 @@ impl PartitionWaits {
             wait.has_timed_out = sender.has_timed_out;
             wait.sender_lost_at = presence.unreachable_since().or(wait.sender_lost_at);
             wait.absent.retain(|node| members.presence(*node).is_still_absent());
-            if !silence.may_be_partition(wait.sender_lost_at) {
+            let deadline = silence.deadline(wait.sender_lost_at);
+            if !silence.may_be_partition(deadline) {
                 wait.absent.clear();
             } else if wait.absent.is_empty() {
                 wait.absent = silence.lost_together(&unreachable);
@@ -146,7 +180,8 @@ impl PartitionWaits {
             }
 
             wait.pending = silence.awaits_verdicts().then_some(presence);
-            if times.now < wait.until || wait.pending.is_some() {
+            let is_needed = times.now < wait.until || wait.pending.is_some();
+            if is_needed && times.now < sender.since + times.wait_max {
                 self.0.insert(sender.origin, wait);
             }
         }
@@ -166,15 +201,21 @@ impl Silence {
         self.sender.since + self.times.detection * SLOW_DETECTIONS
     }
 
-    fn may_be_partition(&self, sender_lost_at: Option<Monotonic>) -> bool {
-        let Times { now, gap_timeout, wait_max, .. } = self.times;
+    /// When the wait for absent members ends at the latest.
+    fn deadline(&self, sender_lost_at: Option<Monotonic>) -> Monotonic {
+        let began = sender_lost_at.map_or(self.sender.since, |at| at.min(self.sender.since));
+        began + self.times.wait_max
+    }
+
+    /// The last gap timeout before the `deadline` is left for the search.
+    fn may_be_partition(&self, deadline: Monotonic) -> bool {
+        let Times { now, gap_timeout, .. } = self.times;
         let may_be_away = match self.presence {
             Presence::Linked | Presence::Forgotten => false,
             Presence::Listed => now < self.verdicts_due(),
             _ => true,
         };
-        let began = sender_lost_at.map_or(self.sender.since, |at| at.min(self.sender.since));
-        may_be_away && now.since(began) < wait_max - gap_timeout
+        may_be_away && now + gap_timeout < deadline
     }
 
     /// Returns the members besides the sender that were lost with it, or as the silence began.

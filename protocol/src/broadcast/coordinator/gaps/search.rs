@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::early_gaps::EarlyGaps;
-use super::partition_wait::{PartitionWaits, Reachability, Times};
+use super::partition_wait::{PartitionWaits, Reachability, TIMEOUTS_DEFAULT};
 use crate::broadcast::Broadcast;
 use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
 use crate::broadcast::transport::form::withheld_from;
@@ -27,7 +27,7 @@ use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
 use crate::ids::set::{self, IdRange, IdSet};
-use crate::ids::{MessageId, NodeId, Origin};
+use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, round_trip};
 
 /// The rounds in one gap timeout. One answer in all of them is enough.
@@ -37,10 +37,8 @@ const ROUND_MIN: Duration = Duration::from_millis(2);
 /// A node floods the same news once per round. The nodes behind it may have shorter timeouts, so it
 /// waits no longer than this, or half an RTT.
 const REPEAT_AFTER_MAX: Duration = Duration::from_millis(250);
-/// A node waits this many gap timeouts for a neighbour, or for a partition to heal.
-const TIMEOUTS_MAX: u32 = 60;
-/// A supplied message may make no progress for as long, and at least for this time, because a short
-/// timeout shortens no queue.
+/// A supplied message may make no progress for as long as a node waits for a neighbour, and at least
+/// for this time, because a short timeout shortens no queue.
 const STALL_MIN: Duration = Duration::from_secs(300);
 /// A relay stands by an offer for this many RTTs after its lapse or its source's latest answer. The
 /// nodes behind it may have shorter timeouts.
@@ -65,7 +63,7 @@ pub(in crate::broadcast) struct Search {
     /// When each neighbour was first asked since its latest echo.
     pub(in crate::broadcast) unechoed: BTreeMap<NodeId, Monotonic>,
     pub(super) early_gaps: EarlyGaps,
-    partition_waits: PartitionWaits,
+    pub(super) partition_waits: PartitionWaits,
     questions: Flooded,
     answers: Flooded,
     /// Each peer's latest *held* answer, and when it came.
@@ -153,7 +151,7 @@ impl Broadcast {
     ) {
         let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
-        let wait_max = timeout.saturating_mul(TIMEOUTS_MAX);
+        let wait_max = timeout.saturating_mul(TIMEOUTS_DEFAULT).max(self.partition_wait(fx));
         let round = self.round(fx);
         let was_suspended = fx.now.since(due) > self.search_time(fx) / 2;
         let awaits_neighbour = self.links.alive().next().is_none() && {
@@ -167,13 +165,10 @@ impl Broadcast {
         let (token, sought) = self.search_awaited(fx, round, !awaits_neighbour && !was_suspended);
         let may_answer_be_queued = self.may_answer_be_queued(fx);
 
-        // Suspicion, the probes and the grace period.
-        let detection = fx.config.timing.suspect_after * 5 / 2;
-        let times = Times { now: fx.now, gap_timeout: timeout, wait_max, detection };
-        let waits = &mut self.search.get_or_insert_default().partition_waits;
-        waits.update(times, &self.store.ledger, members.filter(|_| fx.config.spreading.repair));
+        self.update_partition_waits(fx, members);
 
         if !may_answer_be_queued {
+            let waits = &self.search.get_or_insert_default().partition_waits;
             let is_postponed = |origin| waits.postpones(origin);
             let progress_at = |id| self.downloads.as_ref()?.progress_at(id);
             self.store.ledger.tick(
@@ -189,11 +184,6 @@ impl Broadcast {
 
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.tick(&mut cx);
-    }
-
-    /// Whether a sender's missing messages only wait for a partition to heal.
-    pub(crate) fn is_parked(&self, origin: Origin) -> bool {
-        self.search.as_ref().is_some_and(|search| search.partition_waits.is_parked(origin))
     }
 
     /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
