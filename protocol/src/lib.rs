@@ -251,8 +251,9 @@ pub use report::traffic::{TrafficCounters, Volume};
 pub use report::transport::{LinkStatus, TransportCounters, TransportStatus};
 pub use report::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
-    MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PathInfo, PeerInfo, PeerState,
-    ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Statistic, Status, What, Which,
+    MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PartitionWait, PathInfo, PeerInfo,
+    PeerState, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Statistic, Status, What,
+    Which,
 };
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]

@@ -218,6 +218,10 @@ impl MemberTable {
         self.records.iter().map(|record| record.node)
     }
 
+    pub(crate) fn name_of(&self, node: NodeId) -> Option<String> {
+        self.records.get(node)?.details().name
+    }
+
     pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
         Some(self.records.get(node)?.incarnation)
     }

@@ -620,7 +620,7 @@ impl Node {
     ///
     /// The queue is bounded, so a driver may ignore notices.
     pub fn next_notice(&mut self) -> Option<Notice> {
-        self.report_once.notices.pop()
+        self.report_once.notices.pop().or_else(|| self.next_wait_notice())
     }
 
     /// Broadcasts `payload` and returns the id of the new message.

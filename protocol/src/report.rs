@@ -15,6 +15,7 @@ pub(crate) mod bytes;
 pub(crate) mod delivery;
 mod notice;
 pub(crate) mod observation;
+mod partition_wait;
 pub(crate) mod security;
 mod sent;
 mod statistic;
@@ -28,6 +29,7 @@ pub use aggregate::{
     ROUND_MS_MIN, ROUNDS_MAX,
 };
 pub use notice::Notice;
+pub use partition_wait::PartitionWait;
 pub use sent::{Sent, What};
 pub use statistic::Statistic;
 

@@ -258,6 +258,8 @@ pub(crate) enum Health {
         clocks: Box<ClockReport>,
         /// The nodes that say that they have not caught up.
         not_caught_up: Box<[NotCaughtUp]>,
+        /// The nodes that say that they wait through a partition. Those before release 0.1.9 never do.
+        waiting_nodes: Box<[WaitingNode]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -280,6 +282,30 @@ pub(crate) struct NotCaughtUp {
     pub(crate) name: Option<String>,
     /// What it is waiting for, in words; null if that is unknown.
     pub(crate) reason: Option<String>,
+}
+
+/// A node that holds back messages, because members may have a missing one behind a partition.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct WaitingNode {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// The number of senders whose messages it holds back.
+    pub(crate) sender_count: u64,
+    /// Up to 64 of these waits; null for a node on another host.
+    pub(crate) waits: Option<Vec<PartitionWait>>,
+}
+
+/// A wait for one sender's missing message.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct PartitionWait {
+    /// The sender's node.
+    pub(crate) sender: NodeId,
+    /// The unreachable members that may have the message. Forgetting them ends the wait.
+    pub(crate) absent: Vec<NodeId>,
+    /// The time after which the node reports a gap in any case.
+    pub(crate) time_left_us: u64,
 }
 
 /// The clocks of a network's nodes.

@@ -52,6 +52,8 @@ pub(super) const RETAIN: &str = "retain";
 pub(super) const WAS_UNORDERED: &str = "was-unordered";
 /// The named request for what the node is waiting for, if it has not caught up.
 pub(crate) const CATCH_UP_WAIT: &str = "catch-up-wait";
+/// The named request for the node's long waits through a partition.
+pub(crate) const PARTITION_WAITS: &str = "partition-waits";
 /// The named request for [`Node::knows_stamps`](gossip_protocol::Node::knows_stamps).
 pub(crate) const KNOWS_STAMPS: &str = "knows-stamps";
 /// The named request for one page of retained values. Its arguments are a topic prefix, and the

@@ -34,8 +34,8 @@ use crate::control::cluster::{ClusterService, PENDING_INTERVAL};
 use crate::control::fields::Fields;
 use crate::control::members::{FORGET_MEMBER, MEMBER_CHANGES, UPDATE_TAGS};
 use crate::control::payloads::{
-    CATCH_UP_WAIT, CONFIRM, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PayloadResponse,
-    Permit, Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED, UNKNOWN_VALUES,
+    CATCH_UP_WAIT, CONFIRM, CONNECTIVITY, Excerpt, FollowOptions, KNOWS_STAMPS, PARTITION_WAITS,
+    PayloadResponse, Permit, Permits, READ_WAIT, RETAINED, UNKNOWN_RETAINED, UNKNOWN_VALUES,
 };
 use crate::control::server::{self, PayloadService, ReadBatch, SendOptions, Sent, Service, Upload};
 use crate::control::{Request, Response, SURVEY_TIMEOUTS, Token, Unanswered};
@@ -480,6 +480,7 @@ impl Runtime {
             FORGET_MEMBER => Fields::of(&Some(self.forget_member(NodeId(fields.decode()?)))),
             CONNECTIVITY => Fields::of(&Some(self.node.connectivity())),
             CATCH_UP_WAIT => Fields::of(&self.node.catch_up_wait()),
+            PARTITION_WAITS => Fields::of(&self.node.partition_waits()),
             KNOWS_STAMPS => Fields::of(&self.node.knows_stamps()),
             RETAINED => {
                 let (prefix, after): (String, Option<Topic>) = fields.decode()?;

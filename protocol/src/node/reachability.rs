@@ -1,4 +1,5 @@
-//! Tells broadcast which members are unreachable, so that it can wait through a partition.
+//! Tells broadcast which members are unreachable, so that it can wait through a partition, and
+//! reports those waits.
 
 use super::Node;
 use crate::broadcast::{Presence, Reachability};
@@ -6,9 +7,36 @@ use crate::ids::{NodeId, Origin};
 use crate::member_table::{Departure, MemberTable};
 use crate::membership::Membership;
 use crate::membership::peers::PeerStatus;
+use crate::report::{Notice, PartitionWait};
 use crate::time::Monotonic;
 
+/// The most waits that are listed.
+const LISTED_MAX: usize = 64;
+
 impl Node {
+    /// Returns up to 64 of the waits that the gauge `partition_waits` counts. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn partition_waits(&self) -> Vec<PartitionWait> {
+        let waits = self.broadcast.long_waits(self.fx.now).take(LISTED_MAX);
+        waits.map(|wait| self.with_names(wait)).collect()
+    }
+
+    pub(super) fn next_wait_notice(&mut self) -> Option<Notice> {
+        // A driver asks after every input.
+        if self.fx.counters.partition_waits == 0 {
+            return None;
+        }
+        let wait = self.broadcast.next_long_wait(self.fx.now)?;
+        Some(Notice::PartitionWait(self.with_names(wait)))
+    }
+
+    fn with_names(&self, wait: PartitionWait) -> PartitionWait {
+        let named = |node: &NodeId| Some((*node, self.member_table.as_ref()?.name_of(*node)?));
+        let names = wait.absent.iter().chain([&wait.sender.node]).filter_map(named).collect();
+        PartitionWait { names, ..wait }
+    }
+
     pub(super) fn tick_broadcast(&mut self, membership_ticked: bool) {
         let Self { fx, membership, broadcast, member_table, .. } = self;
         let view = member_table.as_deref().map(|table| View {

@@ -7,6 +7,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::PartitionWait;
+
 /// A condition to log; see [`Node::next_notice`](crate::Node::next_notice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -116,6 +118,8 @@ pub enum Notice {
         /// The peer's address.
         addr: SocketAddr,
     },
+    /// The node has waited through a partition for two gap timeouts. Reported once per wait.
+    PartitionWait(PartitionWait),
 }
 
 /// Each text is a sentence without its subject, which is the reporting node.
@@ -128,6 +132,7 @@ impl fmt::Display for Notice {
                 by.as_secs_f64(),
                 if *is_ahead { "ahead of" } else { "behind" }
             ),
+            Self::PartitionWait(wait) => wait.fmt(f),
             Self::StampsAhead { by } => write!(
                 f,
                 "stamps messages {:.1} s ahead of its own time to keep them in order, because \

@@ -74,6 +74,8 @@ with_statistics! {
         pub frames_cut: u64 as Counter,
         /// Copies and chunks of which only some parts arrived in time. They are recovered like lost ones.
         pub unfinished_frames_dropped: u64 as Counter,
+        /// Senders whose messages have waited over two gap timeouts for members behind a possible partition.
+        pub partition_waits: u64 as Gauge,
     }
 }
 

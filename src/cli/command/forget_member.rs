@@ -90,7 +90,8 @@ fn resolve(
         let node = choice.member(record, cluster)?;
         let unknown =
             || Error::failed(format!("cannot forget node {node}"), "it is not a member", NEXT);
-        return known.find(|(other, _)| *other == node).map(|_| node).ok_or_else(unknown);
+        let is_member = known.any(|(other, _)| other == node) || is_awaited(record, table, node);
+        return is_member.then_some(node).ok_or_else(unknown);
     };
 
     let is_dead = |node| cluster.get(node).is_none_or(|member| member.peers.is_none());
@@ -100,4 +101,10 @@ fn resolve(
         [only] => Ok(only),
         ref several => Err(node_choice::ambiguous(name, several, "have this name")),
     }
+}
+
+/// Whether the table's node waits through a partition for a member. That can outlast its record.
+fn is_awaited(record: &Record, table: &Table, member: NodeId) -> bool {
+    let waits = record.client(table.node).ok().and_then(|mut it| it.partition_waits().ok()?);
+    waits.iter().flatten().any(|wait| wait.absent.contains(&member))
 }

@@ -17,6 +17,7 @@ use crate::network::trace::{self, Gathered};
 use crate::network::{self, Record, StateDir};
 
 mod catch_up;
+mod partition_waits;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -27,7 +28,7 @@ Summarises each of your networks, or the one given with --network: how many node
 the overlay has split into components, the active faults, and the coverage of the newest message.
 If senders are held for a slow peer, it names that peer. It also names the nodes that have had
 gaps, those that keep their messages on disk, and those whose disk is failing or clock is wrong.
-For a node that has not caught up, it says what that is waiting for.
+For a node that has not caught up or waits through a partition, it says what that is waiting for.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
@@ -82,6 +83,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         (deliveries, spawned.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(survey))
     });
     let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
+    let waiting = partition_waits::survey(record, &cluster, &statistics);
     let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &cluster.names());
 
@@ -94,13 +96,14 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let last = trace::last(record, options.timeout).ok().flatten();
 
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}{}{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
         ports_text(record),
         cluster_text(&cluster),
         catch_up::text(&not_caught_up),
+        partition_waits::text(&waiting),
         slow_peers::text(&slow, &transports),
         delivery::text(&delivery, &deliveries),
         clocks::text(&clocks),
@@ -121,6 +124,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         delivery: Box::new(delivery),
         clocks: Box::new(clocks),
         not_caught_up: not_caught_up.into(),
+        waiting_nodes: partition_waits::json(&waiting),
         cluster: cluster::json(&cluster),
     };
     (text, document)

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Connectivity, FaultRule, MessageId, NodeId, NodeOptions, StartAt};
-use gossip_sim::simulator::{Hosts, Options, Shaper, Simulation};
+use gossip_protocol::{
+    Connectivity, FaultRule, MessageId, NodeId, NodeOptions, Notice, PartitionWait, StartAt,
+};
+use gossip_sim::simulator::{Action, Hosts, Options, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{set_application, take_delivered};
@@ -74,6 +76,17 @@ fn set_partition_wait(simulation: &mut Simulation, time: Duration) {
     options.member_table = Some(true);
     options.partition_wait = Some(time);
     simulation.set_node_options(options);
+}
+
+/// Takes the warnings of node 3 about waits, and returns them with its gauge.
+fn reported_waits(simulation: &mut Simulation) -> (Vec<PartitionWait>, u64) {
+    let mut waits = Vec::new();
+    while let Some(notice) = simulation.ask(3, |node, _| node.next_notice()).unwrap() {
+        if let Notice::PartitionWait(wait) = notice {
+            waits.push(wait);
+        }
+    }
+    (waits, simulation.node(3).unwrap().statistics().get("partition_waits").unwrap())
 }
 
 /// Runs until node 3 reads the gap and the message behind it.
@@ -179,6 +192,71 @@ fn lone_node_waits_although_the_wait_is_off() {
     let mut simulation = cluster(Kind::Full, 3, 1);
     set_partition_wait(&mut simulation, Duration::ZERO);
     assert_nothing_skipped(simulation, partition(HOLDERS, FOLLOWERS), secs(60));
+}
+
+#[test]
+fn long_wait_is_reported_once_and_truly() {
+    let mut simulation = after_double_crash(|_| ());
+    simulation.run_for(secs(9)).unwrap();
+    assert_eq!(reported_waits(&mut simulation), (vec![], 0));
+
+    simulation.run_for(secs(6)).unwrap();
+    let (waits, gauge) = reported_waits(&mut simulation);
+    let [wait] = &waits[..] else { panic!("{waits:?}") };
+    assert_eq!(
+        (wait.sender.node, &wait.absent[..], gauge),
+        (NodeId(1), &[1, 2].map(NodeId)[..], 1)
+    );
+
+    simulation.run_for(secs(100)).unwrap();
+    assert_eq!(reported_waits(&mut simulation), (vec![], 1));
+
+    let took = secs(100) + time_to_gap(&mut simulation);
+    assert!(took.abs_diff(wait.time_left) < secs(1), "{took:?} after {wait:?}");
+    assert_eq!(reported_waits(&mut simulation), (vec![], 0));
+}
+
+#[test]
+fn healing_ends_the_report() {
+    let mut simulation = cluster(Kind::Full, 5, 1);
+    send_confirmed(&mut simulation);
+    simulation.set_faults(partition(HOLDERS, FOLLOWERS));
+    simulation.run_for(secs(20)).unwrap();
+    assert_eq!(reported_waits(&mut simulation).1, 1);
+
+    simulation.set_faults(Vec::new());
+    simulation.run_for(secs(10)).unwrap();
+    assert_eq!(reported_waits(&mut simulation), (vec![], 0));
+}
+
+#[test]
+fn single_crash_and_brief_partition_are_not_reported() {
+    let crash: fn(&mut Simulation) = |simulation| {
+        send_both(simulation);
+        simulation.crash(1);
+    };
+    let brief_partition: fn(&mut Simulation) = |simulation| {
+        send_confirmed(simulation);
+        simulation.set_faults(partition(HOLDERS, FOLLOWERS));
+        simulation.schedule(secs(6), Action::Heal);
+    };
+
+    for fault in [crash, brief_partition] {
+        let mut simulation = cluster(Kind::Full, 5, 1);
+        fault(&mut simulation);
+        for _ in 0..300 {
+            simulation.run_for(millis(100)).unwrap();
+            assert_eq!(reported_waits(&mut simulation), (vec![], 0));
+        }
+    }
+}
+
+#[test]
+fn member_can_be_forgotten_after_its_record_has_expired() {
+    let mut simulation = after_double_crash(|it| set_partition_wait(it, secs(900)));
+    simulation.run_for(secs(400)).unwrap();
+    simulation.ask(4, |node, now| node.forget_member(now, NodeId(2)).unwrap());
+    assert!(time_to_gap(&mut simulation) < secs(6));
 }
 
 #[test]

@@ -19,17 +19,18 @@ use std::time::Duration;
 use crossbeam_channel::after;
 use gossip_protocol::{
     Confirmed, Connectivity, DeliveryStatus, Holding, MESSAGE_BYTES_MAX, MemberInfo, Message,
-    MessageId, NodeOptions, Position, Query, Refused, Reports, RetainError, SecurityStatus, Stamp,
-    StartAt, Statistics, StrategyChoice, Survey, Topic, TrafficCounters, TransportStatus,
-    UnknownValues,
+    MessageId, NodeOptions, PartitionWait, Position, Query, Refused, Reports, RetainError,
+    SecurityStatus, Stamp, StartAt, Statistics, StrategyChoice, Survey, Topic, TrafficCounters,
+    TransportStatus, UnknownValues,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{
     CATCH_UP_WAIT, CONFIRM, CONNECTIVITY, EXCERPT_BYTES_MAX, Excerpt, FOLLOW_OPTIONS,
-    FollowOptions, Follower, KNOWS_STAMPS, PayloadRequest, PayloadResponse, REPLICAS_WAIT_MAX,
-    RETAIN, RETAINED, StampWait, UNKNOWN_RETAINED, UNKNOWN_VALUES, UNSAVED, VERSION, WAS_UNORDERED,
+    FollowOptions, Follower, KNOWS_STAMPS, PARTITION_WAITS, PayloadRequest, PayloadResponse,
+    REPLICAS_WAIT_MAX, RETAIN, RETAINED, StampWait, UNKNOWN_RETAINED, UNKNOWN_VALUES, UNSAVED,
+    VERSION, WAS_UNORDERED,
 };
 use crate::confirm_request::ConfirmRequest;
 use crate::control::activity::{ACTIVITY, Activity, ActivityCursor};
@@ -193,6 +194,12 @@ impl PayloadClient {
     #[doc(hidden)]
     pub fn catch_up_wait(&mut self) -> Result<Option<String>, Error> {
         Ok(self.ask_named::<Option<String>>(CATCH_UP_WAIT, &())?.flatten())
+    }
+
+    /// Returns the node's long waits through a partition, if its release says so. Not a stable API.
+    #[doc(hidden)]
+    pub fn partition_waits(&mut self) -> Result<Option<Vec<PartitionWait>>, Error> {
+        self.ask_named(PARTITION_WAITS, &())
     }
 
     /// Returns whether the node holds retained sends, because it has yet to learn the cluster's

@@ -15,10 +15,13 @@ use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::{Ledger, QuietSender};
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
+use crate::report::PartitionWait;
 use crate::time::Monotonic;
 
 /// By default, a node waits this many gap timeouts for a partition to heal, or for a neighbour.
 pub(super) const TIMEOUTS_DEFAULT: u32 = 60;
+/// A wait is reported after this many gap timeouts, which any missing message may take.
+const UNREPORTED_TIMEOUTS: u32 = 2;
 /// The most absent members that one wait remembers. One is enough to continue it.
 const ABSENT_MAX: usize = 32;
 /// A failure that only the roll call or a cut link reveals takes up to this many detection times.
@@ -104,6 +107,21 @@ impl Broadcast {
 
         let waits = &mut self.search.get_or_insert_default().partition_waits;
         waits.update(times, &self.store.ledger, members);
+        fx.counters.partition_waits = waits.0.values().filter(|wait| wait.is_long).count() as u64;
+    }
+
+    /// Iterates over the long waits, without the names of their members.
+    pub(crate) fn long_waits(&self, now: Monotonic) -> impl Iterator<Item = PartitionWait> {
+        let waits = self.search.iter().flat_map(|search| &search.partition_waits.0);
+        waits.filter(|(_, wait)| wait.is_long).map(move |(origin, wait)| wait.report(*origin, now))
+    }
+
+    /// Returns a long wait that no earlier call has returned.
+    pub(crate) fn next_long_wait(&mut self, now: Monotonic) -> Option<PartitionWait> {
+        let mut waits = self.search.as_mut()?.partition_waits.0.iter_mut();
+        let (origin, wait) = waits.find(|(_, wait)| wait.is_long && !wait.is_reported)?;
+        wait.is_reported = true;
+        Some(wait.report(*origin, now))
     }
 
     /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
@@ -140,7 +158,52 @@ struct Wait {
     pending: Option<Presence>,
     /// When the sender became unreachable. A node that joins later waits no longer than the others.
     sender_lost_at: Option<Monotonic>,
+    is_sender_absent: bool,
+    /// When the wait ends at the latest, if members are absent.
+    deadline: Monotonic,
     has_timed_out: bool,
+    /// Whether members are absent, and the wait has outlasted an ordinary one.
+    is_long: bool,
+    is_reported: bool,
+}
+
+impl Wait {
+    /// Takes in what this round knows. `unreachable` is listed only if it is needed.
+    fn update(
+        &mut self,
+        silence: &Silence,
+        members: &dyn Reachability,
+        unreachable: &LazyCell<Vec<(NodeId, Monotonic)>, impl FnOnce() -> Vec<(NodeId, Monotonic)>>,
+    ) {
+        let Silence { times, sender, presence } = *silence;
+        self.has_timed_out = sender.has_timed_out;
+        self.is_sender_absent = presence.is_still_absent();
+        self.sender_lost_at = presence.unreachable_since().or(self.sender_lost_at);
+        self.deadline = silence.deadline(self.sender_lost_at);
+
+        self.absent.retain(|node| members.presence(*node).is_still_absent());
+        if !silence.may_be_partition(self.deadline) {
+            self.absent.clear();
+        } else if self.absent.is_empty() {
+            self.absent = silence.lost_together(unreachable);
+        }
+
+        // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
+        let has_sender_returned = self.pending.is_some_and(|before| presence.is_back(before));
+        if !self.absent.is_empty() || has_sender_returned {
+            self.until = times.now + times.gap_timeout;
+        }
+        self.pending = silence.awaits_verdicts().then_some(presence);
+
+        let long_from = sender.since + times.gap_timeout.saturating_mul(UNREPORTED_TIMEOUTS);
+        self.is_long = !self.absent.is_empty() && times.now >= long_from;
+    }
+
+    fn report(&self, sender: Origin, now: Monotonic) -> PartitionWait {
+        let senders_node = self.is_sender_absent.then_some(sender.node);
+        let absent = senders_node.into_iter().chain(self.absent.iter().copied()).collect();
+        PartitionWait { sender, absent, time_left: self.deadline.since(now), names: Vec::new() }
+    }
 }
 
 impl PartitionWaits {
@@ -160,26 +223,9 @@ impl PartitionWaits {
                 }
                 presence => presence,
             };
-            let silence = Silence { times, sender, presence };
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
-            wait.has_timed_out = sender.has_timed_out;
-            wait.sender_lost_at = presence.unreachable_since().or(wait.sender_lost_at);
-            wait.absent.retain(|node| members.presence(*node).is_still_absent());
-            let deadline = silence.deadline(wait.sender_lost_at);
-            if !silence.may_be_partition(deadline) {
-                wait.absent.clear();
-            } else if wait.absent.is_empty() {
-                wait.absent = silence.lost_together(&unreachable);
-            }
-
-            // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
-            let has_sender_returned = wait.pending.is_some_and(|before| presence.is_back(before));
-            if !wait.absent.is_empty() || has_sender_returned {
-                wait.until = times.now + times.gap_timeout;
-            }
-
-            wait.pending = silence.awaits_verdicts().then_some(presence);
+            wait.update(&Silence { times, sender, presence }, members, &unreachable);
             let is_needed = times.now < wait.until || wait.pending.is_some();
             if is_needed && times.now < sender.since + times.wait_max {
                 self.0.insert(sender.origin, wait);

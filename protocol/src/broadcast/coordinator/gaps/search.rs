@@ -149,6 +149,11 @@ impl Broadcast {
         fx: &mut Effects,
         members: Option<&dyn Reachability>,
     ) {
+        if fx.counters.partition_waits > 0 && self.store.ledger.waiting_since().is_none() {
+            // The ledger has forgotten the last awaited sender, so no round will end its wait.
+            self.update_partition_waits(fx, members);
+        }
+
         let Some(due) = self.gap_deadline(fx).filter(|due| *due <= fx.now) else { return };
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_mul(TIMEOUTS_DEFAULT).max(self.partition_wait(fx));

@@ -1,0 +1,57 @@
+//! [`PartitionWait`]: whom a node awaits before it reports a gap.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{NodeId, Origin};
+
+/// The most absent members that the text names.
+const NAMED_MAX: usize = 8;
+
+/// A wait for a missing message whose holders may be behind a partition. The node holds back the
+/// sender's later messages meanwhile; see [`NodeOptions::partition_wait`](crate::NodeOptions).
+// The control port encodes this by position, so new fields need a new request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PartitionWait {
+    /// The sender of the missing message.
+    pub sender: Origin,
+    /// The unreachable members that may have the message: the sender's node, unless that has
+    /// restarted, and up to 32 others. The wait ends once they are back or forgotten.
+    pub absent: Vec<NodeId>,
+    /// The time after which the node reports a gap in any case.
+    pub time_left: Duration,
+    /// The names that the member table has for these nodes.
+    pub(crate) names: Vec<(NodeId, String)>,
+}
+
+impl PartitionWait {
+    fn label(&self, node: NodeId) -> String {
+        match self.names.iter().find(|(named, _)| *named == node) {
+            Some((_, name)) => format!("node {node} ({name})"),
+            None => format!("node {node}"),
+        }
+    }
+}
+
+/// A sentence without its subject, which is the waiting node.
+impl fmt::Display for PartitionWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = self.absent.iter().take(NAMED_MAX);
+        let mut absent = Vec::from_iter(named.map(|node| self.label(*node))).join(", ");
+        if let more @ 1.. = self.absent.len().saturating_sub(NAMED_MAX) {
+            absent += &format!(" and {more} more");
+        }
+
+        write!(
+            f,
+            "holds back the messages of {} for up to {:.0} s more, because one is missing that \
+             unreachable members may have behind a partition: {absent}; if they are gone for good, \
+             run `gossip forget-member` for each",
+            self.label(self.sender.node),
+            self.time_left.as_secs_f64(),
+        )
+    }
+}
