@@ -36,6 +36,7 @@ enum Condition {
     NoClocks(SocketAddr),
     StampsAhead,
     NoMemberTable(SocketAddr),
+    ShortGapTimeout,
 }
 
 impl ReportOnce {
@@ -138,6 +139,12 @@ impl ReportOnce {
     pub(super) fn on_no_member_table(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::NoMemberTable(addr)) {
             self.notices.insert(0, Notice::NoMemberTable { addr });
+        }
+    }
+
+    pub(super) fn on_short_gap_timeout(&mut self, needed: Duration) {
+        if self.reported.insert(Condition::ShortGapTimeout) {
+            self.notices.insert(0, Notice::GapTimeoutTooShort { needed });
         }
     }
 

@@ -120,6 +120,13 @@ pub enum Notice {
     },
     /// The node has waited through a partition for two gap timeouts. Reported once per wait.
     PartitionWait(PartitionWait),
+    /// `suspect_after` is raised so far that a gap comes before the node notices a partition, so it
+    /// cannot wait through one. A driver reports this once, as the node starts.
+    #[non_exhaustive]
+    GapTimeoutTooShort {
+        /// The shortest gap timeout with which the node would wait.
+        needed: Duration,
+    },
 }
 
 /// Each text is a sentence without its subject, which is the reporting node.
@@ -133,6 +140,13 @@ impl fmt::Display for Notice {
                 if *is_ahead { "ahead of" } else { "behind" }
             ),
             Self::PartitionWait(wait) => wait.fmt(f),
+            Self::GapTimeoutTooShort { needed } => write!(
+                f,
+                "can skip confirmed messages in a partition, because it reports a gap before its \
+                 raised suspect-after lets it notice one; set --gap-timeout={}s, or \
+                 --partition-wait=off if such gaps are acceptable",
+                needed.as_secs_f64().ceil()
+            ),
             Self::StampsAhead { by } => write!(
                 f,
                 "stamps messages {:.1} s ahead of its own time to keep them in order, because \

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::{Ledger, QuietSender};
+use crate::config::Timing;
 use crate::effects::Effects;
 use crate::ids::{NodeId, Origin};
 use crate::report::PartitionWait;
@@ -89,6 +90,14 @@ impl Broadcast {
 
     fn waits_for_partitions(&self, fx: &Effects) -> bool {
         fx.config.spreading.repair && !self.partition_wait(fx).is_zero()
+    }
+
+    /// Returns the gap timeout that the waits need, if a raised `suspect_after` has left the configured
+    /// one too short. A lowered gap timeout alone is a choice of quick gaps.
+    pub(crate) fn needed_gap_timeout(&self, fx: &Effects) -> Option<Duration> {
+        let is_raised = fx.config.timing.suspect_after > Timing::default().suspect_after;
+        let is_too_short = self.gap_timeout(fx) < detection_time(fx);
+        (self.waits_for_partitions(fx) && is_raised && is_too_short).then(|| detection_time(fx))
     }
 
     /// Begins and ends the waits. Call this in each round of the search.
