@@ -8,7 +8,6 @@ use std::time::Duration;
 use gossip_protocol::members::State;
 use gossip_protocol::{MessageId, NodeId, NodeOptions};
 
-use super::allowances::GAP_TIMEOUTS;
 use super::member::{Life, Member};
 use super::observed::GRACE;
 use super::{Checks, Simulation, nanos};
@@ -24,7 +23,8 @@ pub(super) struct Outages {
     impaired: BTreeMap<(NodeId, NodeId), u64>,
     /// For each such member, whose paths have ever been impaired, and from when.
     losses: BTreeMap<NodeId, BTreeSet<(NodeId, u64)>>,
-    /// The pairs for which no chain of running members connects the two in both directions.
+    /// The pairs for which no chain of running members connects the two in both directions, and the
+    /// last such separation of the others.
     separated: BTreeMap<(NodeId, NodeId), Separation>,
     /// The messages whose senders have been told of a replica.
     pub(super) confirmed: BTreeSet<MessageId>,
@@ -37,6 +37,7 @@ struct Separation {
     is_noticeable: bool,
     /// The other's starts until then.
     starts: u32,
+    healed_at: Option<u64>,
 }
 
 fn partition_wait(options: &NodeOptions) -> Duration {
@@ -66,7 +67,15 @@ impl Simulation {
                     outages.impaired.insert(pair, since);
                     outages.losses.entry(member.id).or_default().insert((other.id, since));
                 }
-                if !side.contains(&other.id) && other.life != Life::Left {
+
+                let before = separated.get(&pair).copied();
+                if side.contains(&other.id) {
+                    let heal = |it: Separation| Separation {
+                        healed_at: it.healed_at.or(Some(self.at)),
+                        ..it
+                    };
+                    outages.separated.extend(before.map(|it| (pair, heal(it))));
+                } else if other.life != Life::Left {
                     let is_listed = table
                         .members
                         .iter()
@@ -78,8 +87,10 @@ impl Simulation {
                         at: self.at,
                         is_noticeable: is_listed && is_linked,
                         starts: other.starts,
+                        healed_at: None,
                     };
-                    outages.separated.insert(pair, separated.get(&pair).copied().unwrap_or(new));
+                    let standing = before.filter(|it| it.healed_at.is_none());
+                    outages.separated.insert(pair, standing.unwrap_or(new));
                 }
             }
         }
@@ -104,7 +115,8 @@ impl Simulation {
     }
 
     /// Returns a holder of a confirmed message that `member` has lost together with the sender, if it
-    /// therefore has to wait. It cannot tell a crash from a partition.
+    /// therefore has to wait. It cannot tell a crash from a partition. Once they are back, they get one
+    /// gap timeout to answer.
     pub(super) fn separated_holder(&self, member: &Member, id: MessageId) -> Option<NodeId> {
         let Outages { separated, confirmed, .. } = &self.checker.outages;
         let observed = &self.checker.observed;
@@ -121,12 +133,13 @@ impl Simulation {
         let separated_at = |other: NodeId| {
             let separation = separated.get(&(member.id, other))?;
             let is_same_start = self.member(other)?.starts == separation.starts;
-            (separation.is_noticeable && is_same_start).then_some(separation.at)
+            let is_recent = separation.healed_at.is_none_or(|at| self.at < at + nanos(timeout));
+            (separation.is_noticeable && is_same_start && is_recent).then_some(separation.at)
         };
         let since = separated_at(id.origin.node)?;
         let lasted = Duration::from_nanos(self.at - since);
-        // The gap timer may have been running at the fault.
-        let wait = partition_wait(options).saturating_sub(timeout * GAP_TIMEOUTS);
+        // The gap timer may have been running at the fault, and its last search with it.
+        let wait = partition_wait(options).saturating_sub(timeout * 2);
         if !(GRACE..wait).contains(&lasted) {
             return None;
         }

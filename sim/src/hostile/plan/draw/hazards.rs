@@ -26,6 +26,7 @@ mod clocks;
 pub mod encryption;
 mod handover;
 pub(in crate::hostile) mod hosts;
+mod partition;
 
 /// An optional kind of fault or setting that a scenario may include.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +79,7 @@ pub const BUSY: &[Hazard] = &[
     Hazard { name: "stale-disk", one_in: 8, draw: busy::return_with_stale_disk },
     Hazard { name: "varying-delay", one_in: 2, draw: hosts::vary_delay },
     Hazard { name: "offline-backlog", one_in: 5, draw: busy::return_with_backlog },
+    Hazard { name: "cut-transfer", one_in: 3, draw: partition::cut_transfer },
 ];
 
 impl Hazard {
