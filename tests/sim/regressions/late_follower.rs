@@ -1,6 +1,8 @@
-//! A follower of new messages does not wait for one that is known to precede its start.
+//! A follower of new messages neither waits nor gets a gap for one that precedes its start.
 
-use gossip_protocol::{Effect, Item, StartAt};
+use std::sync::Arc;
+
+use gossip_protocol::{Effect, Item, Limits, StartAt};
 use gossip_sim::simulator::{Hosts, Options, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -37,4 +39,57 @@ fn old_message_behind_a_seemingly_new_one_ends_the_wait() {
 
     let items = simulation.ask(2, |node, now| node.read(now, &mut subscription)).unwrap().items;
     assert!(matches!(&items[..], [Item::Message(message)] if message.id == new), "{items:?}");
+}
+
+/// Joiners ask each other for history that they have only just fetched. Such requests are declined
+/// without a date. Part of the history is evicted, and later traffic evicts more.
+#[test]
+#[ignore = "slow"]
+fn joiners_get_no_gap_for_the_history() {
+    for seed in 1..=6 {
+        let mut options = Options::new(&graph(Kind::Line, 10, seed), seed);
+        options.neighbours.iter_mut().for_each(Vec::clear);
+        options.latency = millis(20);
+        options.limits = Arc::new(Limits { messages_max: 400, ..Limits::default() });
+        let mut hosts = Hosts::default();
+        hosts.host.downlink = Some(Shaper::new(10_000_000, 64_000));
+
+        let mut simulation = Simulation::on_hosts(options, hosts);
+        simulation.set_seeds(&[1, 2]);
+        (1..=2).for_each(|node| simulation.start(node));
+        simulation.run_for(secs(3)).unwrap();
+        for bytes in [100, 3_000, 20_000, 100] {
+            simulation.feed_bytes(1, 120, bytes);
+            simulation.run_for(secs(5)).unwrap();
+        }
+
+        let mut followers = Vec::new();
+        for joiner in 3..=10 {
+            simulation.start(joiner);
+            let subscription = simulation.ask(joiner, |node, now| {
+                let mut subscription = node.subscribe(None, StartAt::Now);
+                subscription.skip_older_than(now, secs(0));
+                subscription
+            });
+            followers.push((joiner, subscription.unwrap(), Vec::new()));
+        }
+
+        let mut sent = Vec::new();
+        for step in 0..300 {
+            simulation.run_for(millis(100)).unwrap();
+            if (10..100).contains(&step) {
+                sent.push(Ok(simulation.send(1, "new", RELAYS).unwrap()));
+            }
+            for (joiner, subscription, read) in &mut followers {
+                let batch = simulation.ask(*joiner, |node, now| node.read(now, subscription));
+                read.extend(batch.unwrap().items.into_iter().map(|item| match item {
+                    Item::Message(message) => Ok(message.id),
+                    Item::Gap(gap) => Err(gap),
+                }));
+            }
+        }
+        for (joiner, _, read) in followers {
+            assert_eq!(read, sent, "node {joiner} with seed {seed}");
+        }
+    }
 }
