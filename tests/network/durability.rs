@@ -14,6 +14,7 @@ mod crashes;
 mod directories;
 mod handover;
 mod http_api;
+mod partition_wait;
 mod pipe;
 
 /// A `run-node` process, which is killed when it is dropped.
