@@ -1,4 +1,8 @@
-"""A cache with invalidation, a retained setting and the member list, over the HTTP API."""
+"""A cache with invalidation, a retained setting and the member list, over the HTTP API.
+
+Run its node with `--partition-wait off`. Otherwise, if two hosts die together, the node may hold
+back an invalidation for minutes, where a gap would clear the cache within seconds.
+"""
 
 import json
 import os

@@ -16,6 +16,9 @@ services:
       # Without TLS, so do not publish this port.
       GOSSIP_API: 0.0.0.0:7080
       GOSSIP_API_TOKEN_FILE: /token/api.token
+      # The application is a cache, which would rather have a gap than wait for dead hosts.
+      # Remove this if yours needs every message.
+      GOSSIP_PARTITION_WAIT: "off"
     volumes: ["token:/token:ro"]
 
   app:

@@ -22,6 +22,9 @@ spec:
           env:
             - { name: GOSSIP_API, value: "7080" }
             - { name: GOSSIP_API_TOKEN_FILE, value: /token/api.token }
+            # The application is a cache, which would rather have a gap than wait for dead hosts.
+            # Remove this if yours needs every message.
+            - { name: GOSSIP_PARTITION_WAIT, value: "off" }
           volumeMounts:
             - { name: token, mountPath: /token, readOnly: true }
         - name: app

@@ -22,7 +22,9 @@ struct Replica {
 
 impl Replica {
     fn new(builder: Builder) -> Result<Self, Box<dyn Error>> {
-        let node = builder.spawn()?;
+        // Clearing the cache after a gap is better than serving stale rows while the node waits
+        // for a partition to heal.
+        let node = builder.partition_wait(Duration::ZERO).spawn()?;
         // The cache begins empty, so earlier invalidations do not matter.
         let invalidations = node.subscribe_from(Some(TOPIC), StartAt::Now)?;
         Ok(Self { node, invalidations, cache: HashMap::new() })
