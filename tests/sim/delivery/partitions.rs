@@ -188,6 +188,19 @@ fn longer_wait_outlasts_a_longer_partition() {
 }
 
 #[test]
+fn pause_neither_ends_nor_repeats_a_wait() {
+    let mut simulation = after_double_crash(|it| set_partition_wait(it, secs(900)));
+    simulation.run_for(secs(400)).unwrap();
+    assert_eq!(reported_waits(&mut simulation).0.len(), 1);
+
+    simulation.act(&Action::Pause(3));
+    simulation.run_for(secs(10)).unwrap();
+    simulation.act(&Action::Resume(3));
+    simulation.run_for(secs(60)).unwrap();
+    assert_eq!((reported_waits(&mut simulation), simulation.take_items(3)), ((vec![], 1), vec![]));
+}
+
+#[test]
 fn lone_node_waits_although_the_wait_is_off() {
     let mut simulation = cluster(Kind::Full, 3, 1);
     set_partition_wait(&mut simulation, Duration::ZERO);

@@ -1,5 +1,5 @@
 //! Decides when a missing message becomes a gap. These are all the rules, with their files below
-//! `broadcast`. The three without a directory are in this module.
+//! `broadcast`. `search.rs`, `partition_wait.rs` and `early_gaps.rs` are in this module.
 //!
 //! **When the wait begins, and how long it is**
 //!

@@ -116,18 +116,19 @@ impl Broadcast {
 
         let waits = &mut self.search.get_or_insert_default().partition_waits;
         waits.update(times, &self.store.ledger, members);
-        fx.counters.partition_waits = waits.0.values().filter(|wait| wait.is_long).count() as u64;
+        fx.counters.partition_waits =
+            waits.active.values().filter(|wait| wait.is_long).count() as u64;
     }
 
     /// Iterates over the long waits, without the names of their members.
     pub(crate) fn long_waits(&self, now: Monotonic) -> impl Iterator<Item = PartitionWait> {
-        let waits = self.search.iter().flat_map(|search| &search.partition_waits.0);
+        let waits = self.search.iter().flat_map(|search| &search.partition_waits.active);
         waits.filter(|(_, wait)| wait.is_long).map(move |(origin, wait)| wait.report(*origin, now))
     }
 
     /// Returns a long wait that no earlier call has returned.
     pub(crate) fn next_long_wait(&mut self, now: Monotonic) -> Option<PartitionWait> {
-        let mut waits = self.search.as_mut()?.partition_waits.0.iter_mut();
+        let mut waits = self.search.as_mut()?.partition_waits.active.iter_mut();
         let (origin, wait) = waits.find(|(_, wait)| wait.is_long && !wait.is_reported)?;
         wait.is_reported = true;
         Some(wait.report(*origin, now))
@@ -135,7 +136,8 @@ impl Broadcast {
 
     /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
     pub(crate) fn is_parked(&self, origin: Origin) -> bool {
-        let wait = self.search.as_ref().and_then(|search| search.partition_waits.0.get(&origin));
+        let wait =
+            self.search.as_ref().and_then(|search| search.partition_waits.active.get(&origin));
         wait.is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
     }
 }
@@ -155,7 +157,12 @@ struct Times {
 
 /// The senders whose gaps are postponed.
 #[derive(Debug, Default)]
-pub(super) struct PartitionWaits(BTreeMap<Origin, Wait>);
+pub(super) struct PartitionWaits {
+    active: BTreeMap<Origin, Wait>,
+    /// The waits of senders that count as supplied for now, as while this node has no neighbour. They
+    /// still know who is absent, which the member table forgets after a few minutes.
+    interrupted: BTreeMap<Origin, Wait>,
+}
 
 #[derive(Debug, Default)]
 struct Wait {
@@ -217,11 +224,12 @@ impl Wait {
 
 impl PartitionWaits {
     pub(super) fn postpones(&self, origin: Origin) -> bool {
-        self.0.contains_key(&origin)
+        self.active.contains_key(&origin)
     }
 
     fn update(&mut self, times: Times, ledger: &Ledger, members: Option<&dyn Reachability>) {
-        let mut waits = std::mem::take(&mut self.0);
+        let mut waits = std::mem::take(&mut self.active);
+        waits.append(&mut self.interrupted);
         let Some(members) = members else { return };
         let unreachable = LazyCell::new(|| members.unreachable());
 
@@ -237,9 +245,16 @@ impl PartitionWaits {
             wait.update(&Silence { times, sender, presence }, members, &unreachable);
             let is_needed = times.now < wait.until || wait.pending.is_some();
             if is_needed && times.now < sender.since + times.wait_max {
-                self.0.insert(sender.origin, wait);
+                self.active.insert(sender.origin, wait);
             }
         }
+
+        waits.retain(|origin, wait| {
+            wait.absent.retain(|node| members.presence(*node).is_still_absent());
+            let is_awaited = ledger.awaited(*origin, 1, u64::MAX).next().is_some();
+            is_awaited && !wait.absent.is_empty() && times.now < wait.deadline
+        });
+        self.interrupted = waits;
     }
 }
 
