@@ -480,7 +480,9 @@ impl Runtime {
             FORGET_MEMBER => Fields::of(&Some(self.forget_member(NodeId(fields.decode()?)))),
             CONNECTIVITY => Fields::of(&Some(self.node.connectivity())),
             CATCH_UP_WAIT => Fields::of(&self.node.catch_up_wait()),
-            PARTITION_WAITS => Fields::of(&self.node.partition_waits()),
+            PARTITION_WAITS => {
+                Fields::of(&Vec::from_iter(self.node.partition_waits().iter().map(Fields::of)))
+            }
             KNOWS_STAMPS => Fields::of(&self.node.knows_stamps()),
             RETAINED => {
                 let (prefix, after): (String, Option<Topic>) = fields.decode()?;

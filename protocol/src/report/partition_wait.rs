@@ -12,7 +12,6 @@ const NAMED_MAX: usize = 8;
 
 /// A wait for a missing message whose holders may be behind a partition. The node holds back the
 /// sender's later messages meanwhile; see [`NodeOptions::partition_wait`](crate::NodeOptions).
-// The control port encodes this by position, so new fields need a new request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PartitionWait {
@@ -25,6 +24,15 @@ pub struct PartitionWait {
     pub time_left: Duration,
     /// The names that the member table has for these nodes.
     pub(crate) names: Vec<(NodeId, String)>,
+}
+
+/// For the control port, which gives the fields that an older node lacks their defaults.
+#[doc(hidden)]
+impl Default for PartitionWait {
+    fn default() -> Self {
+        let sender = Origin { node: NodeId(0), incarnation: 0 };
+        Self { sender, absent: Vec::new(), time_left: Duration::ZERO, names: Vec::new() }
+    }
 }
 
 impl PartitionWait {

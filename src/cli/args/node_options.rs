@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command};
 use gossip_protocol::NodeOptions;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cli::Error;
 use crate::cli::limit_options::{kebab_case, shown};
@@ -73,7 +73,9 @@ pub(crate) fn text(options: &NodeOptions) -> Vec<String> {
     let describe = |(name, value): (String, Value)| match value {
         Value::String(word) => format!("{} {word}", kebab_case(&name)),
         Value::Bool(is_on) => format!("{} {}", kebab_case(&name), if is_on { "on" } else { "off" }),
-        value if value == json!(Duration::ZERO) => format!("{} off", kebab_case(&name)),
+        _ if name == "partition_wait" && options.partition_wait == Some(Duration::ZERO) => {
+            "partition-wait off".into()
+        }
         value => format!("{} {}", kebab_case(&name), shown(&value)),
     };
     changed(options).into_iter().map(describe).collect()

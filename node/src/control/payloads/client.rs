@@ -199,7 +199,8 @@ impl PayloadClient {
     /// Returns the node's long waits through a partition, if its release says so. Not a stable API.
     #[doc(hidden)]
     pub fn partition_waits(&mut self) -> Result<Option<Vec<PartitionWait>>, Error> {
-        self.ask_named(PARTITION_WAITS, &())
+        let waits = self.ask_named::<Vec<Fields>>(PARTITION_WAITS, &())?;
+        Ok(waits.and_then(|waits| waits.iter().map(Fields::decode).collect()))
     }
 
     /// Returns whether the node holds retained sends, because it has yet to learn the cluster's
