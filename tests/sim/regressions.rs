@@ -16,7 +16,6 @@ use super::harness::{
 
 mod late_follower;
 mod new_neighbour;
-mod pushed_chunks;
 mod seeds;
 
 /// How many copies of a message a node may send on each link.

@@ -430,3 +430,33 @@ impl Observed {
         self.members.get(&member.id).map_or(0, |it| it.holes_max)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::{Options, Simulation};
+    use crate::topology::{self, Kind};
+
+    /// Node 2 asks for message 1 and then for chunks of message 2, which is complete first.
+    #[test]
+    fn completing_a_push_is_no_early_request() {
+        let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
+        let members = Simulation::new(Options::new(&graph, 1)).members;
+        let [sender, receiver] = [NodeId(1), NodeId(2)];
+        let origin = Origin { node: sender, incarnation: 1 };
+        let [hole, next] = [1, 2].map(|sequence| MessageId { origin, sequence });
+
+        for (served, expected) in [(vec![], vec![next]), (vec![next], vec![])] {
+            let mut observed = Observed::default();
+            let pushed = Requests { served, ..Requests::default() };
+            observed.on_requests(1, sender, receiver, &members, &pushed);
+            let asked = Requests { made: vec![hole, next], ..Requests::default() };
+            observed.on_requests(2, receiver, sender, &members, &asked);
+
+            let storage = observed.members.get_mut(&receiver).unwrap();
+            storage.on_stored(3, next, receiver).unwrap();
+            storage.on_stored(4, hole, receiver).unwrap();
+            assert_eq!(observed.fetched_ahead(&members[1], next), expected);
+        }
+    }
+}
