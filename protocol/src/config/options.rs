@@ -65,8 +65,8 @@ pub struct NodeOptions {
     ///
     /// `None`, the default, means 60 [gap timeouts](NodeOptions::gap_timeout). Zero turns the wait
     /// off, which suits a cache: it would rather have its gap. A node without a live neighbour waits
-    /// for 60 gap timeouts in any case, or for this time if that is longer. Times above a day are
-    /// capped.
+    /// for 60 gap timeouts in any case, or for this time if that is longer, and so does a stalled
+    /// transfer. Times above a day are capped.
     pub partition_wait: Option<Duration>,
 }
 
