@@ -67,6 +67,12 @@ pub enum SpawnError {
         members::MEMBERS_MAX
     )]
     MinMembers,
+    /// [`NodeOptions::commit_interval`] is too long, or there is no data directory.
+    #[error(
+        "a commit interval needs a data directory, and must be at most {} s",
+        NodeOptions::COMMIT_INTERVAL_MAX.as_secs()
+    )]
+    CommitInterval,
 }
 
 /// The options of a node. Only the key is required; see the [crate documentation](crate).
@@ -257,7 +263,8 @@ impl Builder {
     }
 
     /// Replaces all [`NodeOptions`], including any that `slow_peers`, `batch`, `gap_timeout`,
-    /// `partition_wait`, `retention_age`, `min_members` and `discovery_time` have set.
+    /// `partition_wait`, `retention_age`, `min_members`, `discovery_time` and `commit_interval` have
+    /// set.
     pub fn options(self, options: NodeOptions) -> Self {
         Self { options, ..self }
     }
@@ -341,6 +348,15 @@ impl Builder {
         Self { data_dir: Some(path.into()), ..self }
     }
 
+    /// Sets [`NodeOptions::commit_interval`], up to a minute. It needs a [data directory](Self::data_dir).
+    ///
+    /// An id then no longer means that the message is on disk, so send with replicas.
+    #[cfg(feature = "storage")]
+    pub fn commit_interval(mut self, interval: Duration) -> Self {
+        self.options.commit_interval = interval;
+        self
+    }
+
     /// Starts the node on a thread of its own. It joins the cluster in the background, and can
     /// accept messages before that; see [`Handle::wait_caught_up`].
     ///
@@ -394,6 +410,9 @@ impl Builder {
         if self.options.min_members > countable {
             return Err(SpawnError::MinMembers);
         }
+        if self.options.commit_interval > self.commit_interval_max() {
+            return Err(SpawnError::CommitInterval);
+        }
 
         let parse = |text: &String| text.parse().map_err(|why| SpawnError::Seed(text.clone(), why));
         let seeds = self.seeds.iter().map(parse).collect::<Result<_, _>>()?;
@@ -407,6 +426,14 @@ impl Builder {
 
         let listen = self.listen.unwrap_or_else(discovery::default_listen);
         Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
+    }
+
+    fn commit_interval_max(&self) -> Duration {
+        #[cfg(feature = "storage")]
+        if self.data_dir.is_some() {
+            return NodeOptions::COMMIT_INTERVAL_MAX;
+        }
+        Duration::ZERO
     }
 
     /// Returns the configured incarnation, or else a fresh one above `stored`, the incarnation in

@@ -94,7 +94,8 @@ impl From<Unanswered> for Error {
 /// A running node. Clones share it, and it shuts down when the last one is dropped.
 ///
 /// An id from any of the send methods means that the node has accepted the message, and has synced
-/// it to disk if it has a data directory. Pass an empty topic for a message without one.
+/// it to disk if it has a data directory and no commit interval. Pass an empty topic for a message
+/// without one.
 ///
 /// The *send window* is how many more messages the node may accept now. It closes while too many
 /// are unacknowledged.
@@ -205,8 +206,8 @@ impl Handle {
         self.0.queue.block(|it| it.send(topic, payload.as_ref(), Some(timeout)))
     }
 
-    /// Like [`Handle::send`], but does not wait for the send window. With a data directory, it
-    /// still waits for the sync.
+    /// Like [`Handle::send`], but does not wait for the send window. It still waits for any
+    /// sync.
     ///
     /// # Errors
     ///
@@ -317,7 +318,7 @@ impl Handle {
     }
 
     /// Waits until the node has accepted all messages that were [queued](Handle::enqueue) before this
-    /// call, and has synced them if it has a data directory.
+    /// call, and has synced them if it has a data directory and no commit interval.
     ///
     /// # Errors
     ///

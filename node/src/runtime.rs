@@ -299,6 +299,10 @@ impl Runtime {
 
     /// Replaces the node's options.
     pub fn set_options(&mut self, options: NodeOptions) {
+        #[cfg(feature = "storage")]
+        if self.journal.is_some() {
+            self.admission.waits_for_disk = options.commit_interval.is_zero();
+        }
         self.node.set_options(options);
         self.node.set_listen_addr(self.socket.local_addr());
     }

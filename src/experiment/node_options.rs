@@ -93,6 +93,11 @@ fn batch(text: &str) -> Result<Duration, ValueError> {
     time_or_off(text, BATCH_MAX, "1s")
 }
 
+/// Only `run-node` has this option, because no other node has a data directory.
+pub(crate) fn commit_interval(text: &str) -> Result<Duration, ValueError> {
+    time_or_off(text, NodeOptions::COMMIT_INTERVAL_MAX, "1min")
+}
+
 /// Parses a time of up to `max`, which errors call `max_text`. `0` and `off` mean zero.
 fn time_or_off(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
     match parse_duration(text) {
@@ -118,8 +123,9 @@ mod tests {
     #[test]
     fn every_option_has_a_key() {
         let fields = fields(&NodeOptions::default());
-        // `--non-relaying` selects the nodes for which the first is false, and `--timing` sets the second.
-        let names = fields.keys().filter(|name| *name != "relaying" && *name != "discovery_time");
+        // `--non-relaying`, `--timing` and a flag of `run-node` set these.
+        let without_key = ["relaying", "discovery_time", "commit_interval"];
+        let names = fields.keys().filter(|name| !without_key.contains(&name.as_str()));
         let names: Vec<_> = names.map(|name| name.replace('_', "-")).collect();
         assert_eq!(names, KEYS.iter().map(|key| key.name).collect::<Vec<_>>());
     }

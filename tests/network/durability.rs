@@ -10,6 +10,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
 
+mod commit_interval;
 mod crashes;
 mod directories;
 mod handover;

@@ -10,8 +10,7 @@
 //! remaining messages. A client gets its reply only after admission, which slows the client down to
 //! the rate of the network.
 //!
-//! Senders are *held* while the node is under back-pressure from a slow peer. A node is *durable*
-//! if it has a data directory.
+//! Senders are *held* while the node is under back-pressure from a slow peer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,7 +37,7 @@ pub(crate) const SEND_TIMEOUT: Duration =
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
 pub(crate) const TEXTS_MAX: usize = 16_384;
-/// A node without storage takes at most 1/16 of its retention limits from one request, so that a
+/// A node whose sends do not wait for a disk takes at most 1/16 of its retention limits from one request, so that a
 /// request does not evict its own messages before the client can ask for their replicas.
 pub(super) const RETENTION_DIVISOR: usize = 16;
 /// About how many bytes a stored message needs beside its payload.
@@ -235,8 +234,8 @@ pub(super) struct Admission {
     waiting: VecDeque<QueuedRequest>,
     /// The replies that the loop has yet to send, each with its channel.
     pub(super) done: Vec<(Sender<Admitted>, Admitted)>,
-    /// Whether replies wait for the disk.
-    pub(super) is_durable: bool,
+    /// Whether the node has a data directory and no commit interval.
+    pub(super) waits_for_disk: bool,
     /// The data directory's error. While it is set, all requests fail.
     pub(super) storage_error: Option<String>,
     /// Whether the shutdown has begun. All requests are then refused.
@@ -261,7 +260,7 @@ impl Admission {
             bytes_max: limits.retained_bytes_max / RETENTION_DIVISOR,
             waiting: VecDeque::new(),
             done: Vec::new(),
-            is_durable: false,
+            waits_for_disk: false,
             storage_error: None,
             is_leaving: false,
             is_blocked: false,
@@ -278,7 +277,7 @@ impl Admission {
     ) {
         submission.is_taken.store(true, Ordering::SeqCst);
 
-        if !self.is_durable {
+        if !self.waits_for_disk {
             let mut bytes = 0;
             let fitting =
                 submission.payloads.iter().take(self.messages_max).take_while(|payload| {
@@ -378,7 +377,7 @@ impl Admission {
         // If all links are slow, the window stays open for thousands of messages, and such a burst
         // would only fill their queues. Reply instead, unless that costs a sync.
         let Some(next) = request.submission.first() else { return Turn::Done(refused) };
-        let lingers = self.is_durable || node.send_window_for(now, next.len()) == 0;
+        let lingers = self.waits_for_disk || node.send_window_for(now, next.len()) == 0;
         if !lingers || refused.is_some() || request.has_timed_out(now) {
             return Turn::Done(refused);
         }
@@ -600,10 +599,10 @@ mod tests {
     #[test]
     fn open_window_limits_a_burst_unless_durable() {
         let config = Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
-        for is_durable in [false, true] {
+        for waits_for_disk in [false, true] {
             let mut node = Node::new(&config, at(0));
-            let mut admission = Admission { is_durable, ..Admission::new(&config.limits) };
-            let expected = if is_durable { 1_000 } else { node.send_window(at(1)) };
+            let mut admission = Admission { waits_for_disk, ..Admission::new(&config.limits) };
+            let expected = if waits_for_disk { 1_000 } else { node.send_window(at(1)) };
             let answer = put_short(&mut admission, 1_000, at(1));
             admit_and_reply(&mut admission, &mut node, at(1));
             assert_eq!(accepted(&answer), Some(expected));

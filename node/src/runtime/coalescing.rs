@@ -80,10 +80,10 @@ impl Runtime {
         self.clock.now()
     }
 
-    /// With a data directory, a reply waits for the disk, and so does the next send.
+    /// If a reply waits for the disk, so does the next send.
     fn has_single_sends(&self) -> bool {
         let mut replies = self.admission.done.iter();
-        !self.admission.is_durable
+        !self.admission.waits_for_disk
             && replies.any(|(_, it)| matches!(it, Ok((ids, _)) if ids.len() == 1))
     }
 

@@ -4,6 +4,9 @@
 //! (group commit). The node's store itself serves as the queue of unsaved messages, so a slow disk
 //! costs no memory and never delays relaying. Only the replies to senders wait.
 //!
+//! With a *commit interval*, they do not wait either. A transaction then begins once the oldest
+//! unsaved change is that old, or a batch is full.
+//!
 //! A write that takes too long is *stalled*. It cannot be cancelled, so it counts as failed until
 //! it returns.
 //!
@@ -30,16 +33,18 @@ use super::{Runtime, clock};
 use crate::control::StorageFailure;
 use crate::storage::{Batch, DataDir, Identity, StorageError};
 
+mod backlog;
 #[cfg(feature = "control")]
 mod tags;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use backlog::Backlog;
 use values::SavedValues;
 
-/// How long changes that no sender waits for may accumulate. The delay is safe because peers have
-/// the messages too.
+/// How long changes that no sender waits for may accumulate without a commit interval. The delay is
+/// safe because peers have the messages too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for retrying a failed write, deleting a few evicted messages, and checking for
 /// changed neighbours.
@@ -75,6 +80,9 @@ pub(super) struct Journal {
     write_started_at: Monotonic,
     /// When the oldest unsaved change began waiting for a transaction.
     unsaved_since: Option<Monotonic>,
+    backlog: Backlog,
+    /// Whether the next transaction has a change that must not wait for the commit interval.
+    is_urgent: bool,
     /// When evicted messages were last deleted from the disk.
     pruned_at: Monotonic,
     /// [`Node::store_revision`] at that time.
@@ -130,8 +138,9 @@ impl Runtime {
         let mut journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
         journal.values = SavedValues::new(values, journal.saved.start);
         journal.configured_tags = configured_tags;
+        journal.backlog = Backlog::new(&self.node);
         self.journal = Some(Box::new(journal));
-        self.admission.is_durable = true;
+        self.admission.waits_for_disk = self.node.options().commit_interval.is_zero();
         self.node.report_storage(Ok(()));
         Ok(())
     }
@@ -175,6 +184,8 @@ impl Journal {
             writing: None,
             write_started_at: Monotonic(0),
             unsaved_since: None,
+            backlog: Backlog::default(),
+            is_urgent: false,
             pruned_at: Monotonic(0),
             pruned_revision: 0,
             identity,
@@ -198,10 +209,18 @@ impl Journal {
         let info = node.member_info();
         let alive = info.peers.iter().filter(|peer| peer.state == PeerState::Alive);
         let identity = self.identity.updated(info.node, info.incarnation, node.save_clock(), alive);
+        // A new incarnation is in the ids that senders get.
+        self.is_urgent |= identity.incarnation != self.identity.incarnation;
         if identity != self.identity {
             self.identity = identity;
             self.is_identity_saved = false;
         }
+    }
+
+    /// Begins to save what is left, because the process may be killed before its handover ends.
+    pub(super) fn on_shutdown(&mut self, node: &Node) {
+        self.update_identity(node);
+        self.is_urgent = true;
     }
 
     /// Fails the waiting senders, because the node's store was replaced.
@@ -214,15 +233,9 @@ impl Journal {
     /// Queues the replies of `admission` until their messages are saved, and starts the next
     /// transaction if it is due.
     pub(super) fn serve(&mut self, now: Monotonic, node: &mut Node, admission: &mut Admission) {
-        let has_ids = |(_, admitted): &mut (_, Admitted)| {
-            admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
-        };
-        // Only replies that report accepted messages have to wait for the disk.
-        let accepted = admission.done.extract_if(.., has_ids);
-        let end = node.stored().end;
-        let until = now + SAVE_TIMEOUT;
-        let replies = accepted.map(|(sender, admitted)| Reply { end, until, sender, admitted });
-        self.replies.extend(replies);
+        if admission.waits_for_disk {
+            self.take_replies(now, node, admission);
+        }
 
         if self.writing.is_some() {
             match self.results.try_recv() {
@@ -242,12 +255,29 @@ impl Journal {
             self.update_identity(node);
         }
 
-        if self.writing.is_none() && self.has_unsaved(node) {
+        let is_timed = match &self.writing {
+            None => self.has_unsaved(node),
+            // A commit interval bounds the age of what a crash loses, so it runs during a write too.
+            Some(writing) => !admission.waits_for_disk && node.stored().end > writing.saved.end,
+        };
+        if is_timed {
             self.unsaved_since.get_or_insert(now);
         }
         if self.next_write(node).is_some_and(|due| due <= now) {
             self.start_write(now, node);
         }
+    }
+
+    /// Takes the replies that report accepted messages, which have to wait for the disk.
+    fn take_replies(&mut self, now: Monotonic, node: &Node, admission: &mut Admission) {
+        let has_ids = |(_, admitted): &mut (_, Admitted)| {
+            admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
+        };
+        let accepted = admission.done.extract_if(.., has_ids);
+        let end = node.stored().end;
+        let until = now + SAVE_TIMEOUT;
+        let replies = accepted.map(|(sender, admitted)| Reply { end, until, sender, admitted });
+        self.replies.extend(replies);
     }
 
     /// Returns when to call [`Journal::serve`] at the latest.
@@ -271,19 +301,21 @@ impl Journal {
     /// Returns when the next transaction is due, or `None` if one is in progress or there is
     /// nothing to write.
     fn next_write(&self, node: &Node) -> Option<Monotonic> {
-        let stored = node.stored();
-        let backlog = stored.end - self.saved.end;
+        let interval = node.options().commit_interval;
         if self.writing.is_some() {
             None
         } else if self.error.is_some() {
             Some(self.write_started_at + SLOW_INTERVAL)
-        } else if !self.replies.is_empty() || backlog >= BATCH_MESSAGES as u64 {
+        } else if !self.replies.is_empty() {
             Some(AT_ONCE)
-        } else if self.has_unsaved(node) {
-            // Writing at once would compete for the processor with the message being relayed.
-            Some(self.unsaved_since.unwrap_or_default() + LAZY_INTERVAL)
+        } else if !self.has_unsaved(node) {
+            self.needs_pruning(node).then(|| self.pruned_at + SLOW_INTERVAL.max(interval))
+        } else if self.is_urgent || self.backlog.is_full(node, self.saved.end) {
+            Some(AT_ONCE)
         } else {
-            self.needs_pruning(node).then(|| self.pruned_at + SLOW_INTERVAL)
+            // Writing at once would compete for the processor with the message being relayed.
+            let delay = if interval.is_zero() { LAZY_INTERVAL } else { interval };
+            Some(self.unsaved_since.unwrap_or_default() + delay)
         }
     }
 
@@ -334,6 +366,8 @@ impl Journal {
         // A backlog that did not fit is written next, without another wait.
         if saved.end == stored.end {
             self.unsaved_since = None;
+            self.is_urgent = false;
+            self.backlog.on_taken(node);
         }
 
         let waiters = std::mem::take(&mut self.waiters);

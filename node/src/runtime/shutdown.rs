@@ -27,7 +27,8 @@ pub enum ShutdownError {
     /// messages from other origins that a peer still lacked.
     #[error("no running neighbour has taken over {}", format_ids(.0))]
     Undelivered(Vec<MessageId>),
-    /// The last write to the data directory failed. Other nodes have the messages that it lacks.
+    /// The last write to the data directory failed. The node's peers, if it has any, have the
+    /// messages that it lacks.
     #[error("{0}")]
     Storage(String),
     /// The node stopped by itself, because an older node at this address has the same number.
@@ -120,7 +121,7 @@ impl Runtime {
             self.queue.sends().close(now, &mut self.node);
             #[cfg(feature = "storage")]
             if let Some(journal) = &mut self.journal {
-                journal.update_identity(&self.node);
+                journal.on_shutdown(&self.node);
             }
             self.node.hand_over(now);
             self.state = State::HandingOver { until: now.monotonic + self.handover_timeout };

@@ -25,6 +25,16 @@ fn invalid_options_have_typed_errors() {
 }
 
 #[test]
+fn commit_interval_is_bounded_and_needs_a_directory() {
+    let directory = TempDir::new();
+    let minute = Duration::from_secs(60);
+    let too_long = builder().data_dir(directory.path()).commit_interval(minute * 2);
+    for builder in [builder().commit_interval(minute), too_long] {
+        assert!(matches!(builder.spawn().unwrap_err(), SpawnError::CommitInterval));
+    }
+}
+
+#[test]
 fn rejects_busy_port_or_directory() {
     let [used, free] = [TempDir::new(), TempDir::new()];
     let node = builder().data_dir(used.path()).spawn().unwrap();

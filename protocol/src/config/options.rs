@@ -68,6 +68,12 @@ pub struct NodeOptions {
     /// for 60 gap timeouts in any case, or for this time if that is longer, and so does a stalled
     /// transfer. Times above a day are capped.
     pub partition_wait: Option<Duration>,
+    /// How long a node with a data directory lets messages accumulate before it commits them. No send
+    /// then waits for the disk, so a crash of all holders loses what this time and one commit cover.
+    ///
+    /// Zero, the default, makes each send wait for its commit. The limit is a minute. Only the node
+    /// crate uses this, because a [`Node`](crate::Node) has no disk.
+    pub commit_interval: Duration,
 }
 
 impl NodeOptions {
@@ -81,6 +87,7 @@ impl NodeOptions {
         min_members: 1,
         discovery_time: Duration::from_millis(7_500),
         partition_wait: None,
+        commit_interval: Duration::ZERO,
     };
 
     /// The longest [`NodeOptions::discovery_time`]. Not a stable API.
@@ -90,6 +97,10 @@ impl NodeOptions {
     /// The longest [`NodeOptions::partition_wait`]. Not a stable API.
     #[doc(hidden)]
     pub const PARTITION_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+    /// The longest [`NodeOptions::commit_interval`]. Not a stable API.
+    #[doc(hidden)]
+    pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
     pub(crate) fn delivery(&self) -> DeliveryOptions {
         DeliveryOptions { gap_timeout: self.gap_timeout, retention_age: self.retention_age }

@@ -20,6 +20,14 @@ impl Node {
         self.broadcast.store.messages.first..self.broadcast.store.messages.end
     }
 
+    /// Returns the bytes of all messages that were ever stored, as the retention counts them. Not a
+    /// stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes_ever_stored(&self) -> u64 {
+        self.broadcast.store.arrived().bytes
+    }
+
     /// Returns the index of a stored message.
     #[must_use]
     pub fn index_of(&self, id: MessageId) -> Option<u64> {

@@ -97,6 +97,11 @@ pub(crate) struct Args {
     /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Commit to --data-dir once in this time, at most 1min, so that no send waits for the disk. A crash
+    /// of all holders then loses the last messages [default: off]
+    #[arg(long, value_name = "TIME|off", value_parser = node_options::commit_interval)]
+    #[arg(hide_short_help = true)]
+    commit_interval: Option<Duration>,
     /// How long a stopping node serves its neighbours and hands over messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = node_options::positive)]
     handover_timeout: Option<Duration>,
@@ -319,6 +324,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .timing(settings.timing)
         .spreading(settings.spreading)
         .options(args.changes.node_options(&args.options.0)?)
+        .commit_interval(args.commit_interval.unwrap_or_default())
         .offload(args.offload == OnOff::On)
         .control_port();
 

@@ -55,6 +55,7 @@ impl Runtime {
         let journal = self.journal.as_mut().ok_or(PersistError::NoDataDir)?;
         journal.identity.tags = saved;
         journal.is_identity_saved = false;
+        journal.is_urgent = true;
 
         // Failing at once bounds the waiters behind a stalled write.
         journal.error.clone().map_or(Ok(()), Err).map_err(PersistError::Unsaved)?;

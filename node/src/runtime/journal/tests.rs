@@ -1,12 +1,14 @@
-//! Tests of a journal whose disk hangs. Time is simulated.
+//! Tests of a journal whose disk hangs, and of its commit interval. Time is simulated.
 
 use gossip_protocol::testing::start;
-use gossip_protocol::{Config, Key, MessageId, NodeId, Now, Topic};
+use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Topic};
 
 use super::*;
 use crate::runtime::admission::{Submission, WaitPolicy};
 use crate::runtime::send_queue::SendQueue;
 use crate::storage::testing::{Disk, TempDir};
+
+const INTERVAL: Duration = Duration::from_secs(5);
 
 struct Fixture {
     journal: Journal,
@@ -33,9 +35,24 @@ impl Fixture {
         let now = Now { monotonic: Monotonic(0), ..clock::now() };
         let node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
         let mut admission = Admission::new(&gossip_protocol::Limits::default());
-        admission.is_durable = true;
+        admission.waits_for_disk = true;
         let hang = disk.hang();
         (Self { journal, node, admission, now, disk, _directory: directory }, hang)
+    }
+
+    /// Like [`Fixture::hanging`], with a commit interval and a retention of `messages_max`.
+    fn with_interval(messages_max: usize) -> (Self, Sender<()>) {
+        let (mut fixture, hang) = Self::hanging();
+        let mut config = Config::new(NodeId(1), start(1), Key([1; 32]), 1);
+        config.limits_mut().messages_max = messages_max;
+        let mut options = NodeOptions::default();
+        options.commit_interval = INTERVAL;
+
+        fixture.node = Node::new(&config, fixture.now);
+        fixture.node.set_options(options);
+        fixture.journal.backlog = Backlog::new(&fixture.node);
+        fixture.admission.waits_for_disk = false;
+        (fixture, hang)
     }
 
     /// Runs one iteration of the loop.
@@ -268,4 +285,79 @@ fn crash_with_a_backlog_keeps_a_value() {
     node.restore(now, saved.evicted.as_deref(), saved.first, saved.messages).unwrap();
     node.restore_retained(saved.retained).unwrap();
     assert_eq!(node.retained("", None).map(|it| it.payload).collect::<Vec<_>>(), [b"blue"]);
+}
+
+#[test]
+fn interval_answers_at_once_and_commits_together() {
+    let (mut fixture, _) = Fixture::with_interval(1_000);
+    for text in ["apple", "pear", "plum"] {
+        assert!(fixture.send(&[text]).try_recv().unwrap().is_ok());
+        fixture.serve_after(Duration::from_secs(1));
+        assert!(fixture.journal.writing.is_none());
+    }
+
+    fixture.serve_at_deadline();
+    assert_eq!(fixture.now.monotonic, Monotonic(0) + INTERVAL);
+    fixture.serve_after_write();
+    assert_eq!(fixture.journal.saved, 0..3);
+}
+
+#[test]
+fn interval_runs_during_a_slow_commit() {
+    let (mut fixture, hang) = Fixture::with_interval(1_000);
+    fixture.send(&["apple"]);
+    fixture.serve_at_deadline();
+    assert!(fixture.send(&["pear"]).try_recv().unwrap().is_ok());
+
+    fixture.serve_after(Duration::from_secs(3));
+    drop(hang);
+    fixture.serve_after_write();
+    assert_eq!(fixture.journal.deadline(&fixture.node), Some(Monotonic(0) + INTERVAL * 2));
+}
+
+#[test]
+fn full_batch_does_not_wait_for_the_interval() {
+    let long = "x".repeat(BATCH_BYTES / 4);
+    for (messages_max, text, count) in [(160, "short", 10), (100_000, &*long, 4)] {
+        let (mut fixture, _) = Fixture::with_interval(messages_max);
+        for batch in 1..=2 {
+            for _ in 0..count {
+                assert!(fixture.journal.writing.is_none());
+                fixture.send(&[text]);
+            }
+            fixture.serve_after_write();
+            assert_eq!(fixture.journal.saved, 0..batch * count);
+        }
+    }
+}
+
+#[test]
+fn interval_refuses_sends_once_the_disk_hangs_or_fails() {
+    for is_hung in [true, false] {
+        let (mut fixture, hang) = Fixture::with_interval(1_000);
+        let _hang = is_hung.then_some(hang);
+        if !is_hung {
+            fixture.disk.fail_after(0, rustix::io::Errno::NOSPC);
+        }
+        assert!(fixture.send(&["apple"]).try_recv().unwrap().is_ok());
+
+        fixture.serve_at_deadline();
+        if is_hung {
+            fixture.serve_at_deadline()
+        } else {
+            fixture.serve_after_write()
+        }
+        assert!(fixture.is_failing());
+        assert!(!fixture.send(&["pear"]).try_recv().unwrap().unwrap_err().was_relayed);
+    }
+}
+
+#[test]
+fn shutdown_does_not_wait_for_the_interval() {
+    let (mut fixture, _) = Fixture::with_interval(1_000);
+    fixture.send(&["apple"]);
+    fixture.journal.on_shutdown(&fixture.node);
+    fixture.serve();
+    fixture.serve_after_write();
+    assert_eq!((fixture.journal.saved.clone(), fixture.now.monotonic), (0..1, Monotonic(0)));
 }

@@ -19,6 +19,11 @@ pub(super) fn cannot_start(node: NodeId, error: SpawnError) -> Error {
         }
         SpawnError::Storage(error) => unusable_directory(&error),
         SpawnError::MinMembers => Error::min_members_without_table(),
+        SpawnError::CommitInterval => Error::usage(
+            "cannot use --commit-interval",
+            "the node has no data directory to commit to",
+            "add --data-dir, or leave out --commit-interval",
+        ),
         SpawnError::Incarnation(_) => Error::usage(CANNOT_RUN, why, "omit --incarnation"),
         _ => Error::usage(CANNOT_RUN, why, "`gossip help run-node` shows the usage"),
     }
@@ -72,7 +77,7 @@ pub(super) fn stopped(error: &ShutdownError, why: String, data_dir: Option<&Path
         ShutdownError::Storage(_) => Error::failed(
             "the node stopped without saving its last messages",
             why,
-            "fix the cause and start the node again; it then fetches them from its peers",
+            "fix the cause and start the node again; it then fetches those that its peers have",
         ),
         _ => Error::failed("the node cannot run", why, "fix the cause and run it again"),
     }
