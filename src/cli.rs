@@ -25,6 +25,7 @@ mod key_changes;
 mod key_file;
 pub mod launched;
 mod limit_options;
+mod lines;
 mod logging;
 mod member_table;
 mod message_options;

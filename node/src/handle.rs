@@ -16,7 +16,6 @@ use gossip_protocol::{
 use crate::catch_up_goal::Goal;
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
 use crate::retained;
-use crate::runtime::admission::{RELAYS, Submission, WaitPolicy};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::Reader;
@@ -29,14 +28,10 @@ pub(crate) mod asynchronous;
 mod sending;
 mod serving;
 
+use sending::{BATCH_MESSAGES_MIN, Pace};
+
 /// How long [`Handle::members`] waits for one member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The most messages and bytes that [`Handle::send_all`] copies for one request.
-const BATCH_MESSAGES: usize = 4_096;
-const BATCH_BYTES: usize = 1 << 20;
-/// The message limit of the first request of [`Handle::send_all`]. Later requests adapt their
-/// limit, but never below this.
-const BATCH_MESSAGES_MIN: usize = BATCH_MESSAGES / 16;
 
 /// Why a call on a [`Handle`] failed.
 #[derive(Debug, thiserror::Error)]
@@ -275,33 +270,17 @@ impl Handle {
     pub fn send_all(
         &self,
         topic: &str,
-        mut payloads: &[impl AsRef<[u8]>],
+        payloads: &[impl AsRef<[u8]>],
         ids: &mut Vec<MessageId>,
     ) -> Result<(), Error> {
-        let mut batch_messages = BATCH_MESSAGES_MIN;
-        while !payloads.is_empty() {
-            // The payload that crosses the byte limit is included, so a batch is never empty.
-            let mut bytes = 0;
-            let batch =
-                payloads.iter().map(AsRef::as_ref).take(batch_messages).take_while(|payload| {
-                    let before = bytes;
-                    bytes += payload.len();
-                    before < BATCH_BYTES
-                });
-            let submission =
-                Submission::new(batch, topic.parse()?, RELAYS, WaitPolicy::RefuseIfHeld);
-            let (accepted, refused) = self.0.queue.block(|it| it.admit(submission))??;
-
-            // Limit the next batch to twice what the node accepted. A much larger one would be
-            // wasteful, because payloads that the node does not accept have to be copied again.
-            batch_messages = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
-            payloads = &payloads[accepted.len()..];
+        let topic = topic.parse()?;
+        let payloads = payloads.iter().map(AsRef::as_ref);
+        let pace = Pace { first_batch: BATCH_MESSAGES_MIN, until: None };
+        let on_accepted = |accepted| {
             ids.extend(accepted);
-            if let Some(refused) = refused.filter(|refused| *refused != Refused::Full) {
-                return Err(refused.into());
-            }
-        }
-        Ok(())
+            Ok(())
+        };
+        self.0.queue.block(|it| it.send_all(&topic, payloads, <[u8]>::to_vec, pace, on_accepted))
     }
 
     /// Queues a message, without waiting for its id. Use it for a stream of single messages.

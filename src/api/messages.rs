@@ -21,7 +21,7 @@ pub(crate) struct MessageSent {
     pub(crate) warning: Option<&'static str>,
 }
 
-/// The lines from stdin that a node accepted as messages.
+/// The lines of stdin or of a request that a node accepted as messages.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct LinesSent {
     /// The node's number.

@@ -25,6 +25,7 @@ use route::Route;
 use routes::ROUTES;
 use token::Token;
 
+mod batches;
 mod members;
 mod openapi;
 mod pieces;
@@ -38,7 +39,8 @@ mod token;
 
 const LIMITS: Limits =
     Limits { connections_max: 256, head_bytes_max: 16 << 10, stack_bytes: 1 << 20 };
-/// The memory for the messages that are being posted: two of the largest that any node allows.
+/// The memory for the messages that are being posted: two of the largest that any node allows, or
+/// two full batches of lines.
 const UPLOAD_BYTES: usize = 32 << 20;
 /// What responses may hold beyond the node's retention: its retained values, and as much again of
 /// evicted messages.
@@ -66,6 +68,7 @@ struct Api {
     network: String,
     token: Token,
     message_bytes_max: usize,
+    batch_limits: batches::Limits,
     uploads: Budget,
     /// For cursors and tags, which must not wait behind sends that the cluster holds up.
     documents: Budget,
@@ -101,6 +104,7 @@ impl Port {
             network: global.network.clone(),
             token,
             message_bytes_max: limits.message_bytes_max(),
+            batch_limits: batches::Limits::of(&limits),
             uploads: Budget::new(UPLOAD_BYTES),
             documents: Budget::new(cursor_format::BYTES_MAX),
             payloads: Arc::new(PayloadPool::new(pool_bytes)),
@@ -136,6 +140,9 @@ impl Api {
     fn serve(&self, mut request: Request) -> io::Result<()> {
         match self.answer(&mut request) {
             Ok(Reply::Json(body)) => request.respond(OK, &[JSON, NO_STORE], &body),
+            Ok(Reply::Partial(body)) => {
+                request.respond(Status::UNCERTAIN.line, &[JSON, NO_STORE], &body)
+            }
             Ok(Reply::Written) => {
                 request.end();
                 Ok(())

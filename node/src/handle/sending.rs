@@ -14,6 +14,40 @@ use crate::runtime::command_queue::CommandQueue;
 use crate::runtime::send_queue::Wait;
 use crate::runtime::{clock, replicas};
 
+/// The most messages and bytes that [`Caller::send_all`] copies for one request.
+pub(super) const BATCH_MESSAGES: usize = 4_096;
+const BATCH_BYTES: usize = 1 << 20;
+/// Its requests adapt their limit on messages, but never below this.
+pub(super) const BATCH_MESSAGES_MIN: usize = BATCH_MESSAGES / 16;
+
+/// How [`Caller::send_all`] begins and ends.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    /// The most messages in the first request.
+    pub(super) first_batch: usize,
+    /// When to give up on the messages that are left.
+    pub(super) until: Option<Monotonic>,
+}
+
+/// Returns the payloads of one request. The one that crosses the byte limit is included, so the
+/// result is empty only at the end.
+fn next_batch<T: AsRef<[u8]>>(
+    payloads: impl Iterator<Item = T>,
+    messages_max: usize,
+) -> impl Iterator<Item = T> {
+    let mut bytes = 0;
+    payloads.take(messages_max).take_while(move |payload| {
+        let before = bytes;
+        bytes += payload.as_ref().len();
+        before < BATCH_BYTES
+    })
+}
+
+/// Returns the policy of one request, of a send that has this time `left`.
+fn wait_policy(left: Option<Duration>) -> WaitPolicy {
+    left.map_or(WaitPolicy::RefuseIfHeld, |left| WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT)))
+}
+
 impl Caller<'_> {
     pub(super) async fn wait_for(self, goal: Goal, timeout: Duration) -> Result<(), Error> {
         let outcome = catch_up::wait(self, goal, timeout).await?;
@@ -29,6 +63,47 @@ impl Caller<'_> {
         let until = timeout.map(|timeout| clock::monotonic() + timeout);
         let retains = false;
         self.submit(topic.parse()?, Arc::new(payload.to_vec()), retains, until).await
+    }
+
+    /// Sends payloads in order, and calls `on_accepted` with the ids of each request's. `detach` makes a
+    /// payload fit to pass to the loop, which turns it into bytes.
+    pub(super) async fn send_all<T: AsRef<[u8]>, P: Into<Vec<u8>> + Send + 'static>(
+        self,
+        topic: &Topic,
+        payloads: impl Iterator<Item = T> + Clone,
+        detach: impl Fn(T) -> P,
+        Pace { first_batch, until }: Pace,
+        mut on_accepted: impl FnMut(Vec<MessageId>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut rest = payloads;
+        let mut batch = Vec::from_iter(next_batch(rest.clone(), first_batch).map(&detach));
+
+        while !batch.is_empty() {
+            let policy = wait_policy(until.map(|until| until.since(clock::monotonic())));
+            let topic = topic.clone();
+            let requester = self.requester().cloned();
+            let submission =
+                move || Submission { requester, ..Submission::new(batch, topic, RELAYS, policy) };
+            let (accepted, refused) = self.admit_with(submission).await??;
+
+            // Limit the next batch to twice what the node accepted. A much larger one would be
+            // wasteful, because payloads that the node does not accept have to be copied again.
+            let messages_max = (2 * accepted.len()).clamp(BATCH_MESSAGES_MIN, BATCH_MESSAGES);
+            if let Some(last) = accepted.len().checked_sub(1) {
+                rest.nth(last);
+                on_accepted(accepted)?;
+            }
+            if let Some(refused) = refused.filter(|refused| *refused != Refused::Full) {
+                return Err(refused.into());
+            }
+
+            batch = next_batch(rest.clone(), messages_max).map(&detach).collect();
+            let has_timed_out = until.is_some_and(|until| until <= clock::monotonic());
+            if !batch.is_empty() && (has_timed_out || self.has_left()) {
+                return Err(Refused::Full.into());
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn enqueue(
@@ -108,8 +183,7 @@ impl Caller<'_> {
 
         loop {
             let left = until.map(|until| until.since(clock::monotonic()));
-            let step = left.map(|left| left.min(ADMISSION_TIMEOUT));
-            let policy = step.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout);
+            let policy = wait_policy(left);
             let submission = Submission {
                 shared: Some(Arc::clone(&payload)),
                 requester: requester.cloned(),

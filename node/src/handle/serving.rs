@@ -1,11 +1,13 @@
 //! The calls of a server with many clients, such as the HTTP API. They share payloads, and fail when
 //! their [`Requester`] hangs up.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{Message, MessageId, StartAt, Topic, UnknownValues};
 
+use super::sending::{BATCH_MESSAGES, Pace};
 use super::{Error, Handle};
 use crate::catch_up_goal::{Goal, Outcome};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
@@ -15,6 +17,25 @@ use crate::runtime::caller::Caller;
 use crate::runtime::catch_up;
 use crate::runtime::clock;
 use crate::runtime::readers::Reader;
+
+/// One of the payloads in a request's body. The loop copies it, because glibc would keep the memory
+/// of such copies in the arena of each client's thread.
+struct Slice {
+    body: Arc<dyn AsRef<[u8]> + Send + Sync>,
+    range: Range<usize>,
+}
+
+impl AsRef<[u8]> for Slice {
+    fn as_ref(&self) -> &[u8] {
+        &(*self.body).as_ref()[self.range.clone()]
+    }
+}
+
+impl From<Slice> for Vec<u8> {
+    fn from(slice: Slice) -> Self {
+        slice.as_ref().to_vec()
+    }
+}
 
 impl Handle {
     fn block_for<'a, F: Future>(
@@ -68,16 +89,36 @@ impl Handle {
         self.block_for(client, |caller| caller.submit(topic, payload, retains, until))
     }
 
-    /// Like [`Handle::confirm`]. Not a stable API.
+    /// Like [`Handle::send_all`], for the payloads at these `ranges` of `body`. It passes their ids to
+    /// `on_accepted` in parts, and fails with `Refused::Full` at the timeout. Not a stable API.
+    #[doc(hidden)]
+    pub fn send_all_for(
+        &self,
+        client: &Arc<dyn Requester>,
+        topic: &Topic,
+        (body, ranges): (
+            Arc<dyn AsRef<[u8]> + Send + Sync>,
+            impl Iterator<Item = Range<usize>> + Clone,
+        ),
+        timeout: Duration,
+        on_accepted: impl FnMut(Vec<MessageId>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let slices = ranges.map(|range| Slice { body: Arc::clone(&body), range });
+        // A batch of the usual size then takes one commit.
+        let pace = Pace { first_batch: BATCH_MESSAGES, until: Some(clock::monotonic() + timeout) };
+        self.block_for(client, |it| it.send_all(topic, slices, |slice| slice, pace, on_accepted))
+    }
+
+    /// Like [`Handle::confirm_all`], and returns the fewest known replicas. Not a stable API.
     #[doc(hidden)]
     pub fn confirm_for(
         &self,
         client: &Arc<dyn Requester>,
-        id: MessageId,
+        ids: &[MessageId],
         replicas: usize,
         timeout: Duration,
     ) -> Result<usize, Error> {
-        self.block_for(client, |caller| caller.confirm(id, replicas, timeout))
+        self.block_for(client, |caller| caller.confirm_all(ids, replicas, timeout))
     }
 
     /// Returns a reader for [`Reader::read_shared`], which skips the messages sent before the host

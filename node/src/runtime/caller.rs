@@ -100,11 +100,20 @@ impl<'a> Caller<'a> {
 
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
     pub(crate) async fn admit(self, submission: Submission) -> Result<Admitted, Unanswered> {
+        self.admit_with(|| submission).await
+    }
+
+    /// Like [`Caller::admit`], for a submission that is made on the loop's thread.
+    pub(crate) async fn admit_with(
+        self,
+        submission: impl FnOnce() -> Submission + Send + 'static,
+    ) -> Result<Admitted, Unanswered> {
         // The queue itself watches the submission's requester.
         let caller = if let Self::Server(queue, _) = self { Self::Thread(queue) } else { self };
-        caller
-            .ask(SEND_TIMEOUT, |it, reply| it.admission.put(clock::monotonic(), submission, reply))
-            .await
+        let put = |runtime: &mut Runtime, reply| {
+            runtime.admission.put(clock::monotonic(), submission(), reply);
+        };
+        caller.ask(SEND_TIMEOUT, put).await
     }
 
     /// Like [`Caller::admit`], but sends the messages as retained values if `retains` is set.

@@ -39,6 +39,10 @@ pub(super) fn document(routes: &[Route]) -> Value {
         for (status, text) in FAILURES {
             operation["responses"][status] = json!({ "description": text, "content": failure });
         }
+        if let Some((body, text)) = route.partial {
+            let body = content(&[body], &mut outputs);
+            operation["responses"]["504"] = json!({ "description": text, "content": body });
+        }
         if let Some((body, is_required)) = route.takes {
             let body = content(&[body], &mut inputs);
             operation["requestBody"] = json!({ "required": is_required, "content": body });

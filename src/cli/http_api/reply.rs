@@ -25,6 +25,8 @@ const STREAM_HEADERS: &[&str] =
 
 pub(super) enum Reply {
     Json(String),
+    /// A failure after which some of the request was sent.
+    Partial(String),
     /// The route has written the whole response.
     Written,
 }
@@ -106,6 +108,8 @@ impl Status {
     const NO_ROOM: Self = Self::new("409 Conflict", "reuse a topic, or clear other values");
     const NO_TABLE: Self = Self::new("409 Conflict", "run the nodes with `--member-table on`");
     pub(super) const TOO_LARGE: Self = Self::new("413 Content Too Large", "send less at a time");
+    pub(super) const UNSUPPORTED_ENCODING: Self =
+        Self::new("415 Unsupported Media Type", "turn compression off in the client");
     /// For what the OpenAPI document has no way to rule out.
     pub(super) const UNPROCESSABLE: Self = Self::new("422 Unprocessable Content", SEE_DOCUMENT);
     pub(super) const UNAVAILABLE: Self =
@@ -121,6 +125,11 @@ impl Status {
 
     const fn new(line: &'static str, next: &'static str) -> Self {
         Self { line, next }
+    }
+
+    /// Replaces the advice.
+    pub(super) const fn advising(self, next: &'static str) -> Self {
+        Self { next, ..self }
     }
 
     pub(super) fn refuse(self, what: impl Into<String>, why: impl ToString) -> Refusal {

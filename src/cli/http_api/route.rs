@@ -18,6 +18,8 @@ pub(super) struct Route {
     /// The body, and whether it is required.
     pub(super) takes: Option<(Content, bool)>,
     pub(super) returns: &'static [Content],
+    /// The body of a 504, if it is more than a plain failure, with its description.
+    pub(super) partial: Option<(Content, &'static str)>,
     pub(super) handle: fn(&Api, &Query, &mut Request) -> Result<Reply, Refusal>,
 }
 

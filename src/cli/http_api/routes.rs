@@ -7,13 +7,14 @@ use super::query::{
 };
 use super::reply::Reply;
 use super::route::{Content, Route, json, lines};
-use super::{members, openapi, reading, sending};
+use super::{batches, members, openapi, reading, sending};
 use crate::api;
 use crate::cli::follow::cursor_format::Contents;
 
 const BYTES: Content =
     ("application/octet-stream", |_| json_schema!({ "type": "string", "format": "binary" }));
 
+const SEND_TOPIC: (Parameter, &str) = (TOPIC, "The topic by which followers filter.");
 const ONLY_TOPIC: (Parameter, &str) = (TOPIC, "Only this topic.");
 const ONLY_PREFIX: (Parameter, &str) = (TOPIC_PREFIX, "Only the topics that begin with this.");
 const SEND_REPLICAS: (Parameter, &str) = (REPLICAS, "Answer once this many other nodes hold it.");
@@ -30,14 +31,33 @@ pub(super) const ROUTES: &[Route] = &[
         name: "sendMessage",
         summary: "Sends the body's bytes as a message",
         parameters: &[
-            (TOPIC, "The topic by which followers filter."),
+            SEND_TOPIC,
             (RETAIN, "Make it the retained value of the topic, which is then required."),
             SEND_REPLICAS,
             SEND_TIMEOUT,
         ],
         takes: Some((BYTES, true)),
         returns: &[json::<api::MessageSent>()],
+        partial: None,
         handle: sending::send,
+    },
+    Route {
+        method: "POST",
+        path: "/v1/lines",
+        name: "sendLines",
+        summary: "Sends each non-empty line of the body's UTF-8 text as a message, in order",
+        parameters: &[
+            SEND_TOPIC,
+            (REPLICAS, "Answer once this many other nodes hold each line."),
+            (TIMEOUT, "The time to accept and confirm all lines: 10s by default."),
+        ],
+        takes: Some((BYTES, true)),
+        returns: &[json::<api::LinesSent>()],
+        partial: Some((
+            json::<batches::LinesUnfinished>(),
+            "The first `count` lines were sent, and the first `confirmed` of them are safe.",
+        )),
+        handle: batches::send,
     },
     Route {
         method: "GET",
@@ -53,6 +73,7 @@ pub(super) const ROUTES: &[Route] = &[
         ],
         takes: None,
         returns: &[lines::<api::Followed>()],
+        partial: None,
         handle: reading::follow,
     },
     Route {
@@ -69,6 +90,7 @@ pub(super) const ROUTES: &[Route] = &[
         ],
         takes: Some((json::<Option<Contents>>(), false)),
         returns: &[json::<reading::Read>()],
+        partial: None,
         handle: reading::read,
     },
     Route {
@@ -79,6 +101,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[ONLY_PREFIX, (TIMEOUT, "How long to wait for that: 40s by default.")],
         takes: None,
         returns: &[json::<api::RetainedList>()],
+        partial: None,
         handle: reading::retained,
     },
     Route {
@@ -89,6 +112,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[(TOPIC, "The topic, which is required."), SEND_REPLICAS, SEND_TIMEOUT],
         takes: None,
         returns: &[json::<api::MessageSent>()],
+        partial: None,
         handle: sending::clear,
     },
     Route {
@@ -99,6 +123,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[(FOLLOW, "Stream the live members, and then each change."), STREAM_TIMEOUT],
         takes: None,
         returns: &[json::<api::MemberList>(), lines::<api::MemberEvent>()],
+        partial: None,
         handle: members::get,
     },
     Route {
@@ -109,6 +134,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[],
         takes: Some((json::<members::TagChanges>(), true)),
         returns: &[json::<members::TagsSet>()],
+        partial: None,
         handle: members::set_tags,
     },
     Route {
@@ -119,6 +145,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[],
         takes: None,
         returns: &[("application/json", |_| json_schema!({ "type": "object" }))],
+        partial: None,
         handle: |_, _, _| Ok(Reply::Json(openapi::document(ROUTES).to_string())),
     },
 ];

@@ -66,7 +66,7 @@ fn submit(
     }
 
     let confirm =
-        |wanted| api.node.confirm_for(&client, id, wanted, deadline.since(clock::monotonic()));
+        |wanted| api.node.confirm_for(&client, &[id], wanted, deadline.since(clock::monotonic()));
     let replicas = query.replicas.map(confirm).transpose()?.map(|count| count as u64);
     Ok(Reply::of(&api::MessageSent { id: id.to_string(), replicas, warning }))
 }

@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 use super::{NodeProcess, addr, command_line, lab, start, texts};
 use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
+mod lines;
+
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.
 const API: u16 = 9;
@@ -23,11 +25,13 @@ fn serve(lab: &Lab, options: &str) -> NodeProcess {
     start(lab, 1, &format!("1 --incarnation 1 {} {options}", api_options(lab)))
 }
 
-fn open(lab: &Lab, line: &str, headers: &str, body: &str) -> TcpStream {
+fn open(lab: &Lab, line: &str, headers: &str, body: impl AsRef<[u8]>) -> TcpStream {
+    let body = body.as_ref();
     let mut stream = harness::connect(addr(lab, API)).unwrap();
     stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let headers = format!("{headers}\r\nConnection: close\r\nContent-Length: {}", body.len());
-    stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes()).unwrap();
+    let head = format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n");
+    stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
     stream
 }
 

@@ -5,8 +5,8 @@ use std::thread;
 
 use crossbeam_channel::{self as channel, Receiver};
 
-use crate::cli::Error;
 use crate::cli::error::reason;
+use crate::cli::{Error, lines};
 
 /// The maximum number of messages, and the approximate maximum size, of a batch.
 const TEXTS_MAX: usize = 256;
@@ -100,24 +100,19 @@ fn next_line(
     loop {
         line.clear();
         *number += 1;
-        // Allow five more bytes for a byte order mark and CRLF.
-        let mut bounded = input.take(bytes_max as u64 + 5);
+        let mut bounded = input.take((bytes_max + lines::FRAMING_BYTES_MAX) as u64);
         let read = bounded.read_until(b'\n', &mut line);
         if read.map_err(|error| LineError::Unreadable(reason(&error)))? == 0 {
             return Ok(None);
         }
 
-        // Some editors begin a file with a byte order mark, which is not part of the text.
-        let mark = if *number == 1 { "\u{feff}" } else { "" };
-        let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
-        let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
-        let bytes = text.strip_suffix(b"\r").unwrap_or(text).len();
-
+        let text = lines::text_of(&line, *number);
+        let bytes = text.len();
         if bytes > bytes_max {
             return Err(LineError::TooLong);
         }
         if bytes > 0 {
-            line.copy_within(start..start + bytes, 0);
+            line.copy_within(text, 0);
             line.truncate(bytes);
             return String::from_utf8(line).map(Some).map_err(|_| LineError::NotUtf8);
         }
@@ -142,6 +137,8 @@ impl LineError {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const LINE_BYTES_MAX: usize = 5_000;
@@ -208,6 +205,15 @@ mod tests {
         let marked = "\u{feff}apple\n\u{feff}pear\n".as_bytes();
         assert_eq!(batches(marked), [batch(&["apple", "\u{feff}pear"], &[1, 2], None)]);
         assert_eq!(batches("\u{feff}\n".as_bytes()), []);
+    }
+
+    proptest! {
+        #[test]
+        fn a_whole_input_has_the_same_lines(input in "(\u{feff}|\r|\n|\r\n|a|é| ){0,30}") {
+            let piped = batches(input.as_bytes()).into_iter().flat_map(|batch| batch.lines);
+            let split = lines::split(input.as_bytes()).map(|(number, text)| (number, input[text].into()));
+            prop_assert_eq!(Vec::from_iter(piped), Vec::from_iter(split));
+        }
     }
 
     #[test]

@@ -1,0 +1,34 @@
+//! The rules by which a pipe and `POST /v1/lines` turn lines into messages.
+//!
+//! A line ends with LF, CRLF or the end of the input. Empty lines and a leading byte order mark are
+//! skipped.
+
+use std::io::BufRead;
+use std::ops::Range;
+
+/// Some editors begin a file with this, which is not part of the text.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+/// The most bytes that a line has besides its text: a byte order mark and CRLF.
+pub(super) const FRAMING_BYTES_MAX: usize = BYTE_ORDER_MARK.len() + 2;
+
+/// Returns the part of a line that is its text. `number` starts at 1.
+pub(super) fn text_of(line: &[u8], number: u64) -> Range<usize> {
+    let has_mark = number == 1 && line.starts_with(BYTE_ORDER_MARK);
+    let start = if has_mark { BYTE_ORDER_MARK.len() } else { 0 };
+
+    let text = line[start..].strip_suffix(b"\n").unwrap_or(&line[start..]);
+    let text = text.strip_suffix(b"\r").unwrap_or(text);
+    start..start + text.len()
+}
+
+/// Iterates over the non-empty lines of a whole input: the number of each, and where its text is.
+pub(super) fn split(input: &[u8]) -> impl Iterator<Item = (u64, Range<usize>)> + Clone {
+    let mut rest = input;
+    let lines = (1..).map_while(move |number| {
+        let offset = input.len() - rest.len();
+        let bytes = rest.skip_until(b'\n').ok().filter(|bytes| *bytes > 0)?;
+        let text = text_of(&input[offset..offset + bytes], number);
+        Some((number, offset + text.start..offset + text.end))
+    });
+    lines.filter(|(_, text)| !text.is_empty())
+}
