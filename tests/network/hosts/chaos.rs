@@ -33,16 +33,27 @@ const MTU: u32 = 1500;
 #[test]
 #[ignore = "needs namespaces"]
 fn followers_read_every_confirmed_message() {
+    run_all_faults("flood");
+}
+
+/// The manual recommends this strategy across billed zones.
+#[test]
+#[ignore = "needs namespaces"]
+fn followers_read_every_confirmed_message_of_a_tree() {
+    run_all_faults("tree:roots=separate");
+}
+
+fn run_all_faults(strategy: &str) {
     with_hosts(|net| {
         let seed = setting("GOSSIP_SEED", 1);
         let outage_max = Duration::from_secs(setting("GOSSIP_OUTAGE_SECONDS", OUTAGE_SECONDS));
         let hosts = net.add_routed(HOST_COUNT, MTU);
-        let mut cluster = Cluster::start(net, &hosts);
+        let mut cluster = Cluster::start(net, &hosts, strategy);
 
         let workload = workload::run(&hosts, seed, |workload| {
             cluster.settle(workload, TEST_TIMEOUT);
             for fault in faults::schedule(seed, outage_max) {
-                println!("from message {}: {fault:?}", workload.sent_count());
+                eprintln!("from message {}: {fault:?}", workload.sent_count());
                 fault.inject(&mut cluster, workload);
                 cluster.settle(workload, TEST_TIMEOUT);
                 checker::assert_valid(&cluster.history(workload));
@@ -51,7 +62,7 @@ fn followers_read_every_confirmed_message() {
 
         cluster.wait_for_followers(&workload, TEST_TIMEOUT);
         let history = cluster.history(&workload);
-        println!("{} messages sent, {} confirmed", history.sent.len(), history.confirmed.len());
+        eprintln!("{} messages sent, {} confirmed", history.sent.len(), history.confirmed.len());
         checker::assert_valid(&history);
     });
 }
@@ -62,7 +73,7 @@ fn followers_read_every_confirmed_message() {
 fn detects_loss_of_all_holders() {
     with_hosts(|net| {
         let hosts = net.add_routed(HOST_COUNT, MTU);
-        let mut cluster = Cluster::start(net, &hosts);
+        let mut cluster = Cluster::start(net, &hosts, "flood");
         let holders: Vec<u8> = (1..=HOST_COUNT).take(REPLICAS + 1).collect();
 
         workload::run(&hosts, setting("GOSSIP_SEED", 1), |workload| {

@@ -18,19 +18,20 @@ pub(super) struct Cluster<'a> {
     pub(super) net: &'a Hosts,
     pub(super) followers: BTreeMap<u8, Follower<'a>>,
     nodes: BTreeMap<u8, HostNode<'a>>,
+    strategy: &'a str,
     /// The confirmed messages that the followers have had time to read, by serial number.
     due: BTreeMap<usize, Id>,
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn start(net: &'a Hosts, hosts: &'a [Host<'a>]) -> Self {
+    pub(super) fn start(net: &'a Hosts, hosts: &'a [Host<'a>], strategy: &'a str) -> Self {
         net.resolve("seeds", hosts.iter().map(Host::ipv4));
         fs::write(net.lab().directory().join("api.token"), API_TOKEN).unwrap();
         net.shell("chmod 600 api.token");
 
-        let nodes = hosts.iter().map(|host| (host.number, start_node(host))).collect();
+        let nodes = hosts.iter().map(|host| (host.number, start_node(host, strategy))).collect();
         let followers = hosts.iter().map(|host| (host.number, Follower::start(host))).collect();
-        Self { net, followers, nodes, due: BTreeMap::new() }
+        Self { net, strategy, followers, nodes, due: BTreeMap::new() }
     }
 
     /// Makes the router drop the packets from some hosts to others that match an nftables
@@ -56,7 +57,7 @@ impl<'a> Cluster<'a> {
 
         self.net.heal_routed();
         for host in vacant {
-            self.nodes.insert(host.number, start_node(host));
+            self.nodes.insert(host.number, start_node(host, self.strategy));
         }
     }
 
@@ -101,7 +102,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-fn start_node<'a>(host: &'a Host<'a>) -> HostNode<'a> {
+fn start_node<'a>(host: &'a Host<'a>, strategy: &str) -> HostNode<'a> {
     let api = format!("--api {}:{API_PORT} --api-token-file api.token", host.ipv4());
-    host.start(&format!("--join seeds --events off {api}"))
+    host.start(&format!("--join seeds --events off --strategy {strategy} {api}"))
 }
