@@ -22,6 +22,8 @@ pub(crate) enum Protocol {
     Lines,
     /// The HTTP API. Each request begins with these lines.
     Http { head: String },
+    /// A response of the HTTP API that streams JSON lines.
+    HttpStream,
     /// A NATS connection that has subscribed to this subject.
     Nats { inbox: String },
 }
@@ -70,7 +72,7 @@ impl Client {
     pub(crate) fn frame(&self, payload: &str) -> String {
         let bytes = payload.len();
         match &self.protocol {
-            Protocol::Lines => format!("{payload}\n"),
+            Protocol::Lines | Protocol::HttpStream => format!("{payload}\n"),
             Protocol::Http { head } => format!("{head}Content-Length: {bytes}\r\n\r\n{payload}"),
             Protocol::Nats { inbox } => format!("PUB t {inbox} {bytes}\r\n{payload}\r\n"),
         }
@@ -159,6 +161,8 @@ impl Protocol {
         let counts = match self {
             Self::Lines => true,
             Self::Http { .. } => line.ends_with(b"HTTP/1.1 200 OK\r\n"),
+            // The headers and the sizes of the chunks end with CRLF.
+            Self::HttpStream => line.ends_with(b"}\n"),
             Self::Nats { .. } => return parse_nats(str::from_utf8(line).ok()?, rest),
         };
         Some(Frame { bytes: line.len(), counts, answer: String::new() })

@@ -67,6 +67,7 @@ const TABLES: &[Table] = &[
     Table { title: "HTTP API", reference: "Command on a pipe", rows: &[
         ("api/send", "Send 100 B and wait for the id"),
         ("api/bulk", "Send 100 B in bulk, over 8 connections"),
+        ("api/lines", "Send audit events in batches of 500 lines, with a data directory and one replica"),
         ("api/follow", "Read 90,000 stored messages of 100 B"),
     ] },
     Table { title: "On one machine", reference: "Bare forwarder", rows: &[

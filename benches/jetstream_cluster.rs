@@ -1,7 +1,8 @@
-//! A JetStream cluster with one stream, of which each host has a replica.
+//! A JetStream cluster with one stream, of which each of the first three hosts has a replica.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use crate::environment::Site;
 use crate::nats_cluster::{PROGRAM, exchange};
 use crate::report::Outcome;
 use crate::system::Children;
-use crate::testbed::{Testbed, address};
+use crate::testbed::{Testbed, address, zone_of};
 
+const REPLICAS: u8 = 3;
 const CLIENT_ADDR: &str = "127.0.0.1:4222";
 /// A cluster without a leader does not answer, so requests are repeated.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,17 +43,27 @@ impl<'a> JetStream<'a> {
         if directory.exists() {
             std::fs::remove_dir_all(&directory)?;
         }
+        Self::form_in(site, testbed, storage, &directory)
+    }
 
-        let hosts = 1..=testbed.host_count();
+    /// Like [`JetStream::form`]. Host N keeps its files in the directory `N` of `directory`.
+    pub(crate) fn form_in(
+        site: &'a Site,
+        testbed: &'a Testbed,
+        storage: Storage,
+        directory: &Path,
+    ) -> Outcome<Self> {
         let route = |host| format!("nats://{}:6222", address(host));
-        let routes = Vec::from_iter(hosts.clone().map(route)).join(",");
+        let routes = Vec::from_iter((1..=REPLICAS).map(route)).join(",");
         let mut cluster = Self { site, testbed, servers: Children::default(), connections: 0 };
-        for host in hosts {
+        for host in 1..=testbed.host_count() {
             let name = host.to_string();
             let mut server = testbed.host(host).command(PROGRAM);
             server.args(["--addr", "127.0.0.1", "--name", &name, "--cluster_name", "bench"]);
             server.args(["--cluster", &route(host), "--routes", &routes]);
-            server.args(["--jetstream", "--store_dir"]).arg(directory.join(&name));
+            if host <= REPLICAS {
+                server.args(["--jetstream", "--store_dir"]).arg(directory.join(&name));
+            }
             cluster.servers.0.push(server.stderr(Stdio::null()).spawn()?);
             site.wait_until("a NATS server answers", || Ok(cluster.connect(host).is_ok()))?;
         }
@@ -64,7 +76,7 @@ impl<'a> JetStream<'a> {
                 Storage::Memory => "memory",
                 Storage::File => "file",
             },
-            "num_replicas": testbed.host_count(),
+            "num_replicas": REPLICAS,
             "max_msgs": limits.messages_max,
             "max_bytes": limits.retained_bytes_max,
         });
@@ -82,7 +94,7 @@ impl<'a> JetStream<'a> {
         Client::of_socket(socket, Protocol::Nats { inbox })
     }
 
-    /// Creates an ordered consumer that reads the host's own replica. The cluster places a consumer
+    /// Creates an ordered consumer that reads the host's own replica, or that of its zone. The cluster places a consumer
     /// at random, so this takes several attempts.
     pub(crate) fn consumer(&mut self, host: u8) -> Outcome<Client> {
         for _ in 0..ATTEMPTS_MAX {
@@ -102,7 +114,7 @@ impl<'a> JetStream<'a> {
 
             let created =
                 self.request(&format!("CONSUMER.CREATE.bench.{inbox}"), &consumer.to_string())?;
-            if leader_in(&created)? == host {
+            if zone_of(leader_in(&created)?) == zone_of(host) {
                 return Client::of_socket(socket, Protocol::Nats { inbox });
             }
             self.request(&format!("CONSUMER.DELETE.bench.{inbox}"), "")?;

@@ -9,12 +9,14 @@
 //! `paths`, `hosts` and `growth` run `gossip_hosts` or a `tcp_flow` on a `testbed` of namespaces.
 //! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
 //! `serf_cluster`, and `stream` with a `nats_cluster`. `sites` does so across a `wan`. `page` drives
-//! a `browser`. `confirmed` compares with a `jetstream_cluster`, through a `counting_client`.
+//! a `browser`. `confirmed` compares with a `jetstream_cluster`, through a `counting_client`, and so
+//! does `ordinary`, which also counts the requests to a `disk`.
 //! `headlines` selects and formats the results for the manual.
 
 mod browser;
 mod compare;
 mod counting_client;
+mod disk;
 mod embedded;
 mod firewall;
 mod gossip_cluster;
@@ -48,6 +50,7 @@ mod parts {
     pub(super) mod libraries;
     pub(super) mod lossy;
     pub(super) mod members;
+    pub(super) mod ordinary;
     pub(super) mod page;
     pub(super) mod paths;
     pub(super) mod retention;
@@ -68,7 +71,8 @@ use environment::Site;
 use options::Options;
 use parts::{
     api, cluster, confirmed, costs, datagrams, durable, encryption, growth, hosts, import, latency,
-    libraries, lossy, members, page, paths, retention, serf, simulator, sites, stream, throughput,
+    libraries, lossy, members, ordinary, page, paths, retention, serf, simulator, sites, stream,
+    throughput,
 };
 use report::{Outcome, Report};
 
@@ -102,6 +106,7 @@ fn run(mut options: Options) -> Outcome<()> {
             "hosts" => hosts::measure,
             "libraries" => libraries::measure,
             "loss" => lossy::measure,
+            "ordinary" => ordinary::measure,
             "paths" => paths::measure,
             "serf" => serf::measure,
             "sites" => sites::measure,
@@ -133,6 +138,7 @@ fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     throughput::measure(site, report)?;
     hosts::measure(site, report)?;
     confirmed::measure(site, report)?;
+    ordinary::measure(site, report)?;
     sites::measure(site, report)?;
     libraries::measure(site, report)?;
     api::measure(site, report)?;

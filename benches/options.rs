@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 24] = [
+const PARTS: [&str; 25] = [
     "latency",
     "throughput",
     "stream",
@@ -27,6 +27,7 @@ const PARTS: [&str; 24] = [
     "paths",
     "hosts",
     "confirmed",
+    "ordinary",
     "api",
     "sites",
     "libraries",

@@ -19,6 +19,9 @@ pub(crate) enum Payloads {
 }
 
 impl Payloads {
+    /// Short events, of 100 to 700 bytes.
+    pub(crate) const SHORT: Self =
+        Self::Events { quantiles: [100, 160, 250, 400, 550, 640, 694, 700] };
     /// The sizes of 2,900 recorded events of AWS CloudTrail.
     pub(crate) const AUDIT: Self =
         Self::Events { quantiles: [650, 960, 1_100, 1_170, 1_290, 1_670, 2_270, 5_400] };

@@ -19,6 +19,7 @@ pub(crate) const PROBE: &str = "nsenter --version
     ip link add one type veth peer name other
     tc qdisc add dev one root tbf rate 1mbit burst 3000 limit 3000
     nft list ruleset";
+const ZONES: u8 = 3;
 /// The address of every router, on each of its ports.
 const GATEWAY: &str = "192.0.2.254";
 
@@ -115,6 +116,26 @@ impl Testbed {
         Ok(&self.routers[0])
     }
 
+    /// Makes the router of a star count the packets between [zones](zone_of).
+    pub(crate) fn count_zones(&self) -> Outcome<()> {
+        let mut script = vec!["nft add counter ip path zones".to_owned()];
+        for zone in 0..ZONES {
+            let hosts = (1..=self.host_count()).filter(|host| zone_of(*host) == zone);
+            let hosts = Vec::from_iter(hosts.map(|host| address(host).to_string())).join(", ");
+            let leaves_zone = format!("ip saddr {{ {hosts} }} ip daddr != {{ {hosts} }}");
+            script.push(format!("nft 'add rule ip path forward {leaves_zone} counter name zones'"));
+        }
+        self.routers[0].shell(&script.join("\n"))
+    }
+
+    /// Returns the bytes of those IP packets so far.
+    pub(crate) fn zone_bytes(&self) -> Outcome<f64> {
+        let mut list = self.routers[0].command("nft");
+        let listed = succeed(list.args(["--json", "list", "counter", "ip", "path", "zones"]))?;
+        let listed: serde_json::Value = serde_json::from_slice(&listed)?;
+        Ok(listed["nftables"][1]["counter"]["bytes"].as_f64().ok_or("nft listed no counter")?)
+    }
+
     /// Drops all packets from and to a bridged host `during` a call. Its interface stays up.
     pub(crate) fn cut_off(&self, host: u8, during: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
         self.routers[0].shell(&format!("ip link set port{host} nomaster"))?;
@@ -190,6 +211,11 @@ impl Testbed {
         self.routers.push(router);
         Ok(())
     }
+}
+
+/// The hosts are dealt to three availability zones in turn.
+pub(crate) fn zone_of(host: u8) -> u8 {
+    host % ZONES
 }
 
 pub(crate) fn address(host: u8) -> Ipv4Addr {

@@ -12,6 +12,7 @@ use crate::embedded::PAYLOAD;
 use crate::environment::Site;
 use crate::gossip_hosts::Nodes;
 use crate::namespace;
+use crate::payloads::Payloads;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
 use crate::system::{self, Children};
 use crate::testbed::{self, Testbed};
@@ -25,10 +26,13 @@ const BACKLOG: usize = 90_000;
 const POOL: usize = 8;
 const CLIENTS: usize = 256;
 const SENT: &[u8] = br#"{"format":1,"id""#;
+const LINES_SENT: &[u8] = br#"{"format":1,"node""#;
+const BATCHES: usize = 100;
+const BATCH_LINES: usize = 500;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    if !["api/send", "api/bulk", "api/follow", "api/memory"]
+    if !["api/send", "api/bulk", "api/follow", "api/lines", "api/memory"]
         .iter()
         .any(|name| site.options.wants_slow(name))
     {
@@ -56,6 +60,14 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     ] {
         let (http, command) = rounds.into_iter().unzip();
         report.add(name.into(), unit, http, command);
+    }
+    if site.options.wants_slow("api/lines") {
+        report.add_rounds(site.options.rounds_or(3, 1), |report| {
+            let deployed = |host| format!("{options} --encrypt --data-dir {host}.data");
+            let (http, command) = lines(&Nodes::join_with(site, &testbed, deployed)?, &testbed)?;
+            report.add("api/lines".into(), MESSAGES_PER_SECOND, vec![http], vec![command]);
+            Ok(())
+        })?;
     }
     if site.options.wants_slow("api/memory") {
         report.add_rounds(site.options.rounds_or(3, 1), |report| {
@@ -94,14 +106,32 @@ fn bulk(nodes: &Nodes<'_>, testbed: &Testbed) -> Outcome<Round> {
     let request = request("POST /v1/messages?", &PAYLOAD);
     let over_http = timed(|| at_once(testbed, POOL, SENDS, &request, SENT))?.0;
     let lines = [&PAYLOAD[..], b"\n"].concat().repeat(BACKLOG);
-    let mut command = nodes.command(1, "send-message local - -q")?;
-    let mut pipe = Children(vec![command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
-    let piped = timed(|| {
-        pipe.0[0].stdin.take().ok_or("no pipe")?.write_all(&lines)?;
-        Ok(pipe.0[0].wait()?.success().then_some(()).ok_or("the pipe failed")?)
-    })?
-    .0;
+    let piped = time_pipe(nodes, "", &lines)?;
     Ok((vec![(POOL * SENDS) as f64 / over_http], vec![BACKLOG as f64 / piped]))
+}
+
+/// Sends confirmed batches of lines one after another, and then the same lines through the pipe.
+fn lines(nodes: &Nodes<'_>, testbed: &Testbed) -> Outcome<Round> {
+    let batch = Payloads::AUDIT.generate()[..BATCH_LINES].join("\n") + "\n";
+    let request = request("POST /v1/lines?replicas=1&", batch.as_bytes());
+    // Both then meet a full store.
+    time_pipe(nodes, "--replicas 1", batch.repeat(BATCHES).as_bytes())?;
+
+    let over_http = timed(|| at_once(testbed, 1, BATCHES, &request, LINES_SENT))?.0;
+    let piped = time_pipe(nodes, "--replicas 1", batch.repeat(BATCHES).as_bytes())?;
+    let count = (BATCHES * BATCH_LINES) as f64;
+    Ok((vec![count / over_http], vec![count / piped]))
+}
+
+/// Returns the seconds that a pipe with these options takes for its `input`.
+fn time_pipe(nodes: &Nodes<'_>, options: &str, input: &[u8]) -> Outcome<f64> {
+    let mut command = nodes.command(1, &format!("send-message local - -q {options}"))?;
+    let mut pipe = Children(vec![command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
+    let (seconds, ()) = timed(|| {
+        pipe.0[0].stdin.take().ok_or("no pipe")?.write_all(input)?;
+        Ok(pipe.0[0].wait()?.success().then_some(()).ok_or("the pipe failed")?)
+    })?;
+    Ok(seconds)
 }
 
 /// Reports the node's peak memory after each kind of request, beside that with only a full store.
@@ -115,12 +145,17 @@ fn memory(nodes: &Nodes<'_>, testbed: &Testbed, report: &mut Report) -> Outcome<
     let post = request("POST /v1/messages?", &payload);
     at_once(testbed, 1, 17, &post, SENT)?;
     at_once(testbed, 1, 1, &request("POST /v1/messages?retain=true&topic=a&", &payload), SENT)?;
+    let largest_batch = [&vec![b'x'; (4 << 20) - 1][..], b"\n"].concat().repeat(4);
+    // A body of this size does not wait for its turn, so all clients send at once.
+    let densest_batch = b"1234567\n".repeat(8 << 10);
     let before = peak()?;
     // An empty chunk ends a complete answer.
     for (name, request, end) in [
         ("list", request("GET /v1/retained?", &[]), &b"0\r\n"[..]),
         ("read", request("POST /v1/reads?topic=a&", &[]), b"0\r\n"),
         ("post", post, SENT),
+        ("lines", request("POST /v1/lines?", &largest_batch), LINES_SENT),
+        ("short-lines", request("POST /v1/lines?", &densest_batch), LINES_SENT),
     ] {
         at_once(testbed, CLIENTS, 1, &request, end)?;
         report.add(format!("api/memory/{name}"), "MiB", peak()?, before.clone());
