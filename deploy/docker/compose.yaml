@@ -24,6 +24,10 @@ services:
       GOSSIP_DATA_DIR: /data
       # Events would copy the text of each message into the container's log.
       GOSSIP_EVENTS: "off"
+      # Far fewer disk requests, but a crash of all holders loses the last second. Send with replicas.
+      # GOSSIP_COMMIT_INTERVAL: 1s
+      # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.
+      # GOSSIP_STRATEGY: tree:roots=separate
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
     volumes: ["keys:/keys:ro", /data]
     restart: unless-stopped

@@ -61,6 +61,10 @@ spec:
             - { name: GOSSIP_EVENTS, value: "off" }
             # IPv4 and IPv6. On a kernel without IPv6 (ipv6.disable=1), use 0.0.0.0:9100.
             - { name: GOSSIP_METRICS, value: "[::]:9100" }
+            # Far fewer disk requests, but a crash of all holders loses the last second. Send with replicas.
+            # - { name: GOSSIP_COMMIT_INTERVAL, value: 1s }
+            # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.
+            # - { name: GOSSIP_STRATEGY, value: "tree:roots=separate" }
           ports:
             - { name: gossip, containerPort: 7000, protocol: UDP }
             - { name: metrics, containerPort: 9100 }
