@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use gossip_protocol::Monotonic;
 use memmap2::MmapMut;
 
 use crate::requester::{HANG_UP_INTERVAL, Requester};
@@ -37,11 +38,12 @@ struct Long {
     /// Not from the allocator, because glibc would keep a freed block in each thread's arena.
     memory: MmapMut,
     length: usize,
-    _reservation: Reservation,
+    reservation: Reservation,
 }
 
+/// Bytes of a [`Budget`], which return to it when this is dropped.
 #[derive(Debug)]
-pub(super) struct Reservation {
+pub struct Reservation {
     budget: Budget,
     bytes: usize,
 }
@@ -54,7 +56,17 @@ impl Budget {
     }
 
     pub(super) fn reserve(&self, bytes: usize, client: &dyn Requester) -> io::Result<Reservation> {
-        let deadline = clock::monotonic() + TURN_TIMEOUT;
+        self.reserve_until(bytes, client, clock::monotonic() + TURN_TIMEOUT)
+            .ok_or_else(|| io::Error::new(ErrorKind::ResourceBusy, "too many large bodies wait"))
+    }
+
+    /// Waits in turn for `bytes`. Returns `None` at the deadline, or if the client hangs up.
+    pub fn reserve_until(
+        &self,
+        bytes: usize,
+        client: &dyn Requester,
+        deadline: Monotonic,
+    ) -> Option<Reservation> {
         let me = thread::current();
         lock(&self.0).waiting.push_back(me.clone());
 
@@ -62,13 +74,13 @@ impl Budget {
             let mut state = lock(&self.0);
             if state.waiting[0].id() == me.id() && bytes <= state.free_bytes {
                 state.free_bytes -= bytes;
-                break Ok(Reservation { budget: self.clone(), bytes });
+                break Some(Reservation { budget: self.clone(), bytes });
             }
             drop(state);
             if client.has_left() || deadline <= clock::monotonic() {
-                break Err(io::Error::new(ErrorKind::ResourceBusy, "too many large bodies wait"));
+                break None;
             }
-            thread::park_timeout(HANG_UP_INTERVAL);
+            thread::park_timeout(HANG_UP_INTERVAL.min(deadline.since(clock::monotonic())));
         };
 
         let mut state = lock(&self.0);
@@ -99,10 +111,17 @@ impl Body {
     pub(super) fn move_to(&mut self, reservation: Reservation) -> io::Result<()> {
         let memory = MmapMut::map_anon(reservation.bytes)
             .map_err(|_| io::Error::new(ErrorKind::ResourceBusy, "the node is out of memory"))?;
-        self.long = Some(Long { memory, length: 0, _reservation: reservation });
+        self.long = Some(Long { memory, length: 0, reservation });
         let start = std::mem::take(&mut self.short);
         self.append(&start);
         Ok(())
+    }
+
+    /// Returns the room that a body of unknown length has not needed. Its pages were never touched.
+    pub(super) fn release_unused(&mut self) {
+        if let Some(Long { length, reservation, .. }) = &mut self.long {
+            reservation.shrink_to(*length);
+        }
     }
 
     pub(super) fn append(&mut self, bytes: &[u8]) {
@@ -118,10 +137,16 @@ impl AsRef<[u8]> for Body {
     }
 }
 
+impl Reservation {
+    fn shrink_to(&mut self, bytes: usize) {
+        let mut state = lock(&self.budget.0);
+        state.free_bytes += std::mem::replace(&mut self.bytes, bytes) - bytes;
+        state.wake_next();
+    }
+}
+
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut state = lock(&self.budget.0);
-        state.free_bytes += self.bytes;
-        state.wake_next();
+        self.shrink_to(0);
     }
 }

@@ -139,6 +139,7 @@ impl Connection {
                 }
             }
         }
+        body.release_unused();
         Ok(Some(body))
     }
 

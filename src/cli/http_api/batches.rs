@@ -1,11 +1,12 @@
 //! `POST /v1/lines`: the pipe of `send-message N -`, for a batch of lines in one request.
 //!
-//! The node accepts a long batch in parts. Each part is confirmed before the next is sent, so that no
-//! line is evicted while it waits for its turn, however many clients post.
+//! A long batch is sent in parts, and each is confirmed before the next is sent. The unconfirmed parts
+//! of all clients share a quarter of the retention, so that they do not evict each other.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use gossip_node::http::Request;
+use gossip_node::http::{Budget, Request, Reservation};
 use gossip_node::runtime::clock;
 use gossip_node::{Error, Handle, MessageId, Refused, Requester};
 use gossip_protocol::{Monotonic, Topic};
@@ -23,12 +24,26 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 /// About how many bytes a stored message needs beside its payload and topic.
 const RECORD_BYTES: usize = 320;
 
-/// What one batch may have: half the retention, so that it evicts none of its own lines.
-#[derive(Clone, Copy, Debug)]
+/// A part has up to a sixteenth of the retention, as does the window of a confirmed pipe.
+const PARTS_PER_RETENTION: usize = 16;
+/// This many full parts may wait for their replicas.
+const UNCONFIRMED_PARTS_MAX: usize = 4;
+
+/// What one batch may have, which is half the retention, and what all may leave unconfirmed.
+#[derive(Debug)]
 pub(super) struct Limits {
-    lines_max: u64,
-    stored_bytes_max: usize,
+    messages_max: usize,
+    retained_bytes_max: usize,
     line_bytes_max: usize,
+    unconfirmed: Budget,
+}
+
+/// Consecutive lines that are confirmed together.
+#[derive(Debug)]
+struct Part {
+    lines: usize,
+    /// Their share of the retention. A short line counts as the mean that `messages-max` allows.
+    bytes: usize,
 }
 
 /// The error of a batch that may be partly sent.
@@ -36,7 +51,7 @@ pub(super) struct Limits {
 pub(super) struct LinesUnfinished {
     #[serde(flatten)]
     failure: api::Failure,
-    /// The number of messages that were sent, from the first line on. If the node did not answer, `why`
+    /// The number of messages that were sent, from the first line on, not counting empty lines. If the node did not answer, `why`
     /// says that there may be more.
     count: u64,
     /// How many of those, from the first on, have their replicas and are as safe as after a success.
@@ -57,7 +72,8 @@ pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     check_encoding(request)?;
     let topic = query.topics.topic.clone().unwrap_or_default();
     let text = (*body).as_ref();
-    let total = api.batch_limits.check(text, &topic)?;
+    let parts = api.batch_limits.split(text, &topic)?;
+    let total = parts.iter().map(|part| part.lines as u64).sum();
 
     let began = clock::monotonic();
     let timeout = query.timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -65,11 +81,14 @@ pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     let mut batch = Batch::new(&api.node, &client, query.replicas, began + timeout);
     let was_running = !api.node.is_stopped();
 
-    let ranges = lines::split(text).map(|(_, range)| range);
-    let sent = api.node.send_all_for(&client, &topic, (body.clone(), ranges), timeout, |ids| {
-        batch.on_accepted(ids);
-        if batch.count < total { batch.confirm() } else { Ok(()) }
+    let mut ranges = lines::split(text).map(|(_, range)| range);
+    let sent = parts.iter().try_for_each(|part| {
+        batch.make_room(&api.batch_limits.unconfirmed, part)?;
+        batch.send(&topic, body.clone(), ranges.clone().take(part.lines))?;
+        ranges.nth(part.lines - 1);
+        Ok(())
     });
+    drop(ranges);
 
     // The last part waits for its replicas without holding up other uploads.
     drop(body);
@@ -90,16 +109,20 @@ fn check_encoding(request: &Request) -> Result<(), Refusal> {
 
 impl Limits {
     pub(super) fn of(limits: &gossip_protocol::Limits) -> Self {
+        let part_bytes_max = limits.retained_bytes_max / PARTS_PER_RETENTION;
         Self {
-            lines_max: limits.messages_max as u64 / 2,
-            stored_bytes_max: limits.retained_bytes_max / 2,
+            messages_max: limits.messages_max,
+            retained_bytes_max: limits.retained_bytes_max,
             line_bytes_max: limits.message_bytes_max(),
+            unconfirmed: Budget::new(UNCONFIRMED_PARTS_MAX * part_bytes_max),
         }
     }
 
-    /// Returns the number of messages in a body, unless one of them would be refused.
-    fn check(self, body: &[u8], topic: &Topic) -> Result<u64, Refusal> {
+    /// Divides the messages of a body into parts, unless one of them would be refused.
+    fn split(&self, body: &[u8], topic: &Topic) -> Result<Vec<Part>, Refusal> {
         const FIX: &str = "nothing was sent; fix the line, and send the batch again";
+        let part_bytes_max = self.retained_bytes_max / PARTS_PER_RETENTION;
+        let mut parts: Vec<Part> = Vec::new();
         let mut messages = 0;
         let mut stored_bytes = 0;
 
@@ -116,21 +139,30 @@ impl Limits {
                 return Err(Status::UNPROCESSABLE.advising(FIX).refuse(what(), why));
             }
 
-            stored_bytes += RECORD_BYTES + topic.as_str().len() + bytes;
-            if messages == self.lines_max || stored_bytes > self.stored_bytes_max {
+            let record_bytes = RECORD_BYTES + topic.as_str().len() + bytes;
+            stored_bytes += record_bytes;
+            if messages == self.messages_max / 2 || stored_bytes > self.retained_bytes_max / 2 {
                 let why = format!(
-                    "only its first {} fit in half of the node's retention",
-                    count(messages, "line")
+                    "only its first {}, up to line {}, fit in half of the node's retention",
+                    count(messages as u64, "line"),
+                    number - 1
                 );
                 return Err(Status::TOO_LARGE.refuse("the batch is too large", why));
             }
             messages += 1;
+
+            let share =
+                record_bytes.max(self.retained_bytes_max / self.messages_max).min(part_bytes_max);
+            match parts.last_mut().filter(|part| part.bytes + share <= part_bytes_max) {
+                Some(part) => *part = Part { lines: part.lines + 1, bytes: part.bytes + share },
+                None => parts.push(Part { lines: 1, bytes: share }),
+            }
         }
 
         if messages == 0 {
             return Err(Status::UNPROCESSABLE.refuse("nothing to send", "the body has no line"));
         }
-        Ok(messages)
+        Ok(parts)
     }
 }
 
@@ -145,6 +177,8 @@ struct Batch<'a> {
     ends: Option<(MessageId, MessageId)>,
     /// The last of them, which are not known to be safe.
     unconfirmed: Vec<MessageId>,
+    /// Their room in [`Limits::unconfirmed`].
+    room: Option<Reservation>,
     /// The fewest replicas of a confirmed message.
     replicas: Option<usize>,
 }
@@ -157,7 +191,47 @@ impl<'a> Batch<'a> {
         deadline: Monotonic,
     ) -> Self {
         let unconfirmed = Vec::new();
-        Self { node, client, wanted, deadline, count: 0, ends: None, unconfirmed, replicas: None }
+        Self {
+            node,
+            client,
+            wanted,
+            deadline,
+            count: 0,
+            ends: None,
+            unconfirmed,
+            room: None,
+            replicas: None,
+        }
+    }
+
+    /// Waits until the previous part is confirmed, and other batches leave room for the `next`.
+    fn make_room(&mut self, budget: &Budget, next: &Part) -> Result<(), Error> {
+        if self.count > 0 {
+            self.confirm()?;
+            if self.deadline <= clock::monotonic() || self.client.has_left() {
+                return Err(Refused::Full.into());
+            }
+        }
+
+        if self.wanted.is_some_and(|wanted| wanted > 0) {
+            let room = budget.reserve_until(next.bytes, &**self.client, self.deadline);
+            self.room = Some(room.ok_or(Refused::Full)?);
+        }
+        Ok(())
+    }
+
+    fn send(
+        &mut self,
+        topic: &Topic,
+        body: Arc<dyn AsRef<[u8]> + Send + Sync>,
+        ranges: impl Iterator<Item = Range<usize>> + Clone,
+    ) -> Result<(), Error> {
+        let left = self.deadline.since(clock::monotonic());
+        self.node.send_all_for(self.client, topic, (body, ranges), left, |ids| {
+            self.on_accepted(ids);
+            // Without replicas, a line is safe once it is accepted.
+            if self.room.is_none() { self.confirm() } else { Ok(()) }
+        })
     }
 
     fn on_accepted(&mut self, ids: Vec<MessageId>) {
@@ -176,6 +250,7 @@ impl<'a> Batch<'a> {
             self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
         }
         self.unconfirmed.clear();
+        self.room = None;
         Ok(())
     }
 
@@ -238,8 +313,21 @@ impl<'a> Batch<'a> {
 mod tests {
     use super::*;
 
-    fn check(limits: &gossip_protocol::Limits, body: &str) -> Result<u64, Status> {
-        Limits::of(limits).check(body.as_bytes(), &Topic::default()).map_err(|refusal| refusal.0)
+    fn split(limits: &gossip_protocol::Limits, body: &str) -> Result<Vec<usize>, Status> {
+        let parts = Limits::of(limits).split(body.as_bytes(), &Topic::default());
+        Ok(parts.map_err(|refusal| refusal.0)?.iter().map(|part| part.lines).collect())
+    }
+
+    fn check(limits: &gossip_protocol::Limits, body: &str) -> Result<usize, Status> {
+        split(limits, body).map(|parts| parts.iter().sum())
+    }
+
+    #[test]
+    fn part_has_a_sixteenth_of_either_limit() {
+        let limits = gossip_protocol::Limits::default();
+        assert_eq!(split(&limits, &"x\n".repeat(7_000)), Ok(vec![6_250, 750]));
+        assert_eq!(split(&limits, &("x".repeat(1 << 20) + "\n").repeat(4)), Ok(vec![3, 1]));
+        assert_eq!(split(&limits, &("x".repeat(4 << 20) + "\ny")), Ok(vec![1, 1]));
     }
 
     #[test]

@@ -103,5 +103,21 @@ fn hang_up_ends_the_batch() {
     // The batch would go on now, and be well ahead by the time that another is complete.
     let _replica = start(&lab, 2, &format!("2 --events off --join {}", addr(&lab, 1)));
     ask(&lab, "POST /v1/lines?replicas=1&timeout=2min", &numbered(MANY), 200);
-    assert!(accepted(&lab) <= MANY as u64 + 4_096);
+    assert!(accepted(&lab) <= MANY as u64 + 6_250);
+}
+
+/// Together, the batches are four times the retention.
+#[test]
+#[ignore = "slow"]
+fn concurrent_batches_are_confirmed_before_they_are_evicted() {
+    let lab = lab();
+    let options = "--events off --limit messages-max=2000";
+    let _node = serve(&lab, &format!("{options} --data-dir data"));
+    let _replica = start(&lab, 2, &format!("2 {options} --join {}", addr(&lab, 1)));
+
+    let route = "POST /v1/lines?replicas=1&timeout=1min";
+    for request in [(); 8].map(|()| open(&lab, route, AUTHORIZED, numbered(1_000))) {
+        let (status, sent) = answer(request);
+        assert_eq!((status, &sent["count"]), (200, &json!(1_000)), "{sent}");
+    }
 }
