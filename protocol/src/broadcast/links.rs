@@ -221,7 +221,7 @@ impl Links {
 
     fn retry_timeout_with(&self, rtt: RoundTrip, record: &LinkRecord, timing: &Timing) -> Duration {
         // Right after a loss, one RTT is enough.
-        let timeout = if self.has_recent_loss() || record.in_flight.awaits_lone_parts() {
+        let timeout = if self.has_recent_loss() || record.in_flight.awaits_parts() {
             in_flight::quick_timeout(rtt, timing)
         } else {
             record.in_flight.ack_timeout(rtt, self.ack_time, self.list.len(), self.has_lag, timing)

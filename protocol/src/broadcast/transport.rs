@@ -101,6 +101,8 @@ pub(super) struct Channel {
     /// While only announcements are queued, when they are due.
     pub(super) gathers_until: Monotonic,
     pub(super) duplicates: Duplicates,
+    /// The chunk frames that the current flush has found lost.
+    lost_frames: u64,
     flight: Flight,
     uploads: Uploads,
     received: Received,
@@ -142,6 +144,7 @@ impl Transport {
                 queue: VecDeque::new(),
                 gathers_until: Monotonic(0),
                 duplicates: Duplicates::default(),
+                lost_frames: 0,
                 flight: Flight::new(fx.now, fx.datagram_bytes_max(node), self.first_packet),
                 uploads: Uploads::default(),
                 received: Received::default(),
@@ -318,15 +321,22 @@ impl Transport {
     }
 
     /// Sends acknowledgements, chunks and probes. Call it after short messages have had their turn.
-    pub(super) fn flush(&mut self, fx: &mut Effects, links: &Links, payloads: &mut dyn Payloads) {
+    pub(super) fn flush(
+        &mut self,
+        fx: &mut Effects,
+        links: &Links,
+        payloads: &mut dyn Payloads,
+    ) -> u64 {
         let Self { channels, timer, first_packet, .. } = self;
         *timer = Due::default();
+        let mut lost_frames = 0;
 
         channels.retain_mut(|channel| {
             let is_due = channel.skip_until <= fx.now;
             if is_due {
                 let mut due = Due::default();
                 channel.flush(fx, links, payloads, &mut due);
+                lost_frames += std::mem::take(&mut channel.lost_frames);
                 // The channel is not notified of a new session or of the peer's features, so a
                 // channel that waits for either is never skipped.
                 let is_waiting = channel.probing.is_some() || !channel.has_session(fx);
@@ -343,6 +353,7 @@ impl Transport {
             }
             !is_expired
         });
+        lost_frames
     }
 
     /// Returns the peers whose paths drop long datagrams.
@@ -493,13 +504,14 @@ impl Channel {
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         self.acknowledge(fx);
 
-        let Self { node, flight, uploads, .. } = self;
+        let Self { node, flight, uploads, lost_frames, .. } = self;
         let mut is_blocked = std::mem::take(&mut self.is_blocked);
         flight.close_batch_if_due(fx, *node, is_blocked);
         flight.detect_losses(fx.now, |chunks| {
             let (_, range) = &chunks;
             let bytes = u64::from(range.count) * CHUNK_BYTES as u64;
             fx.transport_counters().chunk_bytes_lost += bytes;
+            *lost_frames += 1;
             uploads.on_lost(chunks);
         });
         if std::mem::take(&mut flight.has_new_loss) {

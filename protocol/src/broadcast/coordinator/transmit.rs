@@ -52,7 +52,13 @@ impl Broadcast {
         }
 
         let downloads = self.downloads.as_deref_mut();
-        transport.flush(fx, &self.links, &mut AllPayloads { store: &mut self.store, downloads });
+        let lost = transport.flush(
+            fx,
+            &self.links,
+            &mut AllPayloads { store: &mut self.store, downloads },
+        );
+        // Whatever took those chunks may have taken their copy too, which only a probe recovers.
+        self.on_losses(fx.now, lost);
         self.transport = transport;
     }
 

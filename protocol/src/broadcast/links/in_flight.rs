@@ -73,8 +73,8 @@ pub(crate) struct InFlight {
     pub(crate) health: Option<Box<LinkHealth>>,
     /// Messages sent, in order, and when that was. Acknowledged ones are skipped lazily.
     pub(crate) pending: VecDeque<(Monotonic, Slot)>,
-    /// The slots of the last run that went in parts while nothing else was in flight.
-    lone_in_parts: Range<u64>,
+    /// The end of the last run that had a frame in parts.
+    parts_end: u64,
     /// How many messages are in flight.
     pub(crate) messages: u32,
     /// The number of messages acknowledged or evicted so far. It wraps around.
@@ -100,16 +100,14 @@ impl InFlight {
 
     /// Notes that a run of first copies has a frame in parts.
     pub(crate) fn on_parts_sent(&mut self, slots: Range<u64>) {
-        if u64::from(self.messages) <= slots.end - slots.start {
-            self.lone_in_parts = slots;
-        }
+        self.parts_end = slots.end;
     }
 
-    /// Returns whether the oldest pending copy went in parts over an idle link. No relay sends its
-    /// payload, and no later copy may reveal its loss, so it gets a tail loss probe (RFC 8985). In a
-    /// stream, such probes would take a growing queue for loss.
-    pub(super) fn awaits_lone_parts(&self) -> bool {
-        self.pending.front().is_some_and(|(_, slot)| self.lone_in_parts.contains(&slot.0))
+    /// Returns whether the oldest pending copy went in parts, or before one that did. The neighbour
+    /// acknowledges parts at once, so no detour is worth waiting for. And a probe follows them
+    /// through any queue, so it cannot cause a needless repair.
+    pub(super) fn awaits_parts(&self) -> bool {
+        self.pending.front().is_some_and(|(_, slot)| slot.0 < self.parts_end)
     }
 
     /// Takes acknowledged or evicted messages of `bytes` in total out of flight.
