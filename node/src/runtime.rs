@@ -606,6 +606,7 @@ impl Runtime {
             tracing::warn!("missed {gap}");
             self.subscribers.notify_gap(now.wall, gap);
         }
+        self.check_lone_seeds();
     }
 
     fn has_waiting_sends(&self) -> bool {

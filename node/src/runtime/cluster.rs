@@ -22,6 +22,7 @@ use tracing::{error, warn};
 use super::clock::Clock;
 use super::readers::END_OF_TIME;
 use super::{Error, Options, Runtime, State};
+use crate::addresses;
 use crate::discovery::resolver::{Resolved, Resolver};
 use crate::discovery::{SEEDS_MAX, Seed};
 
@@ -70,6 +71,8 @@ pub(super) struct Cluster {
     /// The addresses of the neighbours from before a restart, and the time until which they are
     /// polled like seeds.
     former_peers: Option<(Vec<SocketAddr>, Monotonic)>,
+    /// Whether [`Runtime::check_lone_seeds`] has found the node alone with itself as its seed.
+    was_lone_seed: bool,
     /// How many times the node has drawn a new number.
     redraws: usize,
     /// The channels of [`Runtime::redrawn_numbers`].
@@ -112,6 +115,7 @@ impl Runtime {
             config: options.config.clone(),
             resolver: None,
             former_peers: None,
+            was_lone_seed: false,
             redraws: 0,
             watchers: Vec::new(),
         }));
@@ -197,6 +201,28 @@ impl Runtime {
             self.node.set_seeds(self.clock.now(), &addrs, has_unresolved);
         }
         self.log.check_readiness(&self.node);
+    }
+
+    /// Warns once if the node is alone because a load balancer returns its polls to it. A first host
+    /// is alone with itself as its seed too, but at its own address.
+    pub(super) fn check_lone_seeds(&mut self) {
+        let Some(cluster) = self.cluster.as_mut().filter(|it| !it.was_lone_seed) else { return };
+        let Some(seeds) = self.node.lone_seeds() else { return };
+        cluster.was_lone_seed = true;
+
+        let advertised = cluster.settings.options.advertise.map(addresses::canonical);
+        let is_own = |seed: &SocketAddr| {
+            advertised == Some(addresses::canonical(*seed))
+                || addresses::is_own(*seed, self.socket.local_addr())
+        };
+        if let Some(seed) = seeds.first().filter(|_| !seeds.iter().any(is_own)) {
+            warn!(
+                %seed,
+                "the node is alone, because its only seed leads back to it from an address that is \
+                 not its own; behind a load balancer it may never find the others, so name the hosts \
+                 themselves (in Kubernetes, a Service with clusterIP: None) and set --min-members"
+            );
+        }
     }
 
     /// Starts a survey, or replies `None` if the node is busy.

@@ -148,6 +148,12 @@ impl Membership {
         self.needed_seeds().map(|seeds| seeds.silent(now).collect()).unwrap_or_default()
     }
 
+    /// The seeds of a node that is alone, and has none but itself.
+    pub(crate) fn lone_seeds(&self, fx: &Effects) -> Option<Vec<SocketAddr>> {
+        let seeds = &self.cluster.as_ref()?.seeds;
+        if self.is_isolated() { seeds.only_self(fx) } else { None }
+    }
+
     /// Whether the node has no established link. Pending link requests do not count.
     pub(super) fn is_isolated(&self) -> bool {
         self.peers.linked().all(|peer| matches!(peer.status, PeerStatus::Joining { .. }))

@@ -89,6 +89,12 @@ impl Seeds {
         self.list.iter().any(|seed| seed.is_self) && fx.running_time() < self.polling_time(fx)
     }
 
+    /// The seeds, if all of them lead to this node and no cluster is still expected to poll it.
+    pub(super) fn only_self(&self, fx: &Effects) -> Option<Vec<SocketAddr>> {
+        let is_final = !self.is_empty() && !self.has_others() && !self.may_be_unpolled(fx);
+        is_final.then(|| self.list.iter().map(|seed| seed.addr).collect())
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.list.is_empty() && !self.unresolved
     }

@@ -56,6 +56,14 @@ impl Node {
         self.membership.is_ready(&self.fx)
     }
 
+    /// Returns the seed addresses if the node takes itself for the whole cluster, because they all
+    /// lead to it. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lone_seeds(&self) -> Option<Vec<SocketAddr>> {
+        self.membership.lone_seeds(&self.fx)
+    }
+
     /// Describes this node as it appears in a survey.
     #[must_use]
     pub fn member_info(&self) -> MemberInfo {
