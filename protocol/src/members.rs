@@ -32,11 +32,18 @@ pub type Tags = BTreeMap<String, String>;
 #[non_exhaustive]
 pub struct Table {
     /// The members in order of number, including this node and those that departed in the last
-    /// five minutes.
+    /// five minutes. [`Table::live`] leaves those out.
     pub members: Vec<Member>,
     /// False if members or changes may be missing: the node is joining or cut off, the table is
     /// full, or the cluster has nodes without a table.
     pub is_complete: bool,
+}
+
+impl Table {
+    /// Returns the members that are [alive](State::Alive), including this node.
+    pub fn live(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.state == State::Alive)
+    }
 }
 
 /// One entry of a member table.

@@ -51,6 +51,8 @@ fn follows_a_member_from_join_to_forgetting() {
 
     second.shutdown().unwrap();
     assert_eq!(next_about(&events, node, |_| true).member.state, State::Left);
+    let table = first.member_table().unwrap();
+    assert_eq!((table.members.len(), table.live().count()), (2, 1));
     first.forget_member(node).unwrap();
     assert_eq!(next_about(&events, node, |_| true).kind, EventKind::Forgotten);
     assert_eq!(first.member_table().unwrap().members.len(), 1);
