@@ -1603,11 +1603,15 @@ for name, field in pairs({
   end
 end
 
+fields["gossip.message.id"] = ProtoField.string("gossip.message.id", "Message")
+
 -- Adds to the tree of a rumor or a copy frame what this capture tells of its message.
 local function show_copy(rumor, item, tvb, pinfo, prefix)
   local copy = copy_of(rumor, tvb, pinfo)
   local first, following = copy.message[1], copy.message[copy.number + 1]
   local function add(name, value) item:add(fields[prefix .. name], value):set_generated() end
+  -- One filter for the copies of all forms.
+  item:add(fields["gossip.message.id"], rumor.id.value):set_generated()
   add("copy", copy.number)
   if first ~= copy then
     add("first_seen_in", first.packet)

@@ -228,3 +228,16 @@ fn invalid_arguments_print_usage() {
         "{help}"
     );
 }
+
+/// A ring of six has twelve copies. They are whole, in parts, bare, or the manifest of chunks.
+#[test]
+#[ignore = "needs tshark"]
+fn one_field_finds_every_copy_at_every_size() {
+    let lab = Lab::new();
+    for options in ["--size 100", "--size 2kB", "--size 100kB", "--size 2kB --uplink 1Gbit"] {
+        lab.ok(&format!("simulate circular -n 6 --from 1 --seed 1 --capture c.pcapng {options}"));
+        let tshark = Tshark::new(lab.directory(), &lab.directory().join("c.pcapng"));
+        let copies = tshark.fields(r#"gossip.message.id == "1.1""#, &["frame.number"]);
+        assert_eq!(copies.len(), 12, "{options}");
+    }
+}
