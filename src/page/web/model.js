@@ -125,6 +125,8 @@ export class Model {
   messages = new Map();
   /** @type {Map<string, {at: number, kind: string, purpose: string}[]>} The copies of each message. They may be reported before any receipt. */
   copies = new Map();
+  /** @type {Map<string, Map<number, number>>} When each node was first sent a chunk of a message. */
+  downloads = new Map();
   /** @type {Datagram[]} All datagrams but idle ones, and the polling since the first message. */
   costs = [];
   /** @type {Cost} The totals of those that were forgotten. */
@@ -185,8 +187,18 @@ export class Model {
         for (const { kind, ids } of event.frames) {
           if (kind === "call") insert(this.requests, event);
           if (COPY_KINDS.includes(kind)) for (const id of ids) insert(listOf(this.copies, id), { at: event.at, kind, purpose: event.purpose });
+          if (kind === "chunk") for (const id of ids) this.addDownload(id, event);
         }
     }
+  }
+
+  /**
+   * @param {string} id
+   * @param {Datagram} datagram It carries a chunk of that message.
+   */
+  addDownload(id, { to, at }) {
+    const starts = this.downloads.get(id) ?? new Map();
+    this.downloads.set(id, starts.set(to, Math.min(at, starts.get(to) ?? at)));
   }
 
   /** @param {Belief} belief */
@@ -214,6 +226,7 @@ export class Model {
     for (const { id } of this.messagesAt(Infinity).slice(0, -messagesMax)) this.messages.delete(id);
     const orphans = [...this.copies.keys()].filter((id) => !this.messages.has(id));
     for (const id of orphans.slice(0, -messagesMax)) this.copies.delete(id);
+    for (const id of this.downloads.keys()) if (!this.copies.has(id) && !this.messages.has(id)) this.downloads.delete(id);
     for (const list of this.states.values()) list.splice(0, list.length - STATES_KEPT);
     if (this.events.length <= eventsMax) return;
     this.events = this.events.slice(-eventsMax / 2);
@@ -333,13 +346,15 @@ export class Model {
   }
 
   /**
-   * A message's copies as `trace-message` counts them: all, and those with the payload.
+   * A message's copies as `trace-message` counts them: all, and those with the payload. A manifest has
+   * none. Instead, the chunks for one node count as one payload.
    * @param {string} id
    * @param {number} time
    */
   copyCount(id, time) {
     const sent = this.copies.get(id)?.filter(({ at }) => at <= time) ?? [];
-    return { copies: sent.length, payloads: sent.filter(({ kind }) => kind !== "bare-copy").length };
+    const downloads = [...this.downloads.get(id)?.values() ?? []].filter((at) => at <= time);
+    return { copies: sent.length, payloads: sent.filter(({ kind }) => kind === "copy").length + downloads.length };
   }
 
   /**

@@ -67,3 +67,22 @@ fn live_network_works() {
     page.until_text("#notice", "has ended");
     page.finish();
 }
+
+/// The origin pushes the shorter message, and relays announce both. Each node gets one payload.
+#[test]
+#[ignore = "needs Chromium"]
+fn live_page_counts_no_announcement_as_a_payload() {
+    let lab = Lab::new();
+    lab.start("random 3 -n 12 --seed 1");
+    let served = Served::start(&lab, "open-network");
+    let page = Page::open(&served.url);
+    for (id, bytes) in [("1.1", 20_000), ("1.2", 100_000)] {
+        std::fs::write(lab.directory().join("payload"), ".".repeat(bytes)).unwrap();
+        lab.ok("send-message 1 --file payload");
+        page.until_text("#message", id);
+        page.until_text(".coverage", "12 of 12");
+        page.until_text(".copies", "11 with payload");
+    }
+    page.finish();
+    served.interrupt();
+}
