@@ -28,11 +28,16 @@ pub(crate) fn table<const N: usize>(headings: [&str; N], rows: Vec<[String; N]>)
 
 /// Like [`table`], for a variable number of columns. Each row must have one cell per heading.
 pub(crate) fn lines(headings: &[&str], rows: Vec<Vec<String>>) -> String {
-    within(max_width(), headings, rows)
+    labelled(1, headings, rows)
 }
 
-/// Lays out a table. Columns that do not fit continue below, with the first column repeated.
-fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
+/// Like [`lines`], if it takes the first `labels` columns to name a row.
+pub(crate) fn labelled(labels: usize, headings: &[&str], rows: Vec<Vec<String>>) -> String {
+    within(max_width(), labels, headings, rows)
+}
+
+/// Lays out a table. Columns that do not fit continue below, with the `labels` repeated.
+fn within(room: usize, labels: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let name = |heading: &&str| heading.trim_start_matches('>').to_owned();
     rows.insert(0, headings.iter().map(name).collect());
     let width = |column: usize| rows.iter().map(|row| display_width(&row[column])).max();
@@ -49,29 +54,33 @@ fn within(room: usize, headings: &[&str], mut rows: Vec<Vec<String>>) -> String 
 
     let part = |(index, columns): (usize, &Vec<usize>)| {
         let has_more_cells = |row: &&Vec<String>| {
-            index == 0 || columns[1..].iter().any(|column| !row[*column].is_empty())
+            index == 0 || columns[labels..].iter().any(|column| !row[*column].is_empty())
         };
         let line = |row: &Vec<String>| {
             let cells: Vec<String> = columns.iter().map(|column| cell(row, *column)).collect();
-            wrap(cells.join("  ").trim_end(), room, (widths[0] + 2).min(room / 2)) + "\n"
+            let line = cells.join("  ");
+            let line = line.trim_end();
+            // Empty labels give way, because wrapping would keep them as an indent.
+            let blanks = line.len() - line.trim_start_matches(' ').len();
+            let excess = display_width(line).saturating_sub(room);
+            wrap(&line[blanks.min(excess)..], room, (widths[0] + 2).min(room / 2)) + "\n"
         };
         let lines: Vec<String> = rows.iter().filter(has_more_cells).map(line).collect();
         // Omit a continuation that has only headings.
         (index == 0 || rows[1..].iter().any(|row| has_more_cells(&row))).then(|| lines.concat())
     };
 
-    parts(&widths, room).iter().enumerate().filter_map(part).collect::<Vec<_>>().join("\n")
+    parts(&widths, labels, room).iter().enumerate().filter_map(part).collect::<Vec<_>>().join("\n")
 }
 
-/// Splits the columns into parts: each has the first column and as many others as fit, at least
-/// one.
-fn parts(widths: &[usize], room: usize) -> Vec<Vec<usize>> {
+/// Splits the columns into parts: each has the labels and as many others as fit, at least one.
+fn parts(widths: &[usize], labels: usize, room: usize) -> Vec<Vec<usize>> {
     let mut parts = Vec::new();
-    let mut part = vec![0];
-    for (column, width) in widths.iter().enumerate().skip(1) {
+    let mut part = Vec::from_iter(0..labels);
+    for (column, width) in widths.iter().enumerate().skip(labels) {
         let used: usize = part.iter().map(|column| widths[*column] + 2).sum();
-        if part.len() > 1 && *width > 0 && used + width > room {
-            parts.push(std::mem::replace(&mut part, vec![0]));
+        if part.len() > labels && *width > 0 && used + width > room {
+            parts.push(std::mem::replace(&mut part, Vec::from_iter(0..labels)));
         }
         part.push(column);
     }
@@ -168,8 +177,17 @@ mod tests {
     fn wraps_wide_tables_and_ignores_colours() {
         let rows = [["\x1b[1m1\x1b[0m", "up", "one two three"], ["2", "down", ""]];
         let rows = rows.map(|row| row.map(String::from).to_vec()).to_vec();
-        let text = within(10, &[">n", "state", "words"], rows).replace("\x1b[1m1\x1b[0m", "1");
+        let text = within(10, 1, &[">n", "state", "words"], rows).replace("\x1b[1m1\x1b[0m", "1");
         assert_eq!(text, "n  state\n1  up\n2  down\n\nn  words\n1  one two\n   three\n");
+    }
+
+    #[test]
+    fn every_part_repeats_all_labels() {
+        let rows = [["a", "0%", "1", "2"], ["", "", "±1", ""], ["a", "5%", "3", "4"]];
+        let rows = rows.map(|row| row.map(String::from).to_vec()).to_vec();
+        let text = within(14, 2, &["s", "loss", ">one", ">two"], rows);
+        let second = text.split_once("\n\n").unwrap().1;
+        assert_eq!(second, "s  loss  two\na  0%      2\na  5%      4\n");
     }
 
     #[test]

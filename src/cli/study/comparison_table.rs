@@ -140,9 +140,9 @@ impl Comparison<'_> {
         let mut parts: Vec<String> =
             self.sections().iter().map(|it| self.section_text(it)).collect();
         if !self.predictions.is_empty() {
-            let rows = self.predictions.iter().map(|it| self.prediction_row(it)).collect();
+            let rows = self.predictions.iter().map(|it| self.prediction_row(it).into()).collect();
             let headings = ["", "", ">measured", ">95 % interval", ">theory", ">ratio", "source"];
-            parts.push(columns::table(headings, rows));
+            parts.push(columns::labelled(2, &headings, rows));
         }
         let note = |note: String| columns::wrap(&note, columns::max_width(), 2) + "\n";
         parts.push(self.theory_notes().into_iter().chain(self.notes()).map(note).collect());
@@ -163,7 +163,7 @@ impl Comparison<'_> {
             }
         }
         let title = columns::wrap(section.title, columns::max_width(), 2);
-        format!("{title}\n{}", columns::lines(&headings, lines))
+        format!("{title}\n{}", columns::labelled(self.axes.len(), &headings, lines))
     }
 
     /// What a reader needs beside the tables: the legend, and the parameters of each strategy.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::comparison_table::BackendPair;
 use super::{markdown, metric_format, sweep_plots, versions};
-use crate::cli::render::columns::table;
+use crate::cli::render::columns;
 use crate::cli::render::{count, escape, listing};
 use crate::experiment::expectation::Verdict;
 use crate::experiment::{Comparison, ExperimentFile, Run};
@@ -48,11 +48,11 @@ pub(crate) fn text(
     if !verdicts.is_empty() {
         let row = |verdict: &Verdict| {
             let [case, figure, measured, interval, wanted, .., result] = verdict_row(file, verdict);
-            [case, figure, measured, interval, wanted, result]
+            vec![case, figure, measured, interval, wanted, result]
         };
         let rows = verdicts.iter().map(row).collect();
-        text +=
-            &format!("\n{}", table(["", "", ">measured", ">95 % interval", "expected", ""], rows));
+        let headings = ["", "", ">measured", ">95 % interval", "expected", ""];
+        text += &format!("\n{}", columns::labelled(2, &headings, rows));
     }
 
     // File names and titles are the user's text.
