@@ -18,6 +18,7 @@ pub(crate) mod expectation;
 mod file;
 pub(crate) mod folder;
 mod inputs;
+pub(crate) mod labels;
 mod limits;
 pub(crate) mod memory;
 pub(crate) mod node_options;

@@ -30,6 +30,8 @@ const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Case {
     /// Its value on each axis of the sweep.
     pub(crate) values: Vec<String>,
+    /// The same for people, once [`labels::shorten`](super::labels::shorten) has seen all cases.
+    pub(crate) labels: Vec<String>,
     pub(crate) scenario: Scenario,
     /// The topology for the first seed, shared by cases that differ in other options only.
     pub(crate) topology: Arc<BuiltTopology>,
@@ -155,6 +157,7 @@ impl Case {
 
         let is_delayed = backend == Backend::Simulator || scenario.timeline.has_delay();
         Ok(Self {
+            labels: values.clone(),
             values,
             scenario,
             topology,

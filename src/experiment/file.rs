@@ -175,6 +175,7 @@ impl ExperimentFile {
 
         let axes = sweep.axes();
         let mut cases = sweep.cases(seed, &mut inputs, in_file)?;
+        super::labels::shorten(&axes, &mut cases);
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }

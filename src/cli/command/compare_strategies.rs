@@ -132,10 +132,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     let first = args::seed(args.seed)?;
     check_seeds(first, args.runs)?;
-    let cases = cases(args, first)?;
+    let mut cases = cases(args, first)?;
     print_notes(&cases);
     let mut axes = vec!["strategy".to_owned()];
     axes.extend((args.world == Worlds::Both).then(|| "world".to_owned()));
+    crate::experiment::labels::shorten(&axes, &mut cases);
     no_effect::warn_before(&axes, &cases, args.runs)?;
 
     let round = |run| (0..cases.len()).map(move |case| (case, first + run));

@@ -65,7 +65,7 @@ impl Comparison<'_> {
                 Some(summary) => metric_format::labelled(&summary),
                 None => "-".to_owned().into(),
             };
-            let values = case.values.iter().cloned().map(Cell::from);
+            let values = case.labels.iter().cloned().map(Cell::from);
             values.chain(section.columns.iter().map(cell)).collect()
         };
         let rows = self.cases.iter().enumerate().map(row).collect();
@@ -77,7 +77,7 @@ impl Comparison<'_> {
             let mut predictions = self.predictions.iter();
             let coverage = predictions.find(|it| it.case == index && it.law.figure == "coverage");
             let name =
-                if case.values.is_empty() { "measured".into() } else { case.values.join(", ") };
+                if case.labels.is_empty() { "measured".into() } else { case.labels.join(", ") };
             Group {
                 name,
                 colour: colours[index],

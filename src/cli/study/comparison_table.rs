@@ -1,6 +1,5 @@
 //! A comparison as tables and as JSON: one row per case.
 
-use gossip_protocol::StrategyChoice;
 use gossip_sim::analysis::run_metrics::{Summary, metrics};
 use gossip_sim::analysis::summary::Figure;
 use gossip_sim::simulator::experiment::Until;
@@ -9,6 +8,7 @@ use super::comparison_columns::{
     self, COST, COST_SO_FAR, Column, DELIVERY, DELIVERY_WITHOUT_ROUNDS, DETECTION, MISSES,
     PURPOSES, Section,
 };
+use super::grouping::grouped;
 use super::{description, incidents, metric_format};
 use crate::api::{self, Mean};
 use crate::cli::Error;
@@ -67,7 +67,7 @@ impl Comparison<'_> {
         let mut pairs = Vec::new();
         // Each simulated case is followed by its twin on processes.
         for (pair, cases) in self.cases.chunks(2).enumerate() {
-            let mut values = cases[0].values.clone();
+            let mut values = cases[0].labels.clone();
             values.remove(axis);
             for Column { metric, .. } in comparison_columns::columns() {
                 let both = [0, 1].map(|world| self.summary_of_all(2 * pair + world, metric));
@@ -157,7 +157,7 @@ impl Comparison<'_> {
         for (case, cells) in self.rows(section) {
             let (means, intervals): (Vec<_>, Vec<_>) =
                 cells.into_iter().map(<(_, _)>::from).unzip();
-            lines.push([case.values.clone(), means].concat());
+            lines.push([case.labels.clone(), means].concat());
             if intervals.iter().any(|interval| !interval.is_empty()) {
                 lines.push([vec![String::new(); self.axes.len()], intervals].concat());
             }
@@ -168,18 +168,31 @@ impl Comparison<'_> {
 
     /// What a reader needs beside the tables: the legend, and the parameters of each strategy.
     pub(crate) fn notes(&self) -> Vec<String> {
-        let mut strategies: Vec<StrategyChoice> = Vec::new();
-        for Case { scenario, .. } in self.cases {
-            if !strategies.contains(&scenario.strategy) {
-                strategies.push(scenario.strategy);
-            }
-        }
-        let parameters = strategies.iter().filter_map(|strategy| {
-            let text = format!("{strategy:#}");
-            let (name, parameters) = text.split_once(':')?;
-            Some(format!("{name}: {}", parameters.replace(',', ", ")))
-        });
-        std::iter::once(LEGEND.to_owned()).chain(parameters).chain(self.remarks()).collect()
+        [vec![LEGEND.to_owned()], self.parameters(), self.remarks()].concat()
+    }
+
+    /// The notes for a report that names cases, but has none of these tables.
+    pub(crate) fn brief_notes(&self) -> Vec<String> {
+        let is_shortened = self.cases.iter().any(|case| case.labels != case.values);
+        [if is_shortened { self.parameters() } else { Vec::new() }, self.remarks()].concat()
+    }
+
+    /// One line for each strategy that has parameters, such as `push: fanout=2|4, ttl=8`.
+    fn parameters(&self) -> Vec<String> {
+        let texts =
+            Vec::from_iter(self.cases.iter().map(|it| format!("{:#}", it.scenario.strategy)));
+        let strategies = grouped(texts.iter().filter_map(|it| it.split_once(':')), |it| it.0);
+
+        let parameter = |(key, pairs): (&str, Vec<(&str, &str)>)| {
+            let values = grouped(pairs.into_iter(), |it| it.1).into_iter().map(|(value, _)| value);
+            format!("{key}={}", Vec::from_iter(values).join("|"))
+        };
+        let line = |(name, variants): (&str, Vec<(&str, &str)>)| {
+            let all = variants.iter().flat_map(|(_, parameters)| parameters.split(','));
+            let by_key = grouped(all.filter_map(|it| it.split_once('=')), |it| it.0);
+            format!("{name}: {}", Vec::from_iter(by_key.into_iter().map(parameter)).join(", "))
+        };
+        strategies.into_iter().map(line).collect()
     }
 
     /// Names the cases in which copies left the topology, or were only announced.
@@ -205,7 +218,7 @@ impl Comparison<'_> {
         let ratio = summary.estimate.mean / law.value;
         let [mean, interval] = metric_format::cell(summary);
         [
-            self.cases[*case].values.join(", "),
+            self.cases[*case].labels.join(", "),
             summary.figure.title.to_owned(),
             mean,
             interval,

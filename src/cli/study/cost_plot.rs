@@ -35,7 +35,7 @@ fn plot(comparison: &Comparison, colours: &[usize], cost: &str, latency: &str) -
     let mut series = Vec::new();
     let mut omitted = Vec::new();
     for (index, case) in comparison.cases.iter().enumerate() {
-        let name = case.values.join(", ");
+        let name = case.labels.join(", ");
         match [latency, cost].map(|figure| comparison.summary_of_all(index, figure.name)) {
             [Some(x), Some(y)] => {
                 let points = vec![Point::new(value(&x), value(&y))];

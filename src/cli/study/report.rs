@@ -42,7 +42,7 @@ pub(crate) fn text(
     if file.cases.len() <= SHOWN_MAX {
         text += &comparison.text();
     } else {
-        text.extend(comparison.remarks().into_iter().map(|note| note + "\n"));
+        text.extend(comparison.brief_notes().into_iter().map(|note| note + "\n"));
     }
 
     if !verdicts.is_empty() {
@@ -111,7 +111,7 @@ pub(crate) fn markdown(
         }
     } else {
         blocks.push(markdown::table(&verdict_table(file, verdicts)));
-        blocks.extend(comparison.remarks().iter().map(|note| markdown::paragraphs(note)));
+        blocks.extend(comparison.brief_notes().iter().map(|note| markdown::paragraphs(note)));
     }
 
     blocks.extend(sources(file).into_iter().map(markdown::paragraphs));
@@ -172,7 +172,7 @@ fn verdict_row(file: &ExperimentFile, verdict: &Verdict) -> [String; 9] {
     let compared = verdict.measured.zip(verdict.printed.or(verdict.is));
 
     [
-        file.cases[verdict.case].values.join(", "),
+        file.cases[verdict.case].labels.join(", "),
         format!("{}{of}", verdict.figure.title.trim()),
         mean.or(verdict.measured.map(value)).unwrap_or("none".into()),
         interval.unwrap_or_default(),

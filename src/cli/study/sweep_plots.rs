@@ -28,7 +28,7 @@ pub(super) fn colours(comparison: &Comparison) -> Vec<usize> {
     let first = (0..comparison.axes.len()).find_map(|axis| Layout::of(comparison, axis));
     let mut colours: Vec<usize> = (0..cases.len()).collect();
     if let Some(axis) = first.and_then(|layout| layout.line_axis) {
-        let lines = grouped(0..cases.len(), |case| &cases[*case].values[axis]);
+        let lines = grouped(0..cases.len(), |case| &cases[*case].labels[axis]);
         for (colour, (_, line)) in lines.into_iter().enumerate() {
             line.into_iter().for_each(|case| colours[case] = colour);
         }
@@ -91,12 +91,12 @@ impl<'a> Layout<'a> {
 
         let others = || (0..axes.len()).filter(|other| *other != axis);
         let value_count =
-            |at: &usize| cases.iter().map(|case| &case.values[*at]).collect::<BTreeSet<_>>().len();
+            |at: &usize| cases.iter().map(|case| &case.labels[*at]).collect::<BTreeSet<_>>().len();
         let line_axis = others().filter(|at| value_count(at) <= LINES_MAX).max_by_key(value_count);
 
         let panels = grouped(0..cases.len(), |case| {
             let rest = others().filter(|at| Some(*at) != line_axis);
-            rest.map(|at| format!(", {} {}", axes[at], cases[*case].values[at])).collect::<String>()
+            rest.map(|at| format!(", {} {}", axes[at], cases[*case].labels[at])).collect::<String>()
         });
         let panels = panels.into_iter().map(|(label, cases)| Panel { label, cases }).collect();
 
@@ -113,7 +113,7 @@ impl<'a> Layout<'a> {
         colours: &[usize],
     ) -> Option<Plot> {
         let Comparison { axes, cases, .. } = self.comparison;
-        let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].values[at]);
+        let name = |case: &usize| self.line_axis.map_or("measured", |at| &cases[*case].labels[at]);
 
         let numbers = &self.scale.numbers;
         let mut measured = Vec::new();
@@ -189,7 +189,7 @@ impl<'a> Layout<'a> {
 
         match self.scale.numbers.iter().position(Option::is_none) {
             Some(case) => {
-                format!("{note}, or if {} is {}.", axes[self.axis], cases[case].values[self.axis])
+                format!("{note}, or if {} is {}.", axes[self.axis], cases[case].labels[self.axis])
             }
             None => format!("{note}."),
         }

@@ -37,7 +37,7 @@ impl Scale {
     pub(super) fn of(axes: &[String], cases: &[Case], axis: usize) -> Option<Self> {
         // The axis of an event is named like `kill at 2s`.
         let key = axes[axis].split(' ').next()?;
-        let text = |case: &Case| match case.values[axis].as_str() {
+        let text = |case: &Case| match case.labels[axis].as_str() {
             "false" | "off" => unset_value(key, &case.scenario),
             "unlimited" => None,
             text => Some(text.to_owned()),

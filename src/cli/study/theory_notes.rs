@@ -39,7 +39,7 @@ fn symbols<'a>(formulas: impl Iterator<Item = &'a str>) -> Option<String> {
 
 impl Comparison<'_> {
     fn subject(&self, prediction: &Prediction) -> String {
-        let values = &self.cases[prediction.case].values;
+        let values = &self.cases[prediction.case].labels;
         if values.is_empty() { "Here".into() } else { format!("With {}", values.join(", ")) }
     }
 

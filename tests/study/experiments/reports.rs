@@ -76,3 +76,23 @@ fn mixed_units_and_off_values_have_a_chart() {
         assert_mentions(&read(&lab, "out/report.html"), &[&format!("100 % by {key}"), mention]);
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn people_see_only_the_parameters_that_differ() {
+    let lab = Lab::new();
+    let strategies =
+        ["mongering:mode=push,feedback=no,k=20", "mongering:mode=pull,feedback=no,k=20"];
+    let file =
+        format!("strategy = {strategies:?}\nnum-nodes = 16\nloss = [\"0%\", \"9%\"]\nseeds = 2\n");
+    write(&lab, "study.toml", &file);
+
+    let text = lab.ok("run-experiment study.toml --out out");
+    for shown in [text, read(&lab, "out/report.md"), read(&lab, "out/report.html")] {
+        assert_eq!(shown.matches("k=20").count(), 1, "{shown}");
+        assert_mentions(&shown, &["mongering:mode=push", "mongering:mode=pull"]);
+    }
+    for data in ["out/runs.csv", "out/results.json"] {
+        assert_mentions(&read(&lab, data), &strategies);
+    }
+}
