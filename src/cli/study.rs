@@ -25,6 +25,7 @@ mod sweep_scale;
 mod terminal;
 mod theory_notes;
 pub(crate) mod versions;
+pub(crate) mod whole_datagrams;
 pub(crate) mod workload;
 mod workload_error;
 mod workload_options;

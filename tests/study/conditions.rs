@@ -327,3 +327,19 @@ fn head_start_of_pulling_is_stated() {
         assert_eq!(text.contains("sooner"), is_stated, "{text}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn loss_of_messages_above_a_packet_names_uplink() {
+    let lab = Lab::new();
+    for (options, is_noted) in [
+        ("--size 20kB --loss 2%", true),
+        ("--size 20kB --loss 2% --at 1ms", true),
+        ("--size 20kB --loss 2% --uplink 1Tbit", false),
+        ("--size 20kB", false),
+        ("--size 900 --loss 2%", false),
+    ] {
+        let run = lab.run(&format!("simulate full -n 4 --seed 1 {options}"));
+        assert_eq!((run.code, run.stderr.contains("--uplink")), (Some(0), is_noted), "{run:?}");
+    }
+}

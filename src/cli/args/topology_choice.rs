@@ -11,6 +11,7 @@ use super::latency_table;
 use super::strategy_options::Switches;
 use crate::api;
 use crate::cli::render::{count, topology_json, topology_text};
+use crate::cli::study::whole_datagrams;
 use crate::cli::{Error, output};
 use crate::experiment::Case;
 use crate::experiment::error::{FileReading, TopologyError};
@@ -98,7 +99,8 @@ impl TopologyWords {
 pub(crate) fn print_notes(cases: &[Case]) {
     let mut printed = BTreeSet::new();
     let all = cases.iter().flat_map(|case| {
-        notes(&case.topology).chain(latency_table::notes(&case.scenario.workload))
+        let inputs = notes(&case.topology).chain(latency_table::notes(&case.scenario.workload));
+        inputs.chain(whole_datagrams::note(case))
     });
     all.filter(|note| printed.insert(note.clone())).for_each(|note| output::note(&note));
 }

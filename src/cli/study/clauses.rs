@@ -29,7 +29,7 @@ use crate::experiment::{Backend, Case, Scenario};
 /// The size of a message without `--size`.
 const TEXT_BYTES: usize = "message 1".len();
 /// The payload that fits one packet between hosts: 1,070 bytes, less about 10 for the path.
-const PACKET_PAYLOAD_BYTES: usize = 1_060;
+pub(super) const PACKET_PAYLOAD_BYTES: usize = 1_060;
 
 const CRASHED: &str = "crashed nodes keep being chosen";
 const HANDSHAKES: &str = "unlike simulated nodes, processes need a handshake with a random partner \
