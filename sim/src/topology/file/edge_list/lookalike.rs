@@ -39,6 +39,7 @@ pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str
         () if is_lgl(all) => "LGL",
         () if is_tgf(all) => "Trivial Graph Format",
         () if sample.is_complete && is_metis(all) => "METIS",
+        () if is_counted_matrix(all, sample.is_complete) => MATRIX,
         () if is_adjacency_list(body) => "an adjacency list",
         () if has_matrix(body) || is_labelled_matrix(&first_row, without_notes(&all[1..])) => {
             MATRIX
@@ -100,6 +101,38 @@ pub(super) fn is_matrix(rows: &[Row<'_>], label_columns: usize, is_complete: boo
 
     let is_edge_list = (is_simple && could_be_connected) || is_small_list;
     !is_edge_list
+}
+
+/// Whether the rows are a matrix below its size, a row of ids, or both. Those would pass for links.
+fn is_counted_matrix(rows: &[Row<'_>], is_complete: bool) -> bool {
+    let rows = without_notes(rows);
+    let is_headed = |label_columns: usize, head_rows: usize| {
+        let Some((head, body @ [first, ..])) = rows.split_at_checked(head_rows) else {
+            return false;
+        };
+        let size = first.width().saturating_sub(label_columns);
+        let is_size = |row: &Row<'_>| row.width() <= 2 && row.cell(0).parse() == Ok(size);
+        let is_ids = |row: &Row<'_>| {
+            let counts_from =
+                |start| (start..).zip(row.cells()).all(|(id, it)| it.parse::<usize>() == Ok(id));
+            let is_distinct = row.cells().collect::<BTreeSet<_>>().len() == size;
+            is_distinct && (is_size(&head[0]) || counts_from(0) || counts_from(1))
+        };
+
+        // Only the clearest matrices count, because the rows above could really be links.
+        let is_square = if is_complete { body.len() == size } else { size >= MATRIX_WIDTH };
+        let mut diagonal =
+            body.iter().zip(label_columns..).take(size).map(|(row, at)| row.cell(at));
+        let mut entries = body.iter().flat_map(|row| row.cells().skip(label_columns));
+        // Three columns below no size may well be weighted links.
+        (size > 3 || is_size(&head[0]))
+            && head.iter().all(|row| is_size(row) || is_ids(row))
+            && is_square
+            && is_matrix(body, label_columns, is_complete)
+            && (diagonal.all(|cell| entry_value(cell) == Some(0.0))
+                || entries.all(|cell| matches!(entry_value(cell), Some(0.0 | 1.0))))
+    };
+    (0..2).any(|label_columns| (1..=2).any(|head_rows| is_headed(label_columns, head_rows)))
 }
 
 /// The numeric value of a matrix entry, or `None` if the cell cannot be one. A missing value counts
