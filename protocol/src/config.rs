@@ -263,7 +263,7 @@ table! {
     /// fetched if it does not fit a 1,200-byte datagram. At most 60,000.
     ///
     /// Default: 1,200.
-    short_text_bytes_max = 1_200, at most WHOLE_BYTES_MAX;
+    short_text_bytes_max = 1_200, at most MEDIUM_BYTES_MAX;
     /// Maximum size in bytes of a datagram that packs several frames. A single frame may exceed it.
     ///
     /// Larger datagrams need fewer system calls. Packing for other hosts always stops at 1,200
@@ -390,9 +390,9 @@ table! {
 
 /// The highest value of [`Limits::text_bytes_max`]: 16 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// The longest payload that fits in one datagram with the header, tag and path. A peer that does
-/// not support chunks cannot receive a longer one.
-pub(crate) const WHOLE_BYTES_MAX: usize = 60_000;
+/// The longest *medium* payload; a longer one is *large*. It still fits one UDP datagram with the
+/// header, tag and path, so it is also the longest that a peer without chunks can receive.
+pub(crate) const MEDIUM_BYTES_MAX: usize = 60_000;
 
 /// The minimum number of messages that a node must be able to retain, per node in the network. With
 /// this and the next minimum, `tests/sim/send_window.rs` loses nothing when all nodes start sending
@@ -420,7 +420,7 @@ impl Limits {
     /// below 60,000 bytes.
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
-        self.text_bytes_max.min((self.retained_bytes_max / PAYLOADS_MIN).max(WHOLE_BYTES_MAX))
+        self.text_bytes_max.min((self.retained_bytes_max / PAYLOADS_MIN).max(MEDIUM_BYTES_MAX))
     }
 
     /// The least capacity of the ledger: enough for a whole store of a peer with the same limits.
@@ -472,7 +472,7 @@ impl Limits {
             self.text_bytes_max * PAYLOADS_MIN
         } else {
             let payloads = nodes.saturating_mul(PAYLOADS_PER_NODE_MIN).max(PAYLOADS_MIN);
-            let bytes_each = self.text_bytes_max.min(WHOLE_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES;
+            let bytes_each = self.text_bytes_max.min(MEDIUM_BYTES_MAX) + MESSAGE_OVERHEAD_BYTES;
             payloads.saturating_mul(bytes_each).min(defaults.retained_bytes_max)
         };
 

@@ -224,8 +224,9 @@ impl Effects {
         frame
     }
 
-    /// Returns whether a message is too large to be sent whole to a peer that supports chunks.
-    pub(crate) fn needs_chunks(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
+    /// Returns whether a message is too long to go whole on every link, so that it travels in parts or
+    /// chunks to a peer that supports them.
+    pub(crate) fn is_medium_or_large(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
         rumor.payload.len() > self.config.limits.short_text_bytes_max
             || (rumor.frame_bytes_max() > FRAME_BYTES_MAX && !self.is_loopback(to))
     }

@@ -343,25 +343,10 @@ impl Node {
         ranges.map(|range| MessageId { origin: range.origin, sequence: range.first + range.more })
     }
 
-    /// Returns whether any id of a sender is known.
-    pub fn knows_sender(&self, origin: crate::Origin) -> bool {
-        self.broadcast.store.ledger.entry(origin).is_some()
-    }
-
-    /// Returns whether anti-entropy offers a message to peers.
-    pub fn offers(&self, id: MessageId) -> bool {
-        self.holds(id)
-    }
-
     /// Returns whether an unknown message with this stamp is so old that it may be one that the
     /// node has forgotten.
     pub fn is_behind_horizon(&self, id: MessageId, stamp_time: u64) -> bool {
         self.broadcast.store.ledger.is_behind_horizon(id.origin, stamp_time)
-    }
-
-    /// Returns `false`: no message is refused for lack of room for its id.
-    pub fn is_blocked_by_holes(&self, _: MessageId) -> bool {
-        false
     }
 
     /// Returns the number of gaps so far, and those after the first `seen` that
@@ -381,12 +366,6 @@ impl Node {
     /// Returns the current gap timeout.
     pub fn gap_timeout(&self) -> Duration {
         self.broadcast.gap_timeout(&self.fx)
-    }
-
-    /// Returns whether the node is fetching messages or has no live neighbour. Either extends the
-    /// wait before a gap.
-    pub fn extends_gap_timeout(&self) -> bool {
-        self.broadcast.missing() > 0 || self.broadcast.links.alive().next().is_none()
     }
 
     /// Returns the counters; cheaper than [`Node::status`].
@@ -524,6 +503,30 @@ impl Node {
             return Ok(());
         }
         Err(format!("{counted} counted as in flight in total, not {total}"))
+    }
+}
+
+// Nothing here calls these. Releases made them public without marking them as unstable, so they stay.
+impl Node {
+    /// Returns whether any id of a sender is known.
+    pub fn knows_sender(&self, origin: crate::Origin) -> bool {
+        self.broadcast.store.ledger.entry(origin).is_some()
+    }
+
+    /// Returns whether anti-entropy offers a message to peers.
+    pub fn offers(&self, id: MessageId) -> bool {
+        self.holds(id)
+    }
+
+    /// Returns `false`: no message is refused for lack of room for its id.
+    pub fn is_blocked_by_holes(&self, _: MessageId) -> bool {
+        false
+    }
+
+    /// Returns whether the node is fetching messages or has no live neighbour. Either extends the
+    /// wait before a gap.
+    pub fn extends_gap_timeout(&self) -> bool {
+        self.broadcast.missing() > 0 || self.broadcast.links.alive().next().is_none()
     }
 }
 

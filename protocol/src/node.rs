@@ -16,7 +16,7 @@ use report_once::ReportOnce;
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast, RUN_MAX, Run};
 use crate::capabilities;
-use crate::config::{Config, NodeOptions, RELAYS_MAX, StrategyChoice, WHOLE_BYTES_MAX};
+use crate::config::{Config, MEDIUM_BYTES_MAX, NodeOptions, RELAYS_MAX, StrategyChoice};
 use crate::datagram::discovery;
 use crate::datagram::extension::Pause;
 use crate::datagram::frame::{Frame, Rumor};
@@ -682,7 +682,7 @@ impl Node {
     /// its initial size if neither this method nor `send` is called for one second.
     #[must_use]
     pub fn send_window(&mut self, now: Now) -> usize {
-        self.send_window_for(now, WHOLE_BYTES_MAX)
+        self.send_window_for(now, MEDIUM_BYTES_MAX)
     }
 
     /// Like [`Node::send_window`], for messages of `bytes`. The window may be open for short

@@ -30,7 +30,7 @@ use super::stamp_clock::StampClock;
 use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
-use crate::config::{Config, WHOLE_BYTES_MAX};
+use crate::config::{Config, MEDIUM_BYTES_MAX};
 use crate::datagram::extension::{CHUNKS, Extension, Pause, Verdict};
 use crate::datagram::frame::{Offer, Ranges, Summary};
 use crate::effects::Effects;
@@ -271,7 +271,7 @@ impl Broadcast {
     /// Returns how many more messages of `bytes` this node may originate now.
     pub(crate) fn send_window(&mut self, fx: &Effects, bytes: usize) -> usize {
         // A large message also waits while a neighbour lags far behind with its acknowledgements.
-        if bytes > WHOLE_BYTES_MAX
+        if bytes > MEDIUM_BYTES_MAX
             && (self.holds_large_messages(fx)
                 || self.flow.has_lag(&fx.config.limits, &mut self.store, &self.links))
         {

@@ -14,7 +14,7 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::config::{RELAYS_MAX, WHOLE_BYTES_MAX};
+use crate::config::{MEDIUM_BYTES_MAX, RELAYS_MAX};
 use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
@@ -499,7 +499,7 @@ impl<'a> Rumor<'a> {
 
     /// Whether a node of release 577b404 can receive this message.
     pub(crate) fn is_legacy_compatible(&self) -> bool {
-        self.payload.len() <= WHOLE_BYTES_MAX && self.topic().is_empty()
+        self.payload.len() <= MEDIUM_BYTES_MAX && self.topic().is_empty()
     }
 
     /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::broadcast::downloads::reassembly_bytes_max;
-use crate::config::{Config, Key, SlowPeers, UDP_PAYLOAD_BYTES_MAX, WHOLE_BYTES_MAX};
+use crate::config::{Config, Key, MEDIUM_BYTES_MAX, SlowPeers, UDP_PAYLOAD_BYTES_MAX};
 use crate::datagram::codec;
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::Extension;
@@ -510,7 +510,7 @@ impl Harness {
             // A long message, which is sometimes too long for a peer without chunks.
             60..95 => {
                 let length = match input.byte() {
-                    240.. => WHOLE_BYTES_MAX + 1 + 50 * usize::from(input.byte()),
+                    240.. => MEDIUM_BYTES_MAX + 1 + 50 * usize::from(input.byte()),
                     byte => 1_000 + 47 * usize::from(byte),
                 };
                 let _ = self.node.send_anyway(self.now, &vec![input.byte(); length], 1);

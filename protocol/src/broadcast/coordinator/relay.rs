@@ -118,7 +118,7 @@ impl Broadcast {
     fn ack_for_new(&self, fx: &Effects, from: NodeId, run: &[Rumor<'_>]) -> Acknowledge {
         let came_in_parts = |rumor: &Rumor<'_>| {
             rumor.id.origin.node == from
-                && fx.needs_chunks(from, rumor)
+                && fx.is_medium_or_large(from, rumor)
                 && !self.store.is_arriving(rumor.id)
         };
         if run.iter().any(came_in_parts) { Acknowledge::Explicitly } else { Acknowledge::ByCopy }

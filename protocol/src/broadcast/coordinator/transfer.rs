@@ -18,7 +18,7 @@ use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::broadcast::transport::{Available, Payloads};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::extension::{CHUNKS, SEARCHES};
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{
@@ -149,7 +149,7 @@ impl Broadcast {
         }
 
         let origin_may_push = self.recovery.acks.are_implicit
-            && manifest.length as usize <= WHOLE_BYTES_MAX
+            && manifest.length as usize <= MEDIUM_BYTES_MAX
             && !is_stream(downloads.used.messages, distance(fx, from.node))
             && copy.is_none_or(|copy| !copy.repaired);
         if origin_may_push && self.links.to(id.origin.node).is_some() {
@@ -244,7 +244,7 @@ impl Broadcast {
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
         self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
         fx.transport_counters().chunk_bytes_received += chunk.bytes.len() as u64;
-        let may_be_pushed = (chunk.index as usize) < WHOLE_BYTES_MAX.div_ceil(CHUNK_BYTES)
+        let may_be_pushed = (chunk.index as usize) < MEDIUM_BYTES_MAX.div_ceil(CHUNK_BYTES)
             && (from.node == chunk.id.origin.node || self.strategy.handlers.has_one_parent());
         if may_be_pushed {
             let downloads = self.downloads.get_or_insert_default();
@@ -401,7 +401,7 @@ impl Broadcast {
         };
 
         let source_rtt = download.source().map(|node| distance(fx, node)).unwrap_or_default();
-        let is_medium = manifest.length as usize <= WHOLE_BYTES_MAX;
+        let is_medium = manifest.length as usize <= MEDIUM_BYTES_MAX;
         let is_needless =
             is_medium && (strategy.handlers.has_one_parent() || is_stream(incomplete, source_rtt));
         if is_needless || recovery.repair.is_backfilling() || !fx.is_relaying {

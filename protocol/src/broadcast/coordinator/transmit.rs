@@ -123,19 +123,20 @@ impl Broadcast {
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
         let bytes = rumor.payload.len();
-        // No neighbour of the origin can have the message yet.
         let is_flood_origin =
             self.recovery.acks.are_implicit && record.is_own() && on_link.sent == 1 && !has_waited;
         let situation = Situation {
             peer_has_payload: copy.is_bare || on_link.peer_has_payload(is_repair_on),
-            is_sole_supplier: has_one_parent || is_flood_origin,
+            is_parent: has_one_parent,
+            is_flood_origin,
+            unacked: self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize),
             expects_ack,
             is_late,
         };
 
         // The form depends on the peer's features, so wait until they are known.
         let choice = Choice::new(fx, channel, &rumor, situation)?;
-        let Choice { form, .. } = choice;
+        let Choice { form, pushes_chunks: is_pushed, .. } = choice;
         if form == Form::Unsupported {
             self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
             return DROP_FIRST;
@@ -147,12 +148,6 @@ impl Broadcast {
             || (!is_late && form != Form::Manifest && matches!(annotation, Cow::Borrowed(_)));
 
         let mut has_parts = choice.has_parts(fx, to, &rumor);
-        let unacked =
-            || self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize);
-        let is_pushed = form == Form::Manifest
-            && choice.takes_push
-            && (has_one_parent || channel.keeps_up(fx.now, bytes, unacked()))
-            && !channel.has_bulk();
         if is_pushed && !channel.may_push(fx, &mut self.payloads()) {
             return None;
         }

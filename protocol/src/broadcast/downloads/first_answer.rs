@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{Download, Downloads, PERIOD_MIN, PUSH_WAIT_MAX};
 use crate::broadcast::links::Links;
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
@@ -94,7 +94,7 @@ impl Downloads {
         let remaining = (asked_at + fx.sessions.rtt(source).lowest()?).since(fx.now);
         let time_max = remaining.checked_sub(GAIN_MIN)?;
         let download =
-            self.by_id.get(&id).filter(|it| it.manifest.length as usize <= WHOLE_BYTES_MAX)?;
+            self.by_id.get(&id).filter(|it| it.manifest.length as usize <= MEDIUM_BYTES_MAX)?;
 
         // Before its first request, the node has announced nothing, so no source can depend on it.
         let is_first_request = download.request.is_none();

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::replicas::{Context, Replicas};
 use super::watch::{self, Watch};
 use crate::broadcast::store::Store;
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -116,7 +116,7 @@ impl Receipts {
         // A peer without the `RECEIPTS` feature also acknowledges a message that it refuses as too
         // large, so its acknowledgement proves only that it stores a short message.
         for id in ranges.flat_map(|range| cx.store.held().known_in(range)).take(IDS_MAX) {
-            if cx.store.get(id).is_some_and(|record| record.payload().len() <= WHOLE_BYTES_MAX) {
+            if cx.store.get(id).is_some_and(|record| record.payload().len() <= MEDIUM_BYTES_MAX) {
                 self.replicas.on_stored(from, IdRange::one(id));
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Slot, Store, in_flight_bytes};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
@@ -18,10 +18,10 @@ pub(super) struct Large {
     arriving: IdSet,
     /// Stored messages that a peer of release 577b404 (0.1.0) cannot receive.
     legacy_incompatible: IdSet,
-    /// For each stored message above [`WHOLE_BYTES_MAX`]: its index, and the value of `bytes` just
+    /// For each stored message above [`MEDIUM_BYTES_MAX`]: its index, and the value of `bytes` just
     /// before it arrived.
     offsets: VecDeque<(u64, u64)>,
-    /// The total [`in_flight_bytes`] of all messages above [`WHOLE_BYTES_MAX`] that were ever
+    /// The total [`in_flight_bytes`] of all messages above [`MEDIUM_BYTES_MAX`] that were ever
     /// stored.
     bytes: u64,
 }
@@ -80,7 +80,7 @@ impl Store {
     pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         // `offsets` covers only the log. A retained value restored from disk may have an older
         // slot.
-        if rumor.payload.len() > WHOLE_BYTES_MAX && slot.0 >= self.messages.first {
+        if rumor.payload.len() > MEDIUM_BYTES_MAX && slot.0 >= self.messages.first {
             let large = self.large.get_or_insert_default();
             large.offsets.push_back((slot.0, large.bytes));
             large.bytes += in_flight_bytes(rumor.payload.len());

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use super::Channel;
 use crate::broadcast::store::{Slot, Store};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::Encoded;
@@ -60,7 +60,7 @@ impl Form {
         rumor: &Rumor<'_>,
         whole_bytes_max: usize,
     ) -> Option<Self> {
-        if rumor.payload.len() > whole_bytes_max && fx.needs_chunks(to, rumor) {
+        if rumor.payload.len() > whole_bytes_max && fx.is_medium_or_large(to, rumor) {
             return None;
         }
         if rumor.annotation.is_empty() || fx.takes_annotations(to)? {
@@ -111,7 +111,7 @@ impl Form {
 
 /// Returns the longest payload that the strategy sends in one frame on any path.
 pub(in crate::broadcast) fn strategy_whole_bytes_max(fx: &Effects) -> usize {
-    if fx.pushes_payloads { WHOLE_BYTES_MAX } else { 0 }
+    if fx.pushes_payloads { MEDIUM_BYTES_MAX } else { 0 }
 }
 
 /// Returns the stored messages that this node cannot send to a peer, because the peer's release is

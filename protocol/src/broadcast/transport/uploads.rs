@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::chunk_set::ChunkSet;
 use super::flight::{Chunks, Flight};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::transfer::{
@@ -88,7 +88,7 @@ impl Uploads {
     pub(super) fn has_bulk(&self) -> bool {
         self.list
             .range(self.sent..)
-            .any(|upload| upload.unsent.len() as usize > WHOLE_BYTES_MAX.div_ceil(CHUNK_BYTES))
+            .any(|upload| upload.unsent.len() as usize > MEDIUM_BYTES_MAX.div_ceil(CHUNK_BYTES))
     }
 
     pub(super) fn unsent_bytes(&self) -> usize {

@@ -244,7 +244,7 @@ fn leaving_together<'a>(
 
     // A message above one packet is queued. Short ones stay behind it only under congestion control.
     for to in nodes {
-        run = match run.iter().position(|rumor| fx.needs_chunks(to, rumor)) {
+        run = match run.iter().position(|rumor| fx.is_medium_or_large(to, rumor)) {
             Some(count @ 1..) => &run[..count],
             Some(0) if !has_window => &run[..1],
             _ => run,

@@ -1,13 +1,23 @@
-//! Chooses the form of a queued copy.
+//! Chooses the way in which a queued copy travels.
 //!
-//! A node that is the peer's *sole supplier* pushes the payload: in one frame if the path suits
-//! parts, and otherwise in chunks. Any other node sends only a manifest of a payload that exceeds
-//! a packet, because the peer may get it elsewhere.
+//! A node is the peer's *sole supplier* if it is the flood's origin, or the peer's parent in a tree
+//! per sender. It pushes the payload, where any other node expects that the peer may get it elsewhere.
+//! "Message sizes" in `docs/reference/limits.md` has the thresholds.
+//!
+//! | Way | [`Form`] | When |
+//! |---|---|---|
+//! | Whole | `Whole` or `Plain` | The message is short |
+//! | Bare | `Bare` | The peer has the payload, is far behind, or has a full path |
+//! | In parts | `Whole` or `Plain` | A sole supplier has a medium message, and a clean, wide path |
+//! | Pushed chunks | `Manifest` | A sole supplier has any other medium message, and the peer keeps up |
+//! | Fetched chunks | `Manifest` | Any other medium message, and every large one |
+//! | Whole on every link | `Whole` or `Plain` | The strategy pushes medium messages |
+//! | One long datagram | `Plain` | A medium message for a peer without chunks |
 
 use super::ANNOUNCED_ABOVE_BYTES;
 use crate::broadcast::transport::Channel;
 use crate::broadcast::transport::form::{Form, strategy_whole_bytes_max};
-use crate::config::WHOLE_BYTES_MAX;
+use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
@@ -17,8 +27,12 @@ use crate::ids::NodeId;
 #[derive(Clone, Copy)]
 pub(super) struct Situation {
     pub(super) peer_has_payload: bool,
-    /// This node is the flood's origin, or the peer's parent in a tree per sender.
-    pub(super) is_sole_supplier: bool,
+    /// This node is the peer's parent in a tree per sender.
+    pub(super) is_parent: bool,
+    /// This node is the flood's origin, and no neighbour can have the message yet.
+    pub(super) is_flood_origin: bool,
+    /// The messages that the peer has yet to acknowledge.
+    pub(super) unacked: usize,
     pub(super) expects_ack: bool,
     /// See [`LATE_AFTER`](super::LATE_AFTER).
     pub(super) is_late: bool,
@@ -32,8 +46,10 @@ pub(super) struct Choice {
     pub(super) preferred: Form,
     /// Whether the peer is left to request payloads, because it is far behind or its path is full.
     pub(super) is_announced: bool,
-    /// Whether chunks may follow a manifest without a request.
-    pub(super) takes_push: bool,
+    /// Whether the chunks follow the manifest without a request.
+    pub(super) pushes_chunks: bool,
+    /// Whether this node is the sole supplier of a peer that accepts what it has not requested.
+    takes_push: bool,
     /// The longest payload that goes in one frame, even if that exceeds a packet.
     whole_bytes_max: usize,
 }
@@ -44,11 +60,19 @@ impl Choice {
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
-        Situation { peer_has_payload, is_sole_supplier, expects_ack, is_late }: Situation,
+        situation: Situation,
     ) -> Option<Self> {
+        let Situation {
+            peer_has_payload,
+            is_parent,
+            is_flood_origin,
+            unacked,
+            expects_ack,
+            is_late,
+        } = situation;
         let bytes = rumor.payload.len();
-        let takes_push = is_sole_supplier
-            && bytes <= WHOLE_BYTES_MAX
+        let takes_push = (is_parent || is_flood_origin)
+            && bytes <= MEDIUM_BYTES_MAX
             && fx.sessions.supports(channel.node, SEARCHES) == Some(true);
         let is_announced =
             is_late || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
@@ -69,18 +93,24 @@ impl Choice {
             Form::Manifest if is_late && takes_push => Form::Bare,
             form => form,
         };
-        Some(Self { form, preferred, is_announced, takes_push, whole_bytes_max })
+
+        // A neighbour of the flood's origin that lags fetches instead, so it can choose another source.
+        let pushes_chunks = form == Form::Manifest
+            && takes_push
+            && (is_parent || channel.keeps_up(fx.now, bytes, unacked))
+            && !channel.has_bulk();
+        Some(Self { form, preferred, is_announced, pushes_chunks, takes_push, whole_bytes_max })
     }
 
     /// Returns whether a message of this form goes in parts instead of being pushed in chunks.
     pub(super) fn has_parts(&self, fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> bool {
-        self.takes_push && self.form.has_payload() && fx.needs_chunks(to, rumor)
+        self.takes_push && self.form.has_payload() && fx.is_medium_or_large(to, rumor)
     }
 
     /// Returns whether a later message may have the same form, as part of a run.
     pub(super) fn suits(&self, fx: &Effects, to: NodeId, next: &Rumor<'_>) -> bool {
         !self.preferred.has_payload()
             || next.payload.len() <= self.whole_bytes_max
-            || !fx.needs_chunks(to, next)
+            || !fx.is_medium_or_large(to, next)
     }
 }
