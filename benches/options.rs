@@ -33,7 +33,7 @@ const PARTS: [&str; 25] = [
     "libraries",
 ];
 
-/// Benchmark gossip against a bare UDP forwarder, print a table and save the results as JSON.
+/// Benchmark gossip beside NATS and other references, print a table and save the results as JSON.
 #[derive(Debug, Parser)]
 #[command(
     name = "scripts/bench",

@@ -255,12 +255,11 @@ table! {
     ///
     /// Default: 4,194,304. Counter: `limit_text_refused`.
     text_bytes_max = 4 << 20, at most MESSAGE_BYTES_MAX;
-    /// Payload size in bytes above which a message is announced, and each node fetches its chunks
-    /// once, instead of being sent whole over every link.
+    /// Maximum payload in bytes of a short message, which is sent whole over every link.
     ///
-    /// Fetching saves the duplicates, and costs one more RTT unless the payload is pushed.
-    /// A message for another host is also
-    /// fetched if it does not fit a 1,200-byte datagram. At most 60,000.
+    /// Each node gets a longer one about once, pushed in parts or chunks, or else fetched, which
+    /// costs one more RTT. Between hosts, a short message must also fit one packet, which holds about
+    /// 1,070 bytes of payload. At most 60,000.
     ///
     /// Default: 1,200.
     short_text_bytes_max = 1_200, at most MEDIUM_BYTES_MAX;

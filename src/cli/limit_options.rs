@@ -33,7 +33,7 @@ pub(crate) struct Changes {
 /// another entry.
 const LIMITS: [&str; 18] = [
     "text_bytes_max limit_text_refused maximum message size, in bytes",
-    "short_text_bytes_max - a larger message is announced, and each node fetches its chunks once",
+    "short_text_bytes_max - longest payload sent whole on every link; each node gets a longer one about once",
     "packed_datagram_bytes_max - maximum size of a datagram that packs several frames, in bytes",
     "in_flight_max limit_in_flight_held_up unacknowledged messages per neighbour; beyond this, \
      senders wait",
