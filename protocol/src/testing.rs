@@ -35,6 +35,8 @@ mod old_peers;
 #[cfg(test)]
 mod parts;
 #[cfg(test)]
+mod promises;
+#[cfg(test)]
 mod regressions;
 #[cfg(test)]
 mod replays;

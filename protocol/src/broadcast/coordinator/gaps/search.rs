@@ -317,6 +317,20 @@ impl Broadcast {
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 
+    /// Whether a neighbour that was still receiving `id` when it announced it has yet to get the time
+    /// to confirm that. Only a gap timer's `progress_at` counts, because no answer renews it.
+    fn awaits_confirmation(&self, fx: &Effects, id: MessageId, progress_at: Monotonic) -> bool {
+        let has_time = |node| {
+            // A sudden queue shows in the latest sample first.
+            let rtt = fx.sessions.rtt(node);
+            let rtt = rtt.smoothed().max(rtt.latest()).unwrap_or_default();
+            self.links.alive().any(|link| link.node == node)
+                && fx.now <= progress_at + rtt * CONFIRMING_RTTS
+        };
+        self.stalled_since(id).is_some()
+            && self.downloads.as_ref().is_some_and(|all| all.sources(id).any(has_time))
+    }
+
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
     fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
         let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
@@ -328,13 +342,18 @@ impl Broadcast {
         self.store.ledger.awaited(id.origin, 1, id.sequence.saturating_sub(1)).next().is_some()
     }
 
+    /// Returns the last progress of the gap timer that covers a message. Once the message is given up,
+    /// its sender's timer shows the progress of later ones.
+    fn stalled_since(&self, id: MessageId) -> Option<Monotonic> {
+        let ledger = &self.store.ledger;
+        let is_given_up = ledger.entry(id.origin).is_some_and(|it| id.sequence <= it.given_up);
+        ledger.stalled_since(id.origin).filter(|_| !is_given_up)
+    }
+
     /// Returns when the wait for a message began, or last advanced.
     fn last_progress(&self, id: MessageId) -> Option<Monotonic> {
         let downloads = self.downloads.as_ref();
-        // Once a message is given up, its sender's timer shows the progress of later ones.
-        let is_given_up =
-            self.store.ledger.entry(id.origin).is_some_and(|it| id.sequence <= it.given_up);
-        match self.store.ledger.stalled_since(id.origin).filter(|_| !is_given_up) {
+        match self.stalled_since(id) {
             // The gap timer outlives requests and downloads, so repeating those is no progress.
             Some(since) => downloads.and_then(|all| all.progress_at(id)).max(Some(since)),
             // A relay may fetch a message before it has a timer for it.
@@ -426,7 +445,10 @@ impl Broadcast {
             // A node that is still busy with earlier messages may hold an old offer of this one.
             let id = range.first_id();
             let progress_at = self.last_progress(id).filter(|_| !self.awaits_earlier(id));
-            let promised = self.first_offered(fx, range, progress_at, CONFIRMING_RTTS);
+            let promised =
+                self.first_offered(fx, range, progress_at, CONFIRMING_RTTS).or_else(|| {
+                    self.awaits_confirmation(fx, id, progress_at?).then(|| IdRange::one(id))
+                });
             coming.extend(promised.filter(|ids| self.can_promise(ids)));
             let offered = self.first_offered(fx, range, progress_at, 0);
             let more =

@@ -1,0 +1,52 @@
+//! A relay says that a message is coming only while its source can still confirm that.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use crate::MessageId;
+use crate::datagram::extension::{Extension, SearchStep};
+use crate::datagram::frame::Frame;
+use crate::datagram::transfer::{Manifest, TransferFrame};
+use crate::ids::set::IdRange;
+use crate::testing::network::TestNetwork;
+
+const RTT: Duration = Duration::from_millis(100);
+
+/// In the line 1–2–3, node 1 announces a message that it is still receiving, and never confirms it.
+#[test]
+fn announced_message_is_promised_for_two_round_trips() {
+    let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
+    network.latency = RTT / 2;
+    network.run(Duration::from_secs(5));
+
+    let id = MessageId::new(9, 1, 1);
+    let search = |token, step: fn(_) -> _| {
+        Extension::Search { token, step: step(vec![IdRange::one(id)]) }.encode()
+    };
+    let (coming, _) = search(0, SearchStep::Coming);
+    let promises = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&promises);
+    network.filter = Box::new(move |_, to, frames| {
+        let is_promise =
+            |it: &Frame<'_>| matches!(it, Frame::Extension { kind, .. } if *kind == coming);
+        counted.fetch_add(usize::from(to == 3 && frames.iter().any(is_promise)), Ordering::Relaxed);
+        !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
+    });
+
+    let now = network.now().monotonic;
+    network.node(2).broadcast.store.ledger.expect(now, &[IdRange::one(id)]);
+    let mut body = Vec::new();
+    let announce = TransferFrame::Announce { id, manifest: Manifest::of(&[0; 3_000]) };
+    let kind = announce.encode_into(&mut body);
+    network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
+
+    // Node 3 asks at once, and after each 1.5 RTTs.
+    let answers = [1, 2, 3].map(|token| {
+        let (kind, body) = search(token, SearchStep::Sought);
+        network.feed(2, 3, &[Frame::Extension { kind, body: &body }]);
+        network.run(RTT * 3 / 2);
+        promises.swap(0, Ordering::Relaxed)
+    });
+    assert_eq!(answers, [1, 1, 0]);
+}
