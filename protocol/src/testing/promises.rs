@@ -1,7 +1,7 @@
 //! A relay says that a message is coming only while its source can still confirm that.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::MessageId;
@@ -25,12 +25,12 @@ fn announced_message_is_promised_for_two_round_trips() {
         Extension::Search { token, step: step(vec![IdRange::one(id)]) }.encode()
     };
     let (coming, _) = search(0, SearchStep::Coming);
-    let promises = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&promises);
+    let promises = Rc::new(Cell::new(0));
+    let counted = Rc::clone(&promises);
     network.filter = Box::new(move |_, to, frames| {
         let is_promise =
             |it: &Frame<'_>| matches!(it, Frame::Extension { kind, .. } if *kind == coming);
-        counted.fetch_add(usize::from(to == 3 && frames.iter().any(is_promise)), Ordering::Relaxed);
+        counted.set(counted.get() + usize::from(to == 3 && frames.iter().any(is_promise)));
         !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
     });
 
@@ -46,7 +46,7 @@ fn announced_message_is_promised_for_two_round_trips() {
         let (kind, body) = search(token, SearchStep::Sought);
         network.feed(2, 3, &[Frame::Extension { kind, body: &body }]);
         network.run(RTT * 3 / 2);
-        promises.swap(0, Ordering::Relaxed)
+        promises.take()
     });
     assert_eq!(answers, [1, 1, 0]);
 }
