@@ -10,15 +10,20 @@ use crate::datagram::frame::Frame;
 use crate::datagram::transfer::{Manifest, TransferFrame};
 use crate::ids::set::IdRange;
 use crate::testing::network::TestNetwork;
+use crate::time::round_trip;
 
-const RTT: Duration = Duration::from_millis(100);
+const RTT: Duration = Duration::from_millis(400);
 
 /// In the line 1–2–3, node 1 announces a message that it is still receiving, and never confirms it.
-#[test]
-fn announced_message_is_promised_for_two_round_trips() {
+/// The RTT rises from `lowest` to [`RTT`]. Returns how often node 2 answers each question with a promise.
+fn promises(lowest: Duration) -> [usize; 3] {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
-    network.latency = RTT / 2;
+    network.latency = lowest / 2;
     network.run(Duration::from_secs(5));
+    network.latency = RTT / 2;
+    let sent_at = round_trip::timestamp(network.now().monotonic);
+    network.run(RTT);
+    network.feed(2, 1, &[Frame::Echo(sent_at)]);
 
     let id = MessageId::new(9, 1, 1);
     let search = |token, step: fn(_) -> _| {
@@ -42,11 +47,16 @@ fn announced_message_is_promised_for_two_round_trips() {
     network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
 
     // Node 3 asks at once, and after each 1.5 RTTs.
-    let answers = [1, 2, 3].map(|token| {
+    [1, 2, 3].map(|token| {
         let (kind, body) = search(token, SearchStep::Sought);
         network.feed(2, 3, &[Frame::Extension { kind, body: &body }]);
         network.run(RTT * 3 / 2);
         promises.take()
-    });
-    assert_eq!(answers, [1, 1, 0]);
+    })
+}
+
+#[test]
+fn announced_message_is_promised_for_two_round_trips_behind_a_queue() {
+    assert_eq!(promises(RTT / 10), [1, 1, 0]);
+    assert_eq!(promises(RTT), [0, 0, 0]);
 }

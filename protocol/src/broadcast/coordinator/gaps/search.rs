@@ -43,6 +43,8 @@ const STALL_MIN: Duration = Duration::from_secs(300);
 /// A relay stands by an offer for this many RTTs after its lapse or its source's latest answer. The
 /// nodes behind it may have shorter timeouts.
 const CONFIRMING_RTTS: u32 = 2;
+/// A path has a long queue if its RTT exceeds twice the lowest by this much.
+const QUEUE_MIN: Duration = Duration::from_millis(100);
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -317,18 +319,21 @@ impl Broadcast {
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 
-    /// Whether a neighbour that was still receiving `id` when it announced it has yet to get the time
-    /// to confirm that. Only a gap timer's `progress_at` counts, because no answer renews it.
+    /// Whether a neighbour has announced `id` while it was still receiving it, and its confirmation may
+    /// be in a long queue. Only a gap timer's `progress_at` counts, because no answer renews it.
+    ///
+    /// Without a queue the search is quick, and each node that an announcement reaches would otherwise
+    /// prolong the wait for a message that nobody has.
     fn awaits_confirmation(&self, fx: &Effects, id: MessageId, progress_at: Monotonic) -> bool {
-        let has_time = |node| {
-            // A sudden queue shows in the latest sample first.
+        let may_be_queued = |node| {
             let rtt = fx.sessions.rtt(node);
-            let rtt = rtt.smoothed().max(rtt.latest()).unwrap_or_default();
-            self.links.alive().any(|link| link.node == node)
-                && fx.now <= progress_at + rtt * CONFIRMING_RTTS
+            let Some((latest, lowest)) = rtt.latest().zip(rtt.lowest()) else { return false };
+            latest > lowest * 2 + QUEUE_MIN
+                && fx.now <= progress_at + latest * CONFIRMING_RTTS
+                && self.links.alive().any(|link| link.node == node)
         };
         self.stalled_since(id).is_some()
-            && self.downloads.as_ref().is_some_and(|all| all.sources(id).any(has_time))
+            && self.downloads.as_ref().is_some_and(|all| all.sources(id).any(may_be_queued))
     }
 
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
