@@ -76,3 +76,17 @@ fn message_that_is_coming_is_not_given_up() {
     network.run(SECOND / 2);
     assert!(matches!(network.read(2, StartAt::Beginning)[..], [Item::Message(_)]));
 }
+
+/// The peer declines the request at once, because it expects a copy to arrive by another path.
+#[test]
+fn message_that_a_peer_holds_is_not_given_up() {
+    let mut network = with_holes(1, RETENTION as u64 - 2);
+    let ids = vec![IdRange::one(MessageId::new(9, 1, 1))];
+    let (kind, body) = Extension::Search { token: 1, step: SearchStep::Held(ids.clone()) }.encode();
+    network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
+    network.feed(2, 1, &[Frame::Lacks(ids)]);
+
+    network.send(1, "other");
+    network.run(SECOND / 2);
+    assert_eq!(network.node(2).broadcast.store.ledger.gap_count(), 0);
+}

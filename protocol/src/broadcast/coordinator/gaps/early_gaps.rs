@@ -52,6 +52,14 @@ impl Inquiry {
         self.asked_at.insert(last, since);
     }
 
+    /// Forgets the questions for the holes from this sequence number on, which have been answered.
+    fn on_answer(&mut self, first: u64) {
+        let answered = self.asked_at.split_off(&first);
+        if let Some(since) = answered.values().next() {
+            self.asked_at.entry(first - 1).or_insert(*since);
+        }
+    }
+
     /// Returns the last sequence number that had been asked for by this time, or 0.
     fn last_asked_by(&self, time: Monotonic) -> u64 {
         self.asked_at.iter().rfind(|(_, at)| **at <= time).map_or(0, |(sequence, _)| *sequence)
@@ -59,6 +67,17 @@ impl Inquiry {
 }
 
 impl Broadcast {
+    /// Notes that a peer holds these messages. That ends the silence even if the offer is gone by the
+    /// next check, as when the peer declines a request because a copy may be on its way.
+    pub(super) fn on_held(&mut self, range: IdRange) {
+        let awaited =
+            self.store.ledger.awaited(range.origin, range.first, range.first + range.more).next();
+        let inquiries = &mut self.search.get_or_insert_default().early_gaps.inquiries;
+        if let Some((ids, inquiry)) = awaited.zip(inquiries.get_mut(&range.origin)) {
+            inquiry.on_answer(ids.first);
+        }
+    }
+
     /// Notes that a peer expects these messages, and will relay them.
     pub(super) fn on_coming(&mut self, fx: &Effects, range: IdRange) {
         let until = fx.now + self.silence_time(fx);
@@ -222,5 +241,14 @@ mod tests {
         inquiry.update(Monotonic(3), 1, 99);
         inquiry.update(Monotonic(4), 1, 266);
         assert_eq!([1, 3, 4].map(|time| inquiry.last_asked_by(Monotonic(time))), [86, 99, 266]);
+    }
+
+    #[test]
+    fn answer_restarts_the_inquiry_from_its_first_id() {
+        let mut inquiry = Inquiry::default();
+        inquiry.update(Monotonic(1), 1, 266);
+        inquiry.on_answer(100);
+        inquiry.update(Monotonic(2), 1, 266);
+        assert_eq!([1, 2].map(|time| inquiry.last_asked_by(Monotonic(time))), [99, 266]);
     }
 }

@@ -397,6 +397,7 @@ impl Broadcast {
                                 || !cx.defer_offer(from, range)
                         });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
+                    wanted.into_iter().for_each(|range| self.on_held(range));
                     deferred.into_iter().for_each(|range| self.on_coming(fx, range));
                 } else {
                     lacking.iter().for_each(|range| self.on_coming(fx, *range));
