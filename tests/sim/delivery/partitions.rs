@@ -10,7 +10,7 @@ use gossip_sim::simulator::{Action, Hosts, Options, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
 use super::{set_application, take_delivered};
-use crate::harness::{cut, graph, millis, partition, secs};
+use crate::harness::{cut, graph, loss, millis, partition, secs};
 use crate::members::keep_tables;
 
 /// The sender and its replica. All other nodes follow from behind narrow links.
@@ -152,6 +152,19 @@ fn one_crash_beside_an_earlier_one_postpones_no_gap() {
 #[test]
 fn double_crash_postpones_the_gap_for_sixty_timeouts() {
     let took = time_to_gap(&mut after_double_crash(|_| ()));
+    assert!((secs(295)..secs(310)).contains(&took), "{took:?}");
+}
+
+/// The loss is above that of a working path, but both members are there until they crash.
+#[test]
+fn double_crash_behind_lossy_paths_postpones_the_gap() {
+    let mut simulation = after_double_crash(|simulation| {
+        simulation.set_faults(loss(0.06));
+        simulation.run_for(secs(30)).unwrap();
+    });
+    simulation.set_faults(Vec::new());
+
+    let took = time_to_gap(&mut simulation);
     assert!((secs(295)..secs(310)).contains(&took), "{took:?}");
 }
 
