@@ -13,13 +13,6 @@ use super::scenario::run_plan;
 use crate::plan::Plan;
 
 pub(super) const KNOWN: &[Known<'static>] = &[
-    // The gap timeout is 228 ms, and the holder's uplink has a longer queue.
-    Known {
-        seed: 1_009_095,
-        violation: "node 11 after 28.416170463s: gave up 5.1, which node 5 could supply",
-        page: "docs/embed/delivery.md",
-        sentence: "Keep it above the RTT across the whole cluster, which a holder needs to answer.",
-    },
     // The store holds 96 messages, and 5.187 arrives 1.7 s before the gap.
     Known {
         seed: 1_009_350,

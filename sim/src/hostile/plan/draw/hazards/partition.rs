@@ -9,8 +9,6 @@ use crate::simulator::{Action, Shaper};
 
 /// Each node fetches the large message, so larger networks would cost too much.
 const NODES_MAX: u32 = 16;
-/// A smaller store evicts the message before the partition heals, so nobody waits for it.
-const RETAINED_MIN: usize = 64;
 /// The others need 1.6 s or more for the large message.
 const DOWNLINK_BITS_PER_SECOND: u64 = 1_000_000;
 
@@ -18,7 +16,7 @@ const DOWNLINK_BITS_PER_SECOND: u64 = 1_000_000;
 /// the other nodes. A short message has overtaken it. Some of these clusters do not wait.
 pub(super) fn cut_transfer(builder: &mut PlanBuilder) {
     let Some((sender, mut replica)) = super::pick_two_running(builder) else { return };
-    if builder.nodes > NODES_MAX || builder.options.limits.messages_max < RETAINED_MIN {
+    if builder.nodes > NODES_MAX {
         return;
     }
     let mut neighbours = builder.options.neighbours[sender as usize - 1].iter().copied();
