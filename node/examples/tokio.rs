@@ -12,7 +12,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Without a handler, SIGTERM or Ctrl-C would end the process before the handover.
     let (mut on_signal, mut signals) = futures_channel::mpsc::channel(0);
     ctrlc::set_handler(move || _ = on_signal.try_send(()))?;
-    let builder = || Builder::new(Key([7; 32])).listen(([127, 0, 0, 1], 0).into());
+    // A cache would rather have a gap than wait for minutes through a partition.
+    let builder = || {
+        Builder::new(Key([7; 32])).listen(([127, 0, 0, 1], 0).into()).partition_wait(Duration::ZERO)
+    };
     let first = builder().spawn_async()?;
     let second = builder().join([first.blocking().local_addr()]).spawn_async()?;
     let (mut cache, mut members) =

@@ -7,7 +7,9 @@
 //! use gossip_node::{Builder, Item};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let node = Builder::from_key_file("cluster.key")?.join(["seed:7000"]).spawn()?;
+//! let builder = Builder::from_key_file("cluster.key")?.join(["seed:7000"]);
+//! // A cache would rather have a gap than wait for minutes through a partition.
+//! let node = builder.partition_wait(std::time::Duration::ZERO).spawn()?;
 //! node.send("cache", b"user:42")?;
 //! for item in node.subscribe("cache")? {
 //!     match item {

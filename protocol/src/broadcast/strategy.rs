@@ -186,7 +186,7 @@ pub trait Strategy: Debug + Send {
     }
 
     /// Returns whether copies carry payloads of up to 60,000 bytes whole, as in protocols that run
-    /// over TCP. By default, a large payload is announced and each node fetches it once.
+    /// over TCP. By default, each node gets a payload above one packet only once.
     ///
     /// This is for comparisons with such protocols. Such a copy spans several packets, and is lost if
     /// one of them is. Repair then uses chunks. The node reads this setting once, when the strategy

@@ -24,7 +24,7 @@ with_statistics! {
         pub senders_held: bool,
         /// The longest payload that the node accepts, in bytes.
         pub message_bytes_max: u64,
-        /// Large messages that are announced and not yet complete.
+        /// Medium or large messages that are announced and not yet complete.
         pub incomplete_messages: u64 as Gauge,
         /// Bytes reserved for the payloads of incomplete messages.
         pub reassembly_bytes: u64 as Gauge,

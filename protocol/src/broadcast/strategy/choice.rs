@@ -138,7 +138,7 @@ impl StrategyChoice {
         self.instantiate(RoundPhase::default()).learns_routes()
     }
 
-    /// Returns whether the strategy [pushes large payloads](Strategy::pushes_payloads) whole.
+    /// Returns whether the strategy [pushes medium payloads](Strategy::pushes_payloads) whole.
     #[must_use]
     pub fn pushes_payloads(&self) -> bool {
         self.instantiate(RoundPhase::default()).pushes_payloads()

@@ -5,7 +5,7 @@
 //! - `low`, `high`: each heartbeat grafts or prunes back to `degree` if outside these bounds.
 //! - `lazy`: how many other neighbours get an announcement of the last three heartbeats' messages.
 //! - `heartbeat`: the interval between heartbeats.
-//! - `large`: how large payloads travel. `auto` leaves it to the node, `push` sends them whole on
+//! - `large`: how medium payloads travel. `auto` leaves it to the node, `push` sends them whole on
 //!   every mesh link, and `idontwant` skips the links that have declined (specification 1.2).
 //!
 //! To *graft* a link is to add it to the mesh, and to *prune* it is to remove it. An *announcement*
@@ -24,7 +24,7 @@ use super::{
 
 mod idontwant;
 
-/// How large payloads travel; the values of the `large` parameter.
+/// How medium payloads travel; the values of the `large` parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Large {
     Fetch,
@@ -66,7 +66,7 @@ pub(super) fn factory() -> Factory {
                 ),
                 settings.round_phase(),
             ),
-            large: settings.about("how large payloads travel").choice("large", LARGE),
+            large: settings.about("how medium payloads travel").choice("large", LARGE),
             declines: Declines::default(),
             has_started: false,
             forms_at: None,
