@@ -15,8 +15,9 @@ use crate::time::round_trip;
 const RTT: Duration = Duration::from_millis(400);
 
 /// In the line 1–2–3, node 1 announces a message that it is still receiving, and never confirms it.
-/// The RTT rises from `lowest` to [`RTT`]. Returns how often node 2 answers each question with a promise.
-fn promises(lowest: Duration) -> [usize; 3] {
+/// The RTT rises from `lowest` to [`RTT`]. Node 2's gap timer starts `delay` after the announcement.
+/// Returns how often node 2 answers each question with a promise.
+fn promises(lowest: Duration, delay: Duration) -> [usize; 3] {
     let mut network = TestNetwork::with_links(3, &[(1, 2), (2, 3)]);
     network.latency = lowest / 2;
     network.run(Duration::from_secs(5));
@@ -39,12 +40,13 @@ fn promises(lowest: Duration) -> [usize; 3] {
         !frames.iter().any(|frame| matches!(frame, Frame::Extension { .. }))
     });
 
-    let now = network.now().monotonic;
-    network.node(2).broadcast.store.ledger.expect(now, &[IdRange::one(id)]);
     let mut body = Vec::new();
     let announce = TransferFrame::Announce { id, manifest: Manifest::of(&[0; 3_000]) };
     let kind = announce.encode_into(&mut body);
     network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
+    network.run(delay);
+    let now = network.now().monotonic;
+    network.node(2).broadcast.store.ledger.expect(now, &[IdRange::one(id)]);
 
     // Node 3 asks at once, and after each 1.5 RTTs.
     [1, 2, 3].map(|token| {
@@ -57,6 +59,11 @@ fn promises(lowest: Duration) -> [usize; 3] {
 
 #[test]
 fn announced_message_is_promised_for_two_round_trips_behind_a_queue() {
-    assert_eq!(promises(RTT / 10), [1, 1, 0]);
-    assert_eq!(promises(RTT), [0, 0, 0]);
+    assert_eq!(promises(RTT / 10, Duration::ZERO), [1, 1, 0]);
+    assert_eq!(promises(RTT, Duration::ZERO), [0, 0, 0]);
+}
+
+#[test]
+fn new_gap_timer_does_not_revive_an_old_announcement() {
+    assert_eq!(promises(RTT / 10, RTT * 3), [0, 0, 0]);
 }

@@ -320,20 +320,23 @@ impl Broadcast {
     }
 
     /// Whether a neighbour has announced `id` while it was still receiving it, and its confirmation may
-    /// be in a long queue. Only a gap timer's `progress_at` counts, because no answer renews it.
+    /// be in a long queue. Both the gap timer and the download must have advanced lately, because the
+    /// first also does when an earlier message is given up, and the second when it is repeated.
     ///
     /// Without a queue the search is quick, and each node that an announcement reaches would otherwise
     /// prolong the wait for a message that nobody has.
     fn awaits_confirmation(&self, fx: &Effects, id: MessageId, progress_at: Monotonic) -> bool {
+        let Some(downloads) = &self.downloads else { return false };
+        let Some(changed_at) = downloads.changed_at(id) else { return false };
+
         let may_be_queued = |node| {
             let rtt = fx.sessions.rtt(node);
             let Some((latest, lowest)) = rtt.latest().zip(rtt.lowest()) else { return false };
             latest > lowest * 2 + QUEUE_MIN
-                && fx.now <= progress_at + latest * CONFIRMING_RTTS
+                && fx.now <= progress_at.min(changed_at) + latest * CONFIRMING_RTTS
                 && self.links.alive().any(|link| link.node == node)
         };
-        self.stalled_since(id).is_some()
-            && self.downloads.as_ref().is_some_and(|all| all.sources(id).any(may_be_queued))
+        self.stalled_since(id).is_some() && downloads.sources(id).any(may_be_queued)
     }
 
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
