@@ -22,6 +22,23 @@ pub(super) const KNOWN: &[Known<'static>] = &[
         sentence: "That time begins once the sender's earlier messages have arrived, so a store that \
                    fills faster can still evict those behind it.",
     },
+    // The store holds 256 messages, and a burst fills it just after 15.14 has arrived.
+    Known {
+        seed: 1_009_824,
+        violation: "node 1 after 46.115882s: read a gap of 5 messages, 15.16 to 15.20, but has not \
+                    given up 15.19",
+        page: "docs/embed/delivery.md",
+        sentence: "That time begins once the sender's earlier messages have arrived, so a store that \
+                   fills faster can still evict those behind it.",
+    },
+    // The store holds 263 messages, and over 30 arrive while 1.150 and its predecessors are fetched.
+    Known {
+        seed: 1_009_989,
+        violation: "node 13 after 27.987604268s: read a gap of 26 messages, 1.153 to 1.178, but has \
+                    not given up 1.175",
+        page: "docs/embed/delivery.md",
+        sentence: "to hold any one burst, and all that arrives while an earlier message is on its way.",
+    },
 ];
 
 /// A violation in the scenario `faults` of a seed.
