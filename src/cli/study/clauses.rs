@@ -460,7 +460,7 @@ impl Writer<'_> {
 
         let how = match bytes <= PUSHED_BYTES_MAX {
             true if strategy.pushes_payloads() => {
-                "are pushed whole, and repaired in chunks after a loss"
+                "are pushed whole, so one lost packet loses a copy; a repair uses chunks"
             }
             true if strategy.name() == "flood" => {
                 "are pushed by their origin; relays announce them, and each node fetches them once"
