@@ -39,7 +39,7 @@ pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str
         () if is_lgl(all) => "LGL",
         () if is_tgf(all) => "Trivial Graph Format",
         () if sample.is_complete && is_metis(all) => "METIS",
-        () if is_counted_matrix(all, sample.is_complete) => MATRIX,
+        () if [all, body].iter().any(|rows| is_counted_matrix(rows, sample.is_complete)) => MATRIX,
         () if is_adjacency_list(body) => "an adjacency list",
         () if has_matrix(body) || is_labelled_matrix(&first_row, without_notes(&all[1..])) => {
             MATRIX
