@@ -1,5 +1,7 @@
 //! A hole is given up early only if nobody can fill it, and the messages behind it will not fit.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::datagram::extension::{Extension, SearchStep};
@@ -77,16 +79,48 @@ fn message_that_is_coming_is_not_given_up() {
     assert!(matches!(network.read(2, StartAt::Beginning)[..], [Item::Message(_)]));
 }
 
-/// The peer declines the request at once, because it expects a copy to arrive by another path.
-#[test]
-fn message_that_a_peer_holds_is_not_given_up() {
-    let mut network = with_holes(1, RETENTION as u64 - 2);
+/// Node 1 says that it holds the first message, but declines the request, as if a copy were on its way.
+fn answer_and_decline(network: &mut TestNetwork) {
     let ids = vec![IdRange::one(MessageId::new(9, 1, 1))];
     let (kind, body) = Extension::Search { token: 1, step: SearchStep::Held(ids.clone()) }.encode();
     network.feed(2, 1, &[Frame::Extension { kind, body: &body }]);
     network.feed(2, 1, &[Frame::Lacks(ids)]);
+}
+
+#[test]
+fn message_that_a_peer_holds_is_not_given_up() {
+    let mut network = with_holes(1, RETENTION as u64 - 2);
+    answer_and_decline(&mut network);
 
     network.send(1, "other");
     network.run(SECOND / 2);
     assert_eq!(network.node(2).broadcast.store.ledger.gap_count(), 0);
+}
+
+/// After an eviction, the silence is much shorter than a round.
+#[test]
+fn declined_message_is_sought_again_in_the_same_round() {
+    let mut network = with_holes(1, RETENTION as u64 - 2);
+    let (sought, _) = Extension::Search { token: 0, step: SearchStep::Sought(Vec::new()) }.encode();
+    let has_asked = Rc::new(Cell::new(false));
+    let seen = Rc::clone(&has_asked);
+    network.filter = Box::new(move |from, _, frames| {
+        let is_question =
+            |it: &Frame<'_>| matches!(it, Frame::Extension { kind, .. } if *kind == sought);
+        let asks = frames.iter().any(is_question);
+        seen.set(seen.get() || (asks && from == 2));
+        // Node 1 has the same hole, and its question would stand for that of node 2.
+        !asks
+    });
+    let asks_within = |network: &mut TestNetwork, millis| {
+        (0..millis).any(|_| {
+            network.run(SECOND / 1_000);
+            has_asked.take()
+        })
+    };
+    assert!(asks_within(&mut network, 1_000));
+
+    answer_and_decline(&mut network);
+    network.send(1, "other");
+    assert!(asks_within(&mut network, 50));
 }

@@ -53,11 +53,12 @@ impl Inquiry {
     }
 
     /// Forgets the questions for the holes from this sequence number on, which have been answered.
-    fn on_answer(&mut self, first: u64) {
+    /// Returns whether there were any.
+    fn on_answer(&mut self, first: u64) -> bool {
         let answered = self.asked_at.split_off(&first);
-        if let Some(since) = answered.values().next() {
-            self.asked_at.entry(first - 1).or_insert(*since);
-        }
+        let Some(since) = answered.values().next() else { return false };
+        self.asked_at.entry(first - 1).or_insert(*since);
+        true
     }
 
     /// Returns the last sequence number that had been asked for by this time, or 0.
@@ -72,9 +73,12 @@ impl Broadcast {
     pub(super) fn on_held(&mut self, range: IdRange) {
         let awaited =
             self.store.ledger.awaited(range.origin, range.first, range.first + range.more).next();
-        let inquiries = &mut self.search.get_or_insert_default().early_gaps.inquiries;
-        if let Some((ids, inquiry)) = awaited.zip(inquiries.get_mut(&range.origin)) {
-            inquiry.on_answer(ids.first);
+
+        let search = self.search.get_or_insert_default();
+        let inquiry = search.early_gaps.inquiries.get_mut(&range.origin);
+        if awaited.zip(inquiry).is_some_and(|(ids, inquiry)| inquiry.on_answer(ids.first)) {
+            // The next silence must follow a new question.
+            search.allow_question(range);
         }
     }
 
@@ -247,7 +251,7 @@ mod tests {
     fn answer_restarts_the_inquiry_from_its_first_id() {
         let mut inquiry = Inquiry::default();
         inquiry.update(Monotonic(1), 1, 266);
-        inquiry.on_answer(100);
+        assert!(inquiry.on_answer(100));
         inquiry.update(Monotonic(2), 1, 266);
         assert_eq!([1, 2].map(|time| inquiry.last_asked_by(Monotonic(time))), [99, 266]);
     }

@@ -75,6 +75,16 @@ pub(in crate::broadcast) struct Search {
     last_token: u64,
 }
 
+impl Search {
+    /// Lets the node ask for these ids again in the current round.
+    pub(super) fn allow_question(&mut self, ids: IdRange) {
+        let asked = &mut self.questions.ids;
+        for ids in Vec::from_iter(asked.ids().common_with(ids)).into_iter().rev() {
+            asked.remove_range(ids);
+        }
+    }
+}
+
 /// The ids that a node has flooded in the current round. Each goes out once, however many nodes
 /// seek or hold it.
 #[derive(Debug, Default)]
