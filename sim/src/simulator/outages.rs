@@ -21,8 +21,7 @@ const VERDICTS_MAX: Duration = Duration::from_secs(20);
 pub(super) struct Outages {
     /// For each member with a table and each other one, since when their direct path has not worked.
     impaired: BTreeMap<(NodeId, NodeId), u64>,
-    /// For each such member, whom it may have lost and when: as a path became impaired, and as the two
-    /// were separated. A member behind a lossy path is usually still there until it crashes.
+    /// For each such member, whose paths have ever been impaired, and from when.
     losses: BTreeMap<NodeId, BTreeSet<(NodeId, u64)>>,
     /// The pairs for which no chain of running members connects the two in both directions, and the
     /// last such separation of the others.
@@ -91,9 +90,7 @@ impl Simulation {
                         healed_at: None,
                     };
                     let standing = before.filter(|it| it.healed_at.is_none());
-                    let separation = standing.unwrap_or(new);
-                    outages.separated.insert(pair, separation);
-                    outages.losses.entry(member.id).or_default().insert((other.id, separation.at));
+                    outages.separated.insert(pair, standing.unwrap_or(new));
                 }
             }
         }
@@ -159,16 +156,21 @@ impl Simulation {
             return false;
         }
 
-        let Outages { impaired, losses, .. } = &self.checker.outages;
-        let losses = || losses.get(&member.id).into_iter().flatten().copied();
+        let pairs = (member.id, NodeId(0))..=(member.id, NodeId(u32::MAX));
+        let Outages { impaired, losses, separated, .. } = &self.checker.outages;
 
-        let has_lost_another = losses().any(|(other, lost_at)| {
+        // A member behind a lossy path is usually still there until it crashes or is cut off.
+        let standing = separated.range(pairs.clone()).filter(|(_, it)| it.healed_at.is_none());
+        let separations = standing.map(|(&(_, other), it)| (other, it.at));
+        let impairments = impaired.range(pairs).map(|(&(_, other), &since)| (other, since));
+
+        let has_lost_another = impairments.chain(separations.clone()).any(|(other, since)| {
+            let earlier = losses.get(&member.id).into_iter().flatten().copied();
             other != id.origin.node
-                && impaired.get(&(member.id, other)).is_some_and(|since| *since <= lost_at)
-                && lost_at + nanos(VERDICTS_MAX) >= sent.at
-                && losses().any(|(third, at)| {
-                    third != other && at.abs_diff(lost_at) <= nanos(VERDICTS_MAX)
-                })
+                && since + nanos(VERDICTS_MAX) >= sent.at
+                && earlier
+                    .chain(separations.clone())
+                    .any(|(third, at)| third != other && at.abs_diff(since) <= nanos(VERDICTS_MAX))
         });
 
         let reaches_sender = self.path_works(member.id, id.origin.node)
