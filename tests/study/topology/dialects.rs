@@ -272,6 +272,7 @@ fn lookalike_formats_are_rejected_by_name() {
         ("0 1 2 3\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
         ("A ring\n\n4\n1 2 3 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
         ("A ring,,,\n,,,\n1,2,3,4\n0,1,0,1\n1,0,1,0\n0,1,0,1\n1,0,1,0\n", "matrix"),
+        ("A ring\n3\n10 20 30\n0 5 7\n5 0 2\n7 2 0\n", "matrix"),
         ("3\n10,20,30\n0,5,7\n5,0,2\n7,2,0\n", "matrix"),
         ("4 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
         ("3\n1 2 3\n1 0 1 1\n2 1 0 0\n3 1 0 0\n", "matrix"),

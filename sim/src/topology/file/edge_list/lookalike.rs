@@ -33,13 +33,17 @@ pub(super) fn format(sample: &Sample<'_>, skipped: usize) -> Option<&'static str
         let rows = without_notes(rows);
         (0..2).any(|label_columns| is_matrix(rows, label_columns, sample.is_complete))
     };
+    // Its size may have been taken for the last title.
+    let has_counted_matrix = [all, &all[skipped.saturating_sub(1)..], body]
+        .iter()
+        .any(|rows| is_counted_matrix(rows, sample.is_complete));
 
     let first_row: Vec<String> = all[0].cells().map(String::from).collect();
     Some(match () {
         () if is_lgl(all) => "LGL",
         () if is_tgf(all) => "Trivial Graph Format",
         () if sample.is_complete && is_metis(all) => "METIS",
-        () if [all, body].iter().any(|rows| is_counted_matrix(rows, sample.is_complete)) => MATRIX,
+        () if has_counted_matrix => MATRIX,
         () if is_adjacency_list(body) => "an adjacency list",
         () if has_matrix(body) || is_labelled_matrix(&first_row, without_notes(&all[1..])) => {
             MATRIX
