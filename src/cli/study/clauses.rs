@@ -460,7 +460,7 @@ impl Writer<'_> {
 
         let how = match bytes <= PUSHED_BYTES_MAX {
             true if strategy.pushes_payloads() => {
-                "are pushed whole, so one lost packet loses a copy; a repair uses chunks"
+                "are pushed whole, so one lost packet loses a copy"
             }
             true if strategy.name() == "flood" => {
                 "are pushed by their origin; relays announce them, and each node fetches them once"
