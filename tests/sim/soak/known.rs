@@ -16,26 +16,17 @@ pub(super) const KNOWN: &[Known<'static>] = &[
     // The store holds 96 messages, and 5.187 arrives 1.7 s before the gap.
     Known {
         seed: 1_009_350,
-        violation: "node 3 after 40.104829042s: read a gap of 18 messages, 5.193 to 5.210, but has \
+        violation: "node 3 after 40.112488542s: read a gap of 25 messages, 5.193 to 5.217, but has \
                     not given up 5.210",
         page: "docs/embed/delivery.md",
         sentence: "That time begins once the sender's earlier messages have arrived, so a store that \
                    fills faster can still evict those behind it.",
     },
-    // The store holds 256 messages, and a burst fills it just after 15.14 has arrived.
-    Known {
-        seed: 1_009_824,
-        violation: "node 1 after 46.115882s: read a gap of 5 messages, 15.16 to 15.20, but has not \
-                    given up 15.19",
-        page: "docs/embed/delivery.md",
-        sentence: "That time begins once the sender's earlier messages have arrived, so a store that \
-                   fills faster can still evict those behind it.",
-    },
-    // The store holds 263 messages, and over 30 arrive while 1.150 and its predecessors are fetched.
+    // The store holds 263 messages, and over 60 arrive while 1.23 is said to be on its way.
     Known {
         seed: 1_009_989,
-        violation: "node 13 after 27.987604268s: read a gap of 26 messages, 1.153 to 1.178, but has \
-                    not given up 1.175",
+        violation: "node 13 after 22.175104268s: read a gap of 62 messages, 1.23 to 1.84, but has \
+                    not given up 1.71",
         page: "docs/embed/delivery.md",
         sentence: "to hold any one burst, and all that arrives while an earlier message is on its way.",
     },
