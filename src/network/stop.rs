@@ -370,7 +370,7 @@ mod tests {
     use std::fs;
 
     use super::super::ProcessId;
-    use super::super::test_support::{Helper, TempDir, record, write_record};
+    use super::super::test_support::{Helper, TempDir, record, soon, write_record};
     use super::*;
 
     fn ids(numbers: &[u32]) -> Vec<NodeId> {
@@ -456,8 +456,17 @@ mod tests {
         let dir = write_record(&state, &record("default", &[helper.process()]));
         assert_eq!(state.list().unwrap().len(), 1);
         state.kill_node("default", NodeId(1)).unwrap();
-        assert!(matches!(state.load("default"), Err(Error::NotRunning(..))));
-        assert!(!dir.record_file().exists());
+
+        // A process that another test is spawning holds a copy of the lock until it has started, and
+        // the cleanup is then left for later.
+        let deadline = soon();
+        loop {
+            assert!(matches!(state.load("default"), Err(Error::NotRunning(..))));
+            if !dir.record_file().exists() {
+                break;
+            }
+            assert!(clock::now().monotonic < deadline, "the record stays");
+        }
         assert!(state.list().unwrap().is_empty());
     }
 

@@ -122,13 +122,18 @@ fn sends_single_line_immediately() {
 fn closed_stdout_ends_sending() {
     let lab = Lab::new();
     lab.start("circular -n 3");
-    let mut child = spawn_piped(&lab, "send-message 1 -");
+    let (stdout, mut writer) = io::pipe().unwrap();
+    let mut command = lab.command("send-message 1 -");
+    command.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap());
+    let mut child = command.spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"apple\n").unwrap();
-    let mut stdout = BufReader::new(child.stdout.take().unwrap());
+    let mut stdout = BufReader::new(stdout);
     // The closure drops `stdout` after one line, which closes the pipe.
     let read = move || stdout.by_ref().lines().next().unwrap().unwrap();
     assert_eq!(try_within(TEST_TIMEOUT, read).as_deref(), Some("1.1"));
+    // A process that another test is spawning holds a copy of it until it has started.
+    wait_for("the pipe to close", || writer.write(b"\n").is_err());
     stdin.write_all(b"pear\n").unwrap();
     let run = finish(child);
     drop(stdin);
