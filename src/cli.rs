@@ -87,9 +87,13 @@ pub struct Cli {
 struct GlobalOptions {
     /// Network to use [default: $GOSSIP_NETWORK, the only running one, or "default"]
     #[arg(long, global = true, value_name = "NAME", value_parser = args::network_name)]
+    // A released abbreviation that `run-node --name` would make ambiguous.
+    #[arg(alias = "n")]
     network: Option<String>,
     /// Print results and errors as JSON
     #[arg(long, global = true)]
+    // A released abbreviation that `--join` would make ambiguous.
+    #[arg(alias = "j")]
     json: bool,
     /// Print only results and errors
     #[arg(short, global = true)]
@@ -100,8 +104,8 @@ struct GlobalOptions {
     verbose: bool,
     /// When to use colours; auto uses them on terminals
     #[arg(long, global = true, value_name = "auto|always|never", default_value = "auto")]
-    // A released abbreviation that `send-message --clear` would make ambiguous.
-    #[arg(alias = "c")]
+    // Released abbreviations that `--clear`, `--commit-interval` and `--columns` would make ambiguous.
+    #[arg(aliases = ["c", "co", "col"])]
     color: output::Colour,
 }
 
@@ -548,6 +552,17 @@ mod tests {
         }
         Cli::try_parse_from(["gossip", "start-network", "--no=4"]).unwrap();
         Cli::try_parse_from(["gossip", "run-node", "--key-file=k", "--m=1", "--t=a=1"]).unwrap();
+
+        for line in [
+            "simulate --t=1s --no=1 --do=a.dot --set=flood --parti=1 --hea --col=never",
+            "compare-strategies --tim=1s --partitio=1",
+            "run-node --key-file=k --pa=everybody --co=never --n=a --j",
+            "start-network --part=everybody --se=1",
+            "send-message 1 a --r=2",
+            "send-message 1 a --re=2",
+        ] {
+            Cli::try_parse_from(["gossip"].into_iter().chain(line.split(' '))).unwrap();
+        }
     }
 
     #[test]

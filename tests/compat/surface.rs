@@ -79,6 +79,17 @@ fn commands_and_flags_are_accepted() {
     assert_breaks_eq(of_all_releases().rejected_flags(), &[]);
 }
 
+/// A new flag must not make the abbreviation of a released one ambiguous.
+#[test]
+#[ignore = "slow"]
+fn abbreviated_flags_are_accepted() {
+    let mut surface = of_all_releases();
+    // The record comes from the help, which hides this alias.
+    surface.commands.get_mut("start-network").unwrap().insert("--nodes=1".into());
+    surface.commands.values_mut().for_each(|flags| *flags = abbreviations(flags));
+    assert_breaks_eq(surface.rejected_flags(), &[]);
+}
+
 #[test]
 #[ignore = "slow"]
 fn limits_and_timings_are_accepted() {
@@ -120,6 +131,20 @@ fn of_all_releases() -> Surface {
     let mut surface = Surface::read(&releases());
     surface.add_options(Surface::read(&releases().join("d697a66")));
     surface
+}
+
+/// Returns each prefix that only one of these flags has, with the value of that flag.
+fn abbreviations(flags: &BTreeSet<String>) -> BTreeSet<String> {
+    let names: BTreeSet<&str> = flags.iter().filter_map(|it| it.split('=').next()).collect();
+    let is_unique = |prefix: &&str| names.iter().filter(|it| it.starts_with(prefix)).count() == 1;
+
+    let mut all = BTreeSet::new();
+    for flag in flags {
+        let (name, value) = flag.split_at(flag.find('=').unwrap_or(flag.len()));
+        let prefixes = ("--x".len()..name.len()).map(|end| &name[..end]).filter(is_unique);
+        all.extend(prefixes.map(|prefix| format!("{prefix}{value}")));
+    }
+    all
 }
 
 /// Asserts that the incompatible changes `found` are exactly those `expected`, which must be

@@ -45,6 +45,8 @@ pub(crate) struct Switches {
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
     /// topology of more than 100 nodes]
     #[arg(long, value_name = "neighbours|everybody", value_enum)]
+    // Released abbreviations that `--partition-wait` would make ambiguous.
+    #[arg(aliases = ["pa", "par", "part"])]
     partners: Option<Partners>,
     /// Start rounds at a random offset on each node, or at the same time on all (round-based
     /// strategies only)

@@ -65,6 +65,8 @@ pub(crate) struct Args {
     ports_origin: Option<u16>,
     /// Seed for the graph and the protocol [default: random, and printed]
     #[arg(long, value_name = "S")]
+    // A released abbreviation that `--separator` would make ambiguous.
+    #[arg(alias = "se")]
     seed: Option<u64>,
     /// Serve /metrics, /health, /ready and /caught-up over HTTP, node N on port P+N; ADDR is P
     /// (loopback) or IP:P

@@ -52,6 +52,8 @@ pub(crate) struct ScenarioOptions {
     until: StopCondition,
     /// Stop after this much simulated time, even if the run is incomplete
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = value::simulated_time)]
+    // Released abbreviations that `--timing` would make ambiguous.
+    #[arg(aliases = ["t", "ti", "tim"])]
     time_limit: Duration,
     /// Separate seed for the graph
     #[arg(long, value_name = "S")]
@@ -60,6 +62,8 @@ pub(crate) struct ScenarioOptions {
     graph_seed: Option<u64>,
     /// Separate seed for partners, timers, losses and delays
     #[arg(long, value_name = "S")]
+    // A released abbreviation that `--non-relaying` would make ambiguous.
+    #[arg(alias = "no")]
     noise_seed: Option<u64>,
 }
 
