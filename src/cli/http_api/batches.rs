@@ -273,7 +273,7 @@ impl<'a> Batch<'a> {
     /// Reports the failure of a batch of `total` messages.
     fn fail(mut self, error: Error, total: u64, was_running: bool) -> Result<Reply, Refusal> {
         match &error {
-            Error::Unconfirmed { id, .. } => self.unconfirmed.retain(|other| other >= id),
+            Error::Unconfirmed { id, .. } => drop_before(&mut self.unconfirmed, id),
             Error::Storage(failure) => self.on_accepted(failure.ids.clone()),
             _ => {}
         }
@@ -309,6 +309,11 @@ impl<'a> Batch<'a> {
     }
 }
 
+/// Removes the ids in front of `first`. They need not ascend, because a node can draw a new number.
+fn drop_before(ids: &mut Vec<MessageId>, first: &MessageId) {
+    ids.drain(..ids.iter().position(|id| id == first).unwrap_or(0));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -328,6 +333,14 @@ mod tests {
         assert_eq!(split(&limits, &"x\n".repeat(7_000)), Ok(vec![6_250, 750]));
         assert_eq!(split(&limits, &("x".repeat(1 << 20) + "\n").repeat(4)), Ok(vec![3, 1]));
         assert_eq!(split(&limits, &("x".repeat(4 << 20) + "\ny")), Ok(vec![1, 1]));
+    }
+
+    #[test]
+    fn lines_after_an_unconfirmed_one_stay_unconfirmed_under_a_lower_number() {
+        let sent = [MessageId::new(9, 1, 1), MessageId::new(9, 1, 2), MessageId::new(4, 1, 1)];
+        let mut unconfirmed = sent.to_vec();
+        drop_before(&mut unconfirmed, &sent[1]);
+        assert_eq!(unconfirmed, sent[1..]);
     }
 
     #[test]
