@@ -273,6 +273,10 @@ impl Handle {
         payloads: &[impl AsRef<[u8]>],
         ids: &mut Vec<MessageId>,
     ) -> Result<(), Error> {
+        if payloads.is_empty() {
+            return Ok(());
+        }
+
         let topic = topic.parse()?;
         let payloads = payloads.iter().map(AsRef::as_ref);
         let pace = Pace { first_batch: BATCH_MESSAGES_MIN, until: None };

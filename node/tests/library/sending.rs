@@ -121,6 +121,8 @@ fn invalid_messages_are_refused() {
     for topic in ["a\nb", &"t".repeat(256)] {
         assert!(matches!(node.send(topic, "x"), Err(Error::Topic(_))));
         assert!(matches!(node.subscribe(topic), Err(Error::Topic(_))));
+        // An empty burst has no message to refuse.
+        node.send_all(topic, &[""; 0], &mut Vec::new()).unwrap();
     }
     assert_eq!(node.status().unwrap().messages, 0);
 }
