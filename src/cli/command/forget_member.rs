@@ -90,7 +90,7 @@ fn resolve(
         let node = choice.member(record, cluster)?;
         let unknown =
             || Error::failed(format!("cannot forget node {node}"), "it is not a member", NEXT);
-        let is_member = known.any(|(other, _)| other == node) || is_awaited(record, table, node);
+        let is_member = known.any(|(other, _)| other == node) || is_awaited(record, cluster, node);
         return is_member.then_some(node).ok_or_else(unknown);
     };
 
@@ -103,8 +103,9 @@ fn resolve(
     }
 }
 
-/// Whether the table's node waits through a partition for a member. That can outlast its record.
-fn is_awaited(record: &Record, table: &Table, member: NodeId) -> bool {
-    let waits = record.client(table.node).ok().and_then(|mut it| it.partition_waits().ok()?);
-    waits.iter().flatten().any(|wait| wait.absent.contains(&member))
+/// Whether a node on this host waits through a partition for a member. That can outlast its record.
+fn is_awaited(record: &Record, cluster: &Cluster, member: NodeId) -> bool {
+    let local = cluster.members().filter(|it| it.is_local && it.peers.is_some());
+    let waits = local.filter_map(|it| record.client(it.node).ok()?.partition_waits().ok()?);
+    waits.flatten().any(|wait| wait.absent.contains(&member))
 }
