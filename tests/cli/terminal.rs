@@ -3,13 +3,18 @@
 use crate::harness::{Lab, finish, path_to_program};
 use crate::help::commands;
 
-/// Runs a script in a terminal of this width, and returns the output lines that are too long.
-fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
+/// Runs a script in a terminal of this width, and returns what it shows.
+fn in_terminal(lab: &Lab, width: usize, script: &str) -> String {
     // The `script` program runs a command in a pseudo-terminal.
     let mut terminal = lab.tool("script");
     terminal.args(["-qec", &format!("set -e; stty cols {width}; {script}"), "/dev/null"]);
     terminal.env("PATH", path_to_program()).env("NO_COLOR", "1");
-    let shown = finish(terminal.spawn().unwrap()).ok(script);
+    finish(terminal.spawn().unwrap()).ok(script)
+}
+
+/// Returns the lines of a script's output that are too long for a terminal of this width.
+fn overlong_lines(lab: &Lab, width: usize, script: &str) -> Vec<String> {
+    let shown = in_terminal(lab, width, script);
     shown.lines().filter(|line| line.chars().count() > width).map(str::to_owned).collect()
 }
 
@@ -49,6 +54,24 @@ fn results_fit_40_columns() {
     ];
     let long = overlong_lines(&lab, 40, &lines.map(|line| format!("gossip -q {line}")).join("; "));
     assert!(long.is_empty(), "{long:#?}");
+}
+
+#[test]
+#[ignore = "needs Linux and script"]
+fn every_part_of_a_split_table_names_both_axes() {
+    let lab = Lab::new();
+    let study = "topology = [\"random 3\", \"random 6\"]\nloss = [\"0%\", \"20%\"]\n\
+                 num-nodes = 20\nrepair = \"off\"\nseeds = 2\n";
+    std::fs::write(lab.directory().join("study.toml"), study).unwrap();
+
+    let parts = |width| {
+        let script = format!("gossip -q run-experiment study.toml --out {width}");
+        let shown = in_terminal(&lab, width, &script);
+        let headings = Vec::from_iter(shown.lines().filter(|it| it.starts_with("topology ")));
+        assert!(headings.iter().all(|it| it.split_whitespace().nth(1) == Some("loss")), "{shown}");
+        headings.len()
+    };
+    assert!(parts(60) > parts(300));
 }
 
 #[test]

@@ -343,3 +343,18 @@ fn loss_of_messages_above_a_packet_names_uplink() {
         assert_eq!((run.code, run.stderr.contains("--uplink")), (Some(0), is_noted), "{run:?}");
     }
 }
+
+/// The text warns of lost packets exactly where coverage without repair suffers from them.
+#[test]
+#[ignore = "slow"]
+fn pushed_payloads_state_the_cost_of_a_lost_packet() {
+    let lab = Lab::new();
+    for (strategy, is_fragile) in [("mesh:large=push", true), ("flood", false)] {
+        let json = lab.json(&format!(
+            "simulate random 6 -n 20 --seed 1 --size 50kB --uplink 100Mbit --loss 5% \
+             --repair off --strategy {strategy}"
+        ));
+        assert_eq!(json["coverage"].as_f64().unwrap() < 0.9, is_fragile, "{json}");
+        assert_eq!(description(&json).concat().contains("lost packet"), is_fragile, "{json}");
+    }
+}

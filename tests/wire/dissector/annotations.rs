@@ -75,6 +75,7 @@ fn fields_are_filterable_and_copies_linked() {
     let datagrams: Vec<_> = frames.iter().map(|frame| datagram(frame)).collect();
     let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
     let matching = |filter: &str| tshark.fields(filter, &["frame.number"]).concat().join(" ");
+    assert_eq!(matching(r#"gossip.message.id == "8.1""#), "1 2 3 4");
     let annotation = r#"annotation.lead == 5; annotation.topic == "cache""#;
     // Returns the packets in which the frame `name` satisfies both `annotation` and `conditions`.
     // Conditions are separated by `; `, and each gets the prefix `gossip.NAME.`.

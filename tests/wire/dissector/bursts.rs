@@ -44,4 +44,6 @@ fn copy_in_a_run_is_linked_to_its_other_copies() {
     let tshark = Pcap::of(&frames.map(|it| datagram(&it))).into_tshark(lab.directory());
     let filter = r#"gossip.rumor.id == "8.3" && gossip.rumor.text == "b""#;
     assert_eq!(tshark.fields(filter, &["gossip.rumor.first_seen_in"]), [["1"]]);
+    let copies = tshark.fields(r#"gossip.message.id == "8.3""#, &["frame.number"]);
+    assert_eq!(copies, [["1"], ["2"]]);
 }
