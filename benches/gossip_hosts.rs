@@ -213,6 +213,17 @@ impl<'a> Nodes<'a> {
         self.hosts().map(|host| Ok(self.status(host)?.counters.peers_dead)).sum()
     }
 
+    /// For each host, how many messages its node delivered, and how many it or a follower missed.
+    pub(crate) fn delivered_and_missed(&mut self) -> Outcome<Vec<(u64, u64)>> {
+        let hosts = self.hosts();
+        let of_host = |host| {
+            let delivered = self.status(host)?.counters.delivered;
+            let delivery = self.connect(host)?.delivery_status()?.unwrap_or_default();
+            Ok((delivered, delivery.gap_messages))
+        };
+        hosts.map(of_host).collect()
+    }
+
     /// The fractions of all chunk bytes sent that were presumed lost, and that arrived twice.
     pub(crate) fn chunk_notes(&self) -> Outcome<[(&'static str, f64); 2]> {
         let (mut sent, mut lost, mut dropped) = (0.0, 0.0, 0.0);

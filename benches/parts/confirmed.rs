@@ -99,7 +99,7 @@ impl Trial<'_> {
             true => Variant::Deployed,
             false => Variant::Options("--api 7080 --api-token-file ../api.token"),
         };
-        let nodes = variant.start(self.site, &self.testbed)?;
+        let mut nodes = variant.start(self.site, &self.testbed)?;
 
         let mut commands = Children::default();
         let mut start = |host, line: &str| -> Outcome<Client> {
@@ -120,7 +120,11 @@ impl Trial<'_> {
         }
 
         let seed_host = 1;
-        self.run(clients, seed_host, nodes.pids()[0])
+        self.run(clients, seed_host, nodes.pids()[0]).map_err(|error| {
+            // These tell a follower that fell a retention behind from a node that lost messages.
+            let counts = nodes.delivered_and_missed().unwrap_or_default();
+            format!("gossip: {error}; the nodes delivered and missed {counts:?}").into()
+        })
     }
 
     fn http_publisher(&self, host: u8) -> Outcome<Client> {
@@ -146,7 +150,8 @@ impl Trial<'_> {
         let host = if self.work.is_crash() { leader % HOSTS + 1 } else { leader };
         clients.insert(0, cluster.publisher(host)?);
 
-        self.run(clients, leader, cluster.servers.0[usize::from(leader) - 1].id())
+        let pid = cluster.servers.0[usize::from(leader) - 1].id();
+        self.run(clients, leader, pid).map_err(|error| format!("JetStream: {error}").into())
     }
 
     /// `victim` is the host that dies in a crash, and `pid` its server.
