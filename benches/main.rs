@@ -1,4 +1,4 @@
-//! Benchmarks `gossip` against a bare UDP forwarder on the same topologies.
+//! Benchmarks `gossip` beside NATS and other references.
 //!
 //! `scripts/bench` builds and runs it, and `benches/README.md` describes each measurement. Absolute
 //! times are unreliable on a shared machine, so the two alternate round by round and are compared

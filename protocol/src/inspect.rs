@@ -506,7 +506,7 @@ impl Node {
     }
 }
 
-// Nothing here calls these. Releases made them public without marking them as unstable, so they stay.
+// Nothing here calls these. They stay because releases have them as public methods of `Node`.
 impl Node {
     /// Returns whether any id of a sender is known.
     pub fn knows_sender(&self, origin: crate::Origin) -> bool {
