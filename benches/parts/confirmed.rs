@@ -23,6 +23,9 @@ const STREAM_TIME: Duration = Duration::from_secs(3);
 /// What a publisher may leave unacknowledged.
 const WINDOW_MESSAGES: usize = 4_000;
 const WINDOW_BYTES: usize = 8_000_000;
+/// How far a consumer may fall behind: half of what a host retains. Neither system waits for one.
+const LAG_MESSAGES: usize = 50_000;
+const LAG_BYTES: usize = 32 << 20;
 /// While a host dies, messages are sent for at least this time.
 const CRASH_TIME: Duration = Duration::from_secs(7);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -178,13 +181,15 @@ impl Trial<'_> {
         let frames = frames(&clients[0], payloads);
         let mean_bytes = frames.iter().map(String::len).sum::<usize>() / frames.len();
         let window = window_max.min(WINDOW_BYTES / mean_bytes);
+        let lag_max = LAG_MESSAGES.min(LAG_BYTES / mean_bytes);
 
         let start = clock::monotonic();
         let mut sent = 0;
 
         self.until(clients, |clients| {
-            let publisher = &mut clients[0];
-            while sent < publisher.count + window && publisher.offer(&frames[sent % frames.len()]) {
+            let slowest = clients.iter().map(|client| client.count).min().unwrap_or(0);
+            let allowed = (clients[0].count + window).min(slowest + lag_max);
+            while sent < allowed && clients[0].offer(&frames[sent % frames.len()]) {
                 sent += 1;
             }
             clock::monotonic().since(start) >= STREAM_TIME
