@@ -5,7 +5,6 @@
 #[path = "../harness/mod.rs"]
 mod harness;
 
-mod api;
 mod cursor;
 mod data_dir;
 mod forwarded;
