@@ -11,6 +11,8 @@ pub(crate) enum Release {
     V0_1_2,
     /// Preferred any other column to one such as `rtt_64_bytes`.
     V0_1_3,
+    /// Releases 0.1.4 to 0.1.9.
+    V0_1_9,
     #[default]
     Current,
 }
@@ -23,6 +25,7 @@ impl Release {
             Some("0.1.1") => Self::V0_1_1,
             Some("0.1.2") => Self::V0_1_2,
             Some("0.1.3") => Self::V0_1_3,
+            Some(version) if version.starts_with("0.1.") => Self::V0_1_9,
             _ => Self::Current,
         }
     }
