@@ -1,4 +1,4 @@
-//! A client of the HTTP API, and what one stored under release 0.1.3.
+//! A client of the HTTP API, and the cursors and data directories that releases stored beside it.
 
 use std::fs::{self, File};
 
@@ -8,9 +8,12 @@ use serde_json::{Value, json};
 
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish};
 
-/// `stored/README.md` describes these two.
+/// `stored/README.md` describes these.
 const DATABASE: &[u8] = include_bytes!("stored/data-dir-e09dd798.redb.gz");
 const CURSOR: &str = include_str!("stored/http-cursor-e09dd798.json");
+const DATABASE_0_1_9: &[u8] = include_bytes!("stored/data-dir-4b124732.redb.gz");
+const CURSOR_0_1_9: &str = include_str!("stored/http-cursor-4b124732.json");
+const CURSOR_FILE_0_1_9: &str = include_str!("stored/cursor-4b124732.json");
 
 /// Sends a request such as `GET /v1/members`, with the token in the lab's `api.token`.
 pub(crate) fn request(lab: &Lab, port: u16, line: &str, body: &str) -> Response {
@@ -24,15 +27,14 @@ pub(crate) fn request(lab: &Lab, port: u16, line: &str, body: &str) -> Response 
         .unwrap()
 }
 
-#[test]
-#[ignore = "slow"]
-fn cursor_values_and_saved_tags_survive_an_upgrade() {
+/// Runs node 7 on a copy of a database, and calls `check` with a function that asks its API.
+fn with_stored_node(database: &[u8], check: impl FnOnce(&Lab, &dyn Fn(&str, &str) -> Value)) {
     let lab = Lab::new();
     let path = lab.directory().join("data");
     fs::create_dir(&path).unwrap();
     File::create(path.join("gossip-format-1")).unwrap();
-    let mut database = File::create(path.join("gossip.redb")).unwrap();
-    std::io::copy(&mut GzDecoder::new(DATABASE), &mut database).unwrap();
+    let mut file = File::create(path.join("gossip.redb")).unwrap();
+    std::io::copy(&mut GzDecoder::new(database), &mut file).unwrap();
     lab.ok("new-key node.key");
     lab.ok("new-key api.token");
     let port = lab.ports_origin() + 2;
@@ -46,13 +48,37 @@ fn cursor_values_and_saved_tags_survive_an_upgrade() {
     log.next("the node to start");
     lab.ok("check-node --caught-up --timeout 40s");
 
-    let ask = |line, body| request(&lab, port, line, body).json::<Value>().unwrap();
-    let texts = |items: &Value| -> Value {
-        items.as_array().unwrap().iter().map(|item| item["text"].clone()).collect()
-    };
-    assert_eq!(ask("GET /v1/members", "")["members"][0]["tags"], json!({"zone": "b", "rack": "1"}));
-    assert_eq!(texts(&ask("GET /v1/retained", "")["retained_values"]), json!(["red"]));
-    assert_eq!(texts(&ask("POST /v1/reads", CURSOR)["items"]), json!(["pear", "plum"]));
+    check(&lab, &|line, body| request(&lab, port, line, body).json().unwrap());
     lab.ok("stop-network");
     finish(node).ok("run-node");
+}
+
+fn texts(items: &Value) -> Value {
+    items.as_array().unwrap().iter().map(|item| item["text"].clone()).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn cursor_values_and_saved_tags_survive_an_upgrade() {
+    with_stored_node(DATABASE, |_, ask| {
+        let tags = &ask("GET /v1/members", "")["members"][0]["tags"];
+        assert_eq!(*tags, json!({"zone": "b", "rack": "1"}));
+        assert_eq!(texts(&ask("GET /v1/retained", "")["retained_values"]), json!(["red"]));
+        assert_eq!(texts(&ask("POST /v1/reads", CURSOR)["items"]), json!(["pear", "plum"]));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn cursors_of_0_1_9_resume_in_its_data_directory() {
+    with_stored_node(DATABASE_0_1_9, |lab, ask| {
+        let all = json!(["red", "apple", "pear", "plum", "quince"]);
+        assert_eq!(texts(&ask("POST /v1/reads", "null")["items"]), all);
+        assert_eq!(texts(&ask("GET /v1/retained", "")["retained_values"]), json!(["red"]));
+        assert_eq!(texts(&ask("POST /v1/reads", CURSOR_0_1_9)["items"]), json!(["quince"]));
+
+        fs::write(lab.directory().join("cursor"), CURSOR_FILE_0_1_9).unwrap();
+        let next = lab.json("follow-messages 7 --topic fruit --cursor cursor -n 1");
+        assert_eq!(next["text"], "pear");
+    });
 }

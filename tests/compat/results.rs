@@ -65,6 +65,7 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
         ("ef19f55b", "0.1.6"),
         ("a8b69d2e", "0.1.7"),
         ("3e25d850", "0.1.8"),
+        ("4b124732", "0.1.9"),
     ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));
