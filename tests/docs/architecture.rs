@@ -19,12 +19,13 @@ const CRATES: [&str; 4] = [PROTOCOL, "node/src", "sim/src", "src"];
 const PURE: [&str; 3] = [PROTOCOL, "sim/src", "src/picture"];
 
 /// The protocol's dependencies. None reads a clock, opens a socket or starts a thread.
-const PROTOCOL_DEPENDENCIES: [&str; 12] = [
+const PROTOCOL_DEPENDENCIES: [&str; 13] = [
     "bincode",
+    "blake2",
     "blake3",
-    "chacha20poly1305",
     "constant_time_eq",
     "rand",
+    "ring",
     "schemars",
     "serde",
     "smallvec",

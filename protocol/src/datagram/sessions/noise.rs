@@ -4,11 +4,15 @@
 //! chaining key, is therefore kept only on the stack, which the caller erases after each step of a
 //! handshake. Whatever `snow` keeps on the heap is in types from this file, which zero themselves.
 //!
+//! `ring`, which has the cipher, does not zero its keys either. Its copy of a key is made for one
+//! datagram, on the stack, which is erased in the same way.
+//!
 //! A `Wiped` is a 32-byte `Key` that is zeroed on drop, so `.0.0` is its bytes.
 
-use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, Nonce};
+use blake2::{Blake2s256, Digest};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
-use snow::resolvers::{CryptoResolver, DefaultResolver};
+use snow::resolvers::CryptoResolver;
 use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, Error, HandshakeState};
 use x25519_dalek::{PublicKey, StaticSecret};
@@ -117,8 +121,9 @@ impl Ciphers {
 }
 
 fn encrypt(key: &Wiped, counter: u64, associated: &[u8], text: &mut [u8]) -> [u8; TAG_BYTES] {
-    let tag = aead(key).encrypt_inout_detached(&nonce(counter), associated, text.into());
-    tag.expect("a datagram is far shorter than the cipher's limit").into()
+    let tag = aead(key).seal_in_place_separate_tag(nonce(counter), Aad::from(associated), text);
+    let tag = tag.expect("a datagram is far shorter than the cipher's limit");
+    tag.as_ref().try_into().expect("a Poly1305 tag has 16 bytes")
 }
 
 fn decrypt(
@@ -128,22 +133,24 @@ fn decrypt(
     text: &mut [u8],
     tag: &[u8; TAG_BYTES],
 ) -> bool {
-    aead(key).decrypt_inout_detached(&nonce(counter), associated, text.into(), tag.into()).is_ok()
+    let (nonce, associated) = (nonce(counter), Aad::from(associated));
+    aead(key).open_in_place_separate_tag(nonce, associated, (*tag).into(), text, 0..).is_ok()
 }
 
-fn aead(key: &Wiped) -> ChaCha20Poly1305 {
-    ChaCha20Poly1305::new((&key.0.0).into())
+/// "Less safe" means that the caller chooses the nonces.
+fn aead(key: &Wiped) -> LessSafeKey {
+    LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key.0.0).expect("a key has 32 bytes"))
 }
 
 /// The Noise encoding: 32 zero bits, then the counter in little-endian order.
 fn nonce(counter: u64) -> Nonce {
-    let mut nonce = Nonce::default();
+    let mut nonce = [0; 12];
     nonce[4..].copy_from_slice(&counter.to_le_bytes());
-    nonce
+    Nonce::assume_unique_for_key(nonce)
 }
 
-/// Supplies `snow` with an X25519 and a cipher that zero their keys, and with an RNG that yields
-/// the ephemeral secret held here.
+/// Supplies `snow` with an X25519, a hash and a cipher that zero their secrets, and with an RNG that
+/// yields the ephemeral secret held here.
 struct Primitives(Wiped);
 
 impl CryptoResolver for Primitives {
@@ -157,7 +164,7 @@ impl CryptoResolver for Primitives {
     }
 
     fn resolve_hash(&self, choice: &HashChoice) -> Option<Box<dyn Hash>> {
-        DefaultResolver.resolve_hash(choice)
+        (*choice == HashChoice::Blake2s).then(|| Box::new(Blake2s::default()) as _)
     }
 
     fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
@@ -200,6 +207,35 @@ impl Cipher for ChaChaPoly {
         let out = &mut out[..text.len()];
         out.copy_from_slice(text);
         decrypt(&self.0, counter, associated, out, tag).then_some(text.len()).ok_or(Error::Decrypt)
+    }
+}
+
+#[derive(Default)]
+struct Blake2s(Blake2s256);
+
+impl Hash for Blake2s {
+    fn name(&self) -> &'static str {
+        "BLAKE2s"
+    }
+
+    fn block_len(&self) -> usize {
+        64
+    }
+
+    fn hash_len(&self) -> usize {
+        32
+    }
+
+    fn reset(&mut self) {
+        *self = Self::default();
+    }
+
+    fn input(&mut self, data: &[u8]) {
+        self.0.update(data);
+    }
+
+    fn result(&mut self, out: &mut [u8]) {
+        out[..32].copy_from_slice(&std::mem::take(&mut self.0).finalize());
     }
 }
 
