@@ -419,8 +419,6 @@ impl Node {
             Dropped::Outdated(known) => self.raise_incarnation(known),
             Dropped::NumberTaken => self.fx.events.push(Event::NumberTaken { addr: from }),
             Dropped::Key => self.report_once.on_other_key(&mut self.fx, from),
-            Dropped::Clear { is_persistent: true } => self.report_once.on_clear_text(from),
-            Dropped::EncryptionRequired => self.report_once.on_encryption_required(from),
             // If a known peer has this address, it uses our version and the datagram is corrupted.
             Dropped::Version if !self.membership.has_live_peer_at(from) => {
                 self.report_once.on_other_version(from, bytes[MAGIC.len()]);
@@ -556,6 +554,7 @@ impl Node {
         for addr in self.membership.silent_seeds(now.monotonic) {
             self.report_once.on_silent_seed(addr);
         }
+        self.check_encryption();
         self.compare_clocks();
         self.report_black_holes();
         self.report_once.check_limits(&mut self.fx);

@@ -155,12 +155,6 @@ pub(crate) enum Dropped {
     Stale,
     /// There is no room for another session.
     Refused,
-    /// It is in clear text, but this node requires encryption. A peer in transitional mode sends a
-    /// few such datagrams before the key exchange completes. `is_persistent` means that the peer
-    /// has sent only clear text for so long that a key exchange is unlikely.
-    Clear { is_persistent: bool },
-    /// Its sender requires encryption, which this node has off.
-    EncryptionRequired,
 }
 
 impl Dropped {
@@ -171,9 +165,7 @@ impl Dropped {
             Self::Version => &mut counters.dropped_version,
             Self::Malformed => &mut counters.dropped_malformed,
             Self::Own | Self::NumberTaken => &mut counters.dropped_own,
-            Self::Session | Self::Clear { .. } | Self::EncryptionRequired => {
-                &mut counters.dropped_session
-            }
+            Self::Session => &mut counters.dropped_session,
             Self::Replayed => &mut counters.dropped_replayed,
             Self::Tag | Self::Key => &mut counters.dropped_tag,
             Self::WrongAddress => &mut counters.dropped_elsewhere,

@@ -48,6 +48,7 @@ mod handshake;
 mod incoming;
 pub(crate) mod keyring;
 mod loss;
+pub(crate) mod mismatch;
 #[cfg_attr(not(feature = "encryption"), path = "sessions/noise_absent.rs")]
 pub(crate) mod noise;
 pub(crate) mod packing;
@@ -159,8 +160,6 @@ struct HandshakeState {
     /// With `Encryption::Transitional`, the frames that opened the session in clear text. They are
     /// sent again if the peer turns out to require encryption.
     sent_clear: Option<Box<Waiting>>,
-    /// Since when the peer's frames have been refused for being in clear text.
-    clear_since: Option<Monotonic>,
     /// The sessions that have recently been ended early.
     ended: Vec<Ended>,
 }

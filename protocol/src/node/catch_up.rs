@@ -58,8 +58,11 @@ impl Node {
             None => format!("node {node}"),
         };
         let describe = || self.broadcast.describe_wait(self.fx.now, name);
-        (!self.broadcast.catch_up.is_done())
-            .then(|| describe().unwrap_or_else(|| self.describe_isolation()))
+        let mismatch = self.fx.sessions.mismatches().iter().find(|it| it.is_lasting(self.fx.now));
+        (!self.broadcast.catch_up.is_done()).then(|| match mismatch {
+            Some(mismatch) => format!("cut off, because it {}", mismatch.notice()),
+            None => describe().unwrap_or_else(|| self.describe_isolation()),
+        })
     }
 
     fn describe_isolation(&self) -> String {

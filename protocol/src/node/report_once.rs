@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::datagram::sessions::mismatch::Mismatch;
 use crate::effects::Effects;
 use crate::report::{Event, Notice};
 
@@ -30,8 +31,7 @@ enum Condition {
     NoTopics(SocketAddr),
     NoSignals(SocketAddr),
     UnknownStrategy(SocketAddr),
-    ClearText(SocketAddr),
-    Encrypted(SocketAddr),
+    Encryption(SocketAddr),
     ClockOffset(SocketAddr),
     NoClocks(SocketAddr),
     StampsAhead,
@@ -106,15 +106,9 @@ impl ReportOnce {
         }
     }
 
-    pub(super) fn on_clear_text(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::ClearText(addr)) {
-            self.notices.insert(0, Notice::PeerSendsClearText { addr });
-        }
-    }
-
-    pub(super) fn on_encryption_required(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::Encrypted(addr)) {
-            self.notices.insert(0, Notice::PeerRequiresEncryption { addr });
+    pub(super) fn on_mismatch(&mut self, mismatch: &Mismatch) {
+        if self.insert_bounded(Condition::Encryption(mismatch.addr)) {
+            self.notices.insert(0, mismatch.notice());
         }
     }
 

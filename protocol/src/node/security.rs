@@ -3,6 +3,7 @@
 use super::Node;
 use crate::config::{Keys, Security, SecurityError, scrubbed};
 use crate::datagram::sessions::keyring::{self, DERIVATION_STACK_BYTES, KeySerial, Keyring};
+use crate::datagram::sessions::mismatch::Symptom;
 use crate::effects::Effects;
 use crate::report::security::SecurityStatus;
 use crate::time::Now;
@@ -58,6 +59,25 @@ impl Node {
     /// Records why the driver cannot load new keys, until the next [`Node::set_keys`].
     pub fn report_key_error(&mut self, error: String) {
         self.keyring().key_error = Some(error);
+    }
+
+    /// Reports the members whose encryption does not fit this node's, and forgets those that are gone.
+    pub(super) fn check_encryption(&mut self) {
+        let Effects { config, sessions, now, discovery_time, .. } = &mut self.fx;
+        let Some(ring) = &mut sessions.keyring else { return };
+
+        // After a failed attempt to link, a member tries again at its next poll of the seeds.
+        let between_attempts = config.timing.first_contact_timeout + *discovery_time;
+        ring.mismatches.expire(*now, between_attempts * 2);
+
+        // A node that has caught up is in its cluster, so a peer that falls silent has crashed.
+        let is_caught_up = self.broadcast.catch_up.is_done();
+        for mismatch in ring.mismatches.as_slice() {
+            let is_explained = is_caught_up && mismatch.symptom == Symptom::NoKeyExchange;
+            if mismatch.is_lasting(*now) && !is_explained {
+                self.report_once.on_mismatch(mismatch);
+            }
+        }
     }
 
     /// Returns the keyring. If `secure` was never called, creates one without encryption.

@@ -9,6 +9,10 @@ use std::time::Duration;
 
 use super::PartitionWait;
 
+/// The step for a node that requires encryption, and meets a peer that has it off.
+const TURN_ON_ENCRYPTION: &str = "to upgrade a cluster that sends clear text, restart each host \
+    with GOSSIP_ENCRYPT=transitional, and then each without it; a peer on loopback needs --encrypt";
+
 /// A condition to log; see [`Node::next_notice`](crate::Node::next_notice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -54,6 +58,13 @@ pub enum Notice {
     /// Reported once per address, for at most 16 addresses.
     #[non_exhaustive]
     PeerSendsClearText {
+        /// The peer's address.
+        addr: SocketAddr,
+    },
+    /// A peer has the key but ignores this node's key exchange, as one that does not encrypt does.
+    /// Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    NoKeyExchange {
         /// The peer's address.
         addr: SocketAddr,
     },
@@ -200,12 +211,17 @@ impl fmt::Display for Notice {
             ),
             Self::PeerSendsClearText { addr } => write!(
                 f,
-                "ignores the peer at {addr}, which does not encrypt; turn encryption on there, and \
-                 upgrade it first if it runs an older release"
+                "cannot link to the peer at {addr}, which does not encrypt; {TURN_ON_ENCRYPTION}"
+            ),
+            Self::NoKeyExchange { addr } => write!(
+                f,
+                "cannot link to the peer at {addr}, which ignores the key exchange, so probably \
+                 does not encrypt; {TURN_ON_ENCRYPTION}"
             ),
             Self::PeerRequiresEncryption { addr } => write!(
                 f,
-                "cannot link to the peer at {addr}, which requires encryption; turn it on here too"
+                "cannot link to the peer at {addr}, which requires encryption; start this node \
+                 with --encrypt, or with Builder::encrypt in the library"
             ),
             Self::NoMemberTable { addr } => write!(
                 f,

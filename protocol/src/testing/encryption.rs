@@ -10,6 +10,7 @@ use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
 
 #[cfg(unix)]
 mod erasure;
+mod mismatch;
 mod rekeying;
 mod rotation;
 mod secrets;

@@ -73,9 +73,10 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
     if args.caught_up {
         check_caught_up(&record, node)?;
     } else if !checked.ready && !args.live {
+        let wait = record.client(node)?.catch_up_wait().ok().flatten();
         return Err(Error::failed(
             format!("node {node} is not ready"),
-            "it has seeds or peers, but no neighbour is alive",
+            format!("no neighbour is alive; it is {}", wait.as_deref().unwrap_or("cut off")),
             "its log names seeds that do not resolve or answer, and datagrams that cannot be sent",
         ));
     }

@@ -47,6 +47,10 @@ impl Broadcast {
         if let Some(attempt) = catch_up.attempt_mut() {
             // A neighbour's first summary can come an RTT after its first heartbeat, or be lost.
             links.alive().for_each(|link| attempt.on_neighbour(link.node));
+            // A member to which the node cannot link may be in a cluster that has caught up.
+            if !fx.sessions.mismatches().is_empty() {
+                attempt.on_lead(fx.now);
+            }
         }
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.store.spares = fx.config.spreading.repair;

@@ -188,6 +188,11 @@ impl Exchange {
         self.pending.is_some()
     }
 
+    /// How long the current initiation has gone unanswered.
+    pub(super) fn unanswered_for(&self, now: Monotonic) -> Duration {
+        self.pending.as_ref().map_or(Duration::ZERO, |pending| now.since(pending.created_at))
+    }
+
     /// Returns an initiation if one is due. One end `goes_first` and rekeys an eighth earlier, or on a
     /// long path both would begin an exchange.
     pub(super) fn poll(

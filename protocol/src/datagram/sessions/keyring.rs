@@ -6,6 +6,7 @@
 
 use zeroize::{Zeroize, Zeroizing};
 
+use super::mismatch::Mismatches;
 use crate::config::{Key, Keys, Security, Wiped};
 
 /// The bytes of stack that are erased after deriving keys or running a step of the Noise handshake.
@@ -31,6 +32,7 @@ pub(crate) struct Keyring {
     pub(crate) key_exchanges: u64,
     /// The number of datagrams dropped for being in clear text.
     pub(crate) dropped_clear: u64,
+    pub(crate) mismatches: Mismatches,
 }
 
 #[derive(Debug)]
@@ -64,6 +66,7 @@ impl Keyring {
             key_error: None,
             key_exchanges: 0,
             dropped_clear: 0,
+            mismatches: Mismatches::default(),
         });
         // Keeps the optimiser from postponing that move.
         std::hint::black_box(&mut *ring);

@@ -8,9 +8,10 @@
 
 use std::time::Duration;
 
-use super::exchange::Step;
+use super::exchange::{Exchange, Step};
 use super::handshake::same_addr;
 use super::keyring::{KeySerial, Keyring};
+use super::mismatch::{EXCHANGE_TIMEOUT, Mismatch, Symptom};
 use super::session::Session;
 use super::{Datagram, Ended, Entry, REPLIES_MAX, Sessions};
 use crate::config::{Config, Encryption, Key, Keys};
@@ -22,9 +23,6 @@ use crate::ids::{NodeId, PeerAddr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 
-/// A peer that sends only clear text for this long is reported, since it is unlikely to start a key
-/// exchange.
-const CLEAR_REPORTED_AFTER: Duration = Duration::from_secs(3);
 /// When removing a network key ends a session, the peer is contacted again at once if it was heard
 /// within this time.
 const IN_USE_WITHIN: Duration = Duration::from_secs(4);
@@ -94,6 +92,11 @@ impl Sessions {
         self.keys(config).next().map_or(&config.key, |(_, key)| key)
     }
 
+    /// The members whose encryption does not fit this node's.
+    pub(crate) fn mismatches(&self) -> &[Mismatch] {
+        self.keyring.as_ref().map_or(&[], |ring| ring.mismatches.as_slice())
+    }
+
     /// Whether frames to this peer go out in clear text.
     pub(crate) fn is_clear(&self, node: NodeId) -> bool {
         self.encryption() != Encryption::Required
@@ -129,12 +132,18 @@ impl Sessions {
         let entry = &mut self.peers[index];
         let goes_first = me < entry.node;
         let rtt = entry.rtt.or(self.overall_rtt);
+        let may_send = ring.security.encryption != Encryption::Required || entry.can_encrypt();
+
         if let Some(session) = &mut entry.newest
             && let Some(step) = session.poll_exchange(now, goes_first, rtt, ring)
         {
             self.steps.push(Unsent { to: entry.node, session: session.id(), step });
+            let is_ignored = |it: &Exchange| it.unanswered_for(now) >= EXCHANGE_TIMEOUT;
+            if !may_send && session.exchange().is_some_and(is_ignored) {
+                ring.mismatches.on_symptom(now, session.addr, Symptom::NoKeyExchange);
+            }
         }
-        ring.security.encryption != Encryption::Required || entry.can_encrypt()
+        may_send
     }
 
     /// Handles a datagram that arrived in clear text. If it holds a step of the key exchange,
@@ -152,7 +161,11 @@ impl Sessions {
         match step {
             None if encryption != Encryption::Required => return Ok(Some(datagram)),
             Some(Step::Initiation { is_required: true, .. }) if encryption == Encryption::Off => {
-                return Err(Dropped::EncryptionRequired);
+                if let Some(ring) = &mut self.keyring {
+                    let addr = datagram.sender.addr;
+                    ring.mismatches.on_symptom(now, addr, Symptom::RequiresEncryption);
+                }
+                return Err(Dropped::Session);
             }
             // With encryption off, any other step is ignored.
             _ if encryption == Encryption::Off => return Ok(None),
@@ -171,12 +184,13 @@ impl Sessions {
         let Some(step) = step else {
             // These are ordinary frames in clear text, and this node requires encryption.
             ring.dropped_clear += 1;
-            let since = *entry.handshake_state().clear_since.get_or_insert(now);
+            if !could_encrypt {
+                ring.mismatches.on_symptom(now, datagram.sender.addr, Symptom::SendsClearText);
+            }
             // Start a key exchange: a peer in transitional mode stops sending clear text once it
             // has the keys.
             self.poll_encryption(me, index, now);
-            let is_persistent = !could_encrypt && now.since(since) >= CLEAR_REPORTED_AFTER;
-            return Err(Dropped::Clear { is_persistent });
+            return Err(Dropped::Session);
         };
 
         // The peer requires encryption, so it has dropped what this node sent in clear text.
@@ -203,9 +217,11 @@ impl Sessions {
     ) -> bool {
         let is_new = !could_encrypt && self.peers[index].can_encrypt();
         if is_new {
-            let state = self.peers[index].handshake_state();
-            state.clear_since = None;
-            state.sent_clear = None;
+            let entry = &mut self.peers[index];
+            entry.handshake_state().sent_clear = None;
+            if let (Some(ring), Some(session)) = (&mut self.keyring, &entry.newest) {
+                ring.mismatches.on_encrypted(session.addr);
+            }
             self.on_usable(index, now);
         }
         is_new
