@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use gossip::network::{CONTROL_TIMEOUT, Record, StateDir};
-use gossip_node::control::{Hello, Request, Response, Token, VERSION, frame};
+use gossip::network::{Record, StateDir};
+use gossip_node::control::client::Client;
+use gossip_node::control::{Request, Response};
 use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};
 use gossip_sim::topology::Kind;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -31,7 +31,7 @@ pub(crate) struct Ours<'a> {
 
 /// A connection to a node, and the messages of each request that waits for its answer.
 struct Line {
-    stream: TcpStream,
+    client: Client,
     waiting: VecDeque<u64>,
 }
 
@@ -82,16 +82,8 @@ impl<'a> Ours<'a> {
         match self.lines.entry(node) {
             Entry::Occupied(line) => Ok(line.into_mut()),
             Entry::Vacant(place) => {
-                let stream = TcpStream::connect(self.record.find(NodeId(node))?.addr)?;
-                stream.set_nodelay(true)?;
-                stream.set_read_timeout(Some(CONTROL_TIMEOUT))?;
-                let token = Token::of(&self.record.key);
-                frame::write(&mut &stream, &Hello { version: VERSION, token })?;
-                match frame::read(&mut &stream).map_err(|error| format!("{error:?}"))? {
-                    Response::Done => {}
-                    other => return Err(format!("not let in: {other:?}").into()),
-                }
-                Ok(place.insert(Line { stream, waiting: VecDeque::new() }))
+                let client = self.record.connect(NodeId(node))?;
+                Ok(place.insert(Line { client, waiting: VecDeque::new() }))
             }
         }
     }
@@ -110,7 +102,7 @@ impl Network for Ours<'_> {
         }
         let texts = vec![TEXT.to_owned(); usize::try_from(messages)?];
         // A few hundred bytes, which the system always takes at once.
-        frame::write(&mut line.stream, &Request::Send { texts, relays: 1 })?;
+        line.client.write_request(&Request::Send { texts, relays: 1 })?;
         line.waiting.push_back(messages);
         Ok(true)
     }
@@ -120,11 +112,11 @@ impl Network for Ours<'_> {
         let mut lines: Vec<&mut Line> =
             self.lines.values_mut().filter(|line| !line.waiting.is_empty()).collect();
         let mut fds: Vec<PollFd<'_>> =
-            lines.iter().map(|line| PollFd::new(&line.stream, PollFlags::IN)).collect();
+            lines.iter().map(|line| PollFd::new(&line.client, PollFlags::IN)).collect();
         poll(&mut fds, Some(&Timespec::default()))?;
         let ready: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
         for (line, _) in lines.iter_mut().zip(ready).filter(|(_, is_ready)| *is_ready) {
-            match frame::read(&mut line.stream).map_err(|error| format!("{error:?}"))? {
+            match line.client.read_response()? {
                 Response::Sent { ids, refused: None } => self.accepted += ids.len() as u64,
                 other => return Err(format!("not accepted: {other:?}").into()),
             }

@@ -9,8 +9,8 @@
 //! then alternate. After [`Request::Subscribe`], the node streams events until either side
 //! disconnects.
 //!
-//! Use [`payloads::PayloadClient`], which makes every request and works with nodes of all releases
-//! since 0.1.0 (commit 577b404). It selects the protocol by the version in its `Hello`:
+//! Use [`payloads::PayloadClient`], which makes every request. It selects the protocol by the
+//! version in its `Hello`:
 //!
 //! | Version | Requests | Client for this version only |
 //! |---|---|---|
@@ -53,10 +53,6 @@ pub mod members;
 pub mod payloads;
 #[cfg(feature = "control")]
 pub mod server;
-
-#[cfg(feature = "control")]
-#[doc(hidden)]
-pub use handshake::{is_proven, set_proven};
 
 /// The maximum frame length in either direction, not counting one large payload in a response.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;
@@ -137,8 +133,7 @@ pub(crate) enum Unanswered {
 pub struct Hello {
     /// The client's [`VERSION`].
     pub version: u32,
-    /// A proof that the client has the network's token. Up to release 0.1.1 it is the token itself,
-    /// which nodes still accept.
+    /// A proof that the client has the network's token. The token itself is never sent.
     pub token: Token,
 }
 

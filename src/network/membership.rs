@@ -35,9 +35,6 @@ impl StateDir {
         keys: &Keys,
         node: NodeRecord,
     ) -> Result<(), Error> {
-        // Check this first: reading the record can mark the port as proven for an earlier node.
-        let has_handshake = gossip_node::control::is_proven(node.addr.port());
-
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
         let mut record = match dir.read()? {
@@ -57,9 +54,6 @@ impl StateDir {
             return Err(Error::NodeUp(node.node, existing.process.pid));
         }
 
-        if has_handshake {
-            dir.add_proven(&record, node.process)?;
-        }
         record.put(node, clock::now().wall);
         dir.write(&record)
     }

@@ -23,7 +23,6 @@ pub(super) mod join;
 mod location;
 pub(super) mod options;
 pub(super) mod place;
-mod proven;
 pub(super) mod strategies;
 mod trusted_files;
 
@@ -173,7 +172,6 @@ impl NetworkDir {
             let reason = format!("a copy of a record from host {}", record.host);
             return Err(Error::StateBroken(path, reason));
         }
-        self.require_handshakes(&record)?;
         Ok(Some(record))
     }
 

@@ -5,7 +5,6 @@
 //! process can take over the port of a stopped node, so the token must not be sent to a listener
 //! that may not be the node.
 
-use std::fs::File;
 use std::net::TcpListener;
 
 use gossip_node::control::{Hello, Response, Token, frame};
@@ -13,7 +12,7 @@ use gossip_node::{Builder, Handle, NodeId, read_keys};
 use rustix::process::Signal;
 
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for, wait_until};
+use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish, wait_for, wait_until};
 
 /// Starts a node in this process, on the lab's first port.
 fn embed(lab: &Lab, number: u32) -> Handle {
@@ -126,33 +125,21 @@ fn token_is_not_sent_to_another_listener_on_the_port() {
     finish(child).ok("attach-node");
 }
 
-/// An impostor takes the port of a stopped node that is still recorded in the state directory. A
-/// command that starts now must not reveal the token either.
 #[test]
-fn new_command_withholds_token_from_the_next_listener() {
+fn token_is_not_sent_to_a_program_that_refuses_the_handshake() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let (node, port) = (embed(&lab, 7), lab.ports_origin() + 1);
-    let mut child = lab.command(&format!("attach-node {port} --key-file my.key")).spawn().unwrap();
-    let mut attached = Lines::of(child.stdout.take().unwrap());
-    attached.next("the node to be attached");
-    let token = Token::of(&lab.record().key);
-    // Hold the state directory's lock, so that `attach-node` cannot remove the stopped node's
-    // record.
-    let lock = File::open(lab.network_dir("default").join("lock")).unwrap();
-    lock.lock().unwrap();
-    node.shutdown().unwrap();
-    drop(node);
-
+    let token = Token::of(read_keys(lab.directory().join("my.key")).unwrap().first());
+    let port = lab.ports_origin() + 1;
     let (listener, mut hellos) = (listen(port), Vec::new());
-    let mut command = lab.command("send-message 7 apple").spawn().unwrap();
+
+    let line = format!("attach-node {port} --key-file my.key");
+    let mut command = lab.command(&line).spawn().unwrap();
     wait_for("the command to exit", || {
         hellos.extend(refuse_handshake(&listener));
         command.try_wait().unwrap().is_some()
     });
+
     assert_eq!(finish(command).code, Some(1));
-    assert!(!hellos.is_empty() && hellos.iter().all(|hello| hello.token != token));
-    drop((listener, lock));
-    signal(child.id().try_into().unwrap(), Signal::TERM);
-    finish(child);
+    assert!(matches!(&hellos[..], [hello] if hello.token != token), "{hellos:?}");
 }

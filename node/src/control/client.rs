@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, ErrorKind};
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::thread;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crossbeam_channel::after;
 
 use super::channel::Channel;
 use super::frame;
-use super::handshake::{Challenge, Transcript, is_proven};
+use super::handshake::{Challenge, Transcript};
 use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
 use crate::listener::{self, timed};
 
@@ -72,6 +73,9 @@ pub enum Error {
     /// 0.1.2 and the port is forwarded.
     #[error("the node on {0} has a different key, or runs release 0.1.2 behind a forwarded port")]
     NotAllowed(SocketAddr),
+    /// The program on the port does not know the handshake.
+    #[error("the program on {0} refuses the handshake; if it is a node of 0.1.1 or earlier, upgrade it")]
+    NoHandshake(SocketAddr),
     /// The node uses another version of the control protocol.
     #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]
     OtherVersion(SocketAddr, u32),
@@ -102,14 +106,9 @@ impl Client {
     /// authenticated but not encrypted. The port may be forwarded, unless the node runs release
     /// 0.1.2.
     ///
-    /// Nodes of release 0.1.1 and earlier lack this handshake. If the other end answers like such a
-    /// node, the client falls back to sending the token itself. It withholds the token if a node on
-    /// the same port has completed the handshake with this process before.
-    ///
     /// # Errors
     ///
-    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version. If
-    /// the token is withheld, the error is [`Error::Io`] with [`ErrorKind::PermissionDenied`].
+    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version.
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         Self::connect_as(VERSION, addr, token, timeout)
     }
@@ -149,17 +148,10 @@ impl Client {
             stream.set_write_timeout(Some(timeout))?;
             Ok(Channel::plain(stream))
         };
-        let connect =
-            || Ok(Self { stream: open_stream().map_err(classify(addr, timeout))?, addr, timeout });
+        let stream = open_stream().map_err(classify(addr, timeout))?;
 
-        let mut client = connect()?;
-        if !client.prove(hello)? {
-            // An older node has refused the handshake, so reconnect and send the token itself.
-            drop(client);
-            client = connect()?;
-            client.write(hello)?;
-        }
-
+        let mut client = Self { stream, addr, timeout };
+        client.prove(hello)?;
         let response = client.read_frame()?;
         match client.check_response(response)? {
             Response::Done => Ok(client),
@@ -167,33 +159,24 @@ impl Client {
         }
     }
 
-    /// Checks the node's proof of the token and sends ours. Returns `false` if the node predates
-    /// that exchange and may be sent the token itself.
-    fn prove(&mut self, hello: &Hello) -> Result<bool, Error> {
+    /// Checks the node's proof of the token, and sends ours.
+    fn prove(&mut self, hello: &Hello) -> Result<(), Error> {
         let addr = self.addr;
         let (transcript, opening) = Transcript::begin(&self.stream.socket, hello.token)
             .map_err(classify(addr, self.timeout))?;
         self.write(&opening)?;
         let response = self.read_frame()?;
 
-        // This is how an older node answers. If this port is known to support the handshake, the
-        // answer may instead come from another program that wants the token.
         if response == Response::NotAllowed {
-            if !is_proven(addr.port()) {
-                return Ok(false);
-            }
-            let why = "the program there asks for the control token, which the node before it did \
-                       not; if that node was downgraded, run this command again";
-            return Err(Error::Io(addr, io::Error::new(ErrorKind::PermissionDenied, why)));
+            return Err(Error::NoHandshake(addr));
         }
         let Response::Done = self.check_response(response)? else {
             return Err(Error::Rubbish(addr));
         };
 
         let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
-        let responded =
-            transcript.respond(&mut self.stream, addr.port(), nonce, proof, hello.version);
-        responded.map(|()| true).map_err(classify(addr, self.timeout))
+        let responded = transcript.respond(&mut self.stream, nonce, proof, hello.version);
+        responded.map_err(classify(addr, self.timeout))
     }
 
     /// Sends a request and waits for its response.
@@ -202,7 +185,19 @@ impl Client {
     ///
     /// Fails on a timeout, an I/O error or a busy node. The connection is then unusable.
     pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
-        self.write(request)?;
+        self.write_request(request)?;
+        self.read_response()
+    }
+
+    /// The first half of [`Client::ask`], for a caller that pipelines its requests.
+    #[doc(hidden)]
+    pub fn write_request(&mut self, request: &Request) -> Result<(), Error> {
+        self.write(request)
+    }
+
+    /// The second half of [`Client::ask`].
+    #[doc(hidden)]
+    pub fn read_response(&mut self) -> Result<Response, Error> {
         let mut stream = timed(&mut self.stream, self.timeout);
         let response = frame::read_up_to(&mut stream, RESPONSE_BYTES_MAX);
         drop(stream);
@@ -254,6 +249,12 @@ impl Client {
             Response::Busy => Err(Error::Busy(self.addr)),
             response => Ok(response),
         }
+    }
+}
+
+impl AsFd for Client {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.socket.as_fd()
     }
 }
 

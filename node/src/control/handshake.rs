@@ -15,15 +15,9 @@
 //! both kinds of node. Its tag is bound, and its nonce ends in an unbound hash, the *mark*, which
 //! 0.1.2 takes for random bytes. The tag covers the mark, so a forwarder cannot remove it to make
 //! two later releases act like 0.1.2.
-//!
-//! Releases up to 0.1.1 reject the first frame as a wrong token, and the client then reconnects and
-//! sends the token itself. Any program could imitate that rejection to obtain the token. A process
-//! therefore never falls back on a *proven* port: one where a node has completed the handshake
-//! before, or is known to support it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use constant_time_eq::{constant_time_eq, constant_time_eq_32};
@@ -55,22 +49,6 @@ type Nonce = [u8; NONCE_BYTES];
 /// The node's nonce and proof, or `None` if it lacks the client's token.
 pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
 
-/// One bit for each port on which a node has proved itself to this process. It is global so that it
-/// covers every reconnection of every client.
-static PROVEN: [AtomicU64; PROVEN_WORDS] = [const { AtomicU64::new(0) }; PROVEN_WORDS];
-const PROVEN_WORDS: usize = (u16::MAX as usize + 1) / 64;
-
-/// Whether a node has ever proved itself to this process on this port.
-pub fn is_proven(port: u16) -> bool {
-    PROVEN[usize::from(port / 64)].load(Ordering::Acquire) & (1 << (port % 64)) != 0
-}
-
-/// Notes that the node on this port supports the handshake, so that this process never sends a
-/// token there.
-pub fn set_proven(port: u16) {
-    PROVEN[usize::from(port / 64)].fetch_or(1 << (port % 64), Ordering::AcqRel);
-}
-
 /// What the tag and both proofs of a connection depend on.
 #[derive(Clone, Copy)]
 pub(super) struct Transcript {
@@ -89,12 +67,11 @@ impl Transcript {
         Ok((transcript, Hello { version: VERSION, token: transcript.opening() }))
     }
 
-    /// Completes the client's side with the node on `port`. Fails with `InvalidData`, and sends
-    /// nothing, if the node's proof is wrong.
+    /// Completes the client's side. Fails with `InvalidData`, and sends nothing, if the node's proof
+    /// is wrong.
     pub(super) fn respond(
         self,
         stream: &mut Channel,
-        port: u16,
         nonce: Nonce,
         proof: [u8; 32],
         version: u32,
@@ -102,7 +79,6 @@ impl Transcript {
         let fits = |it: &Self| constant_time_eq_32(&proof, &it.node_proof(&nonce));
         let agreed = [self.unbound(), self].into_iter().find(fits);
         let agreed = agreed.ok_or(io::ErrorKind::InvalidData)?;
-        set_proven(port);
         frame::write(stream, &Hello { version, token: agreed.client_proof(&nonce, version) })?;
         agreed.set_keys(stream, &nonce, CLIENT_KEY, NODE_KEY);
         Ok(())
@@ -164,10 +140,8 @@ impl Transcript {
 
 /// What the node has learnt from a connection's first frame.
 pub(super) enum Opening {
-    /// A client of an earlier release has sent a valid token, and wants this version.
-    Token(u32),
-    /// A client of an earlier release has sent a wrong token.
-    WrongToken,
+    /// The frame does not begin a handshake.
+    OtherVersion,
     /// The client has begun the handshake with this token.
     Tag(Transcript),
     /// Like `Tag`, but the frame was made for another connection. It was forwarded or replayed.
@@ -183,8 +157,7 @@ impl Opening {
         let Hello { version, token: Token(given) } = read_hello(stream)?;
         let is_given = |token: &Token| constant_time_eq(&token.0, &given);
         if version != VERSION {
-            let is_valid = tokens.iter().any(is_given);
-            return Ok(if is_valid { Self::Token(version) } else { Self::WrongToken });
+            return Ok(Self::OtherVersion);
         }
 
         let addresses = Some([stream.socket.peer_addr()?, stream.socket.local_addr()?]);
@@ -207,10 +180,11 @@ impl Opening {
     /// rejecting the client.
     pub(super) fn answer(self, stream: &mut Channel) -> io::Result<Option<u32>> {
         let transcript = match self {
-            Self::Token(version) => return Ok(Some(version)),
-            Self::WrongToken => return reject(stream),
-            // Do not reply `NotAllowed`, or the client would take this for an old node and send its
-            // token.
+            Self::OtherVersion => {
+                let refusal = Response::OtherVersion(super::payloads::VERSION);
+                return frame::write(stream, &refusal).map(|()| None);
+            }
+            // Do not reply `NotAllowed`, to which the commands of 0.1.9 respond with their token.
             Self::WrongTag => return write_challenge(stream, None).map(|()| None),
             Self::Tag(transcript) | Self::Forwarded(transcript) => transcript,
         };
@@ -239,4 +213,4 @@ fn reject(stream: &mut Channel) -> io::Result<Option<u32>> {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

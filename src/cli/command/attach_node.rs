@@ -3,7 +3,6 @@
 //! The record names this command's process instead of the application's. No command of any release
 //! can therefore signal the application, and its pid need not be visible from here.
 
-use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -154,11 +153,7 @@ impl Attachment<'_> {
 }
 
 fn is_authentication_failure(error: &client::Error) -> bool {
-    match error {
-        // The port now has an older release than before, or a program that poses as one.
-        client::Error::Io(_, error) => error.kind() == ErrorKind::PermissionDenied,
-        error => matches!(error, client::Error::NotAllowed(_)),
-    }
+    matches!(error, client::Error::NotAllowed(_) | client::Error::NoHandshake(_))
 }
 
 fn unreachable(port: u16, error: &client::Error) -> Error {

@@ -219,8 +219,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let addr = runtime.local_addr();
     let peers = args.peers.iter().map(|peer| peer.node).collect();
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
-    // Registering passes this on to other commands.
-    gossip_node::control::set_proven(addr.port());
     state.register_with_keys(&global.network, &keys, record)?;
     // The node has its own copy, which it zeroes when a key is removed.
     drop(keys);

@@ -12,11 +12,8 @@ const TOKEN: Token = Token([1; 32]);
 const OTHER: Token = Token([2; 32]);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Listens on a port where no other test of this process has completed a handshake. The client
-/// remembers such ports, and would refuse to fall back to sending its token there.
-pub(in crate::control) fn listener() -> TcpListener {
-    let mut listeners = std::iter::repeat_with(|| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.find(|it| !is_proven(it.local_addr().unwrap().port())).unwrap()
+fn listener() -> TcpListener {
+    TcpListener::bind("127.0.0.1:0").unwrap()
 }
 
 fn accept(listener: &TcpListener) -> Channel {
@@ -42,15 +39,6 @@ fn serve_as_current_node(listener: &TcpListener, tokens: &[Token]) -> Option<u32
     let mut stream = accept(listener);
     let version = Opening::read(&mut stream, tokens).unwrap().answer(&mut stream).unwrap();
     version.inspect(|_| frame::write(&mut stream, &Response::Done).unwrap())
-}
-
-/// Serves one connection as release 0.1.1 does, and returns the token that it was sent.
-fn serve_as_old_node(listener: &TcpListener) -> Token {
-    let mut stream = accept(listener);
-    let Hello { token, .. } = frame::read(&mut stream).unwrap();
-    let response = if token == TOKEN { Response::Done } else { Response::NotAllowed };
-    frame::write(&mut stream, &response).unwrap();
-    token
 }
 
 /// Opens a raw connection, and returns it with the transcript of a client of release 0.1.2.
@@ -83,39 +71,25 @@ fn wrong_key_causes_no_fallback() {
     assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
 }
 
-/// An old client skips the handshake and sends its token directly, here for protocol 13. Only the
-/// right token is accepted.
 #[test]
-fn serves_old_clients() {
+fn plain_token_is_refused() {
     let listener = listener();
-    for (token, version) in [(TOKEN, Some(13)), (OTHER, None)] {
-        let (mut stream, _) = dial(&listener);
-        frame::write(&mut stream, &Hello { version: 13, token }).unwrap();
-        assert_eq!(serve_as_current_node(&listener, &[TOKEN]), version);
-        let expected = version.map_or(Response::NotAllowed, |_| Response::Done);
-        assert_eq!(frame::read::<Response>(&mut stream).unwrap(), expected);
-    }
+    let (mut stream, _) = dial(&listener);
+    frame::write(&mut stream, &Hello { version: 13, token: TOKEN }).unwrap();
+    assert_eq!(serve_as_current_node(&listener, &[TOKEN]), None);
+    assert_eq!(frame::read::<Response>(&mut stream).unwrap(), Response::OtherVersion(13));
 }
 
 #[test]
-fn falls_back_until_a_node_proves_itself() {
+fn program_that_refuses_the_handshake_gets_no_token() {
     let listener = listener();
-    // The client falls back every time, as long as only old nodes have answered.
-    for _ in 0..2 {
-        let serve = || {
-            assert_ne!(serve_as_old_node(&listener), TOKEN, "the client tries the handshake first");
-            assert_eq!(serve_as_old_node(&listener), TOKEN, "it then sends the token itself");
-        };
-        connect(&listener, TOKEN, serve).unwrap();
-    }
-    connect(&listener, TOKEN, || assert!(serve_as_current_node(&listener, &[TOKEN]).is_some()))
-        .unwrap();
-    // A node has now proved itself on this port, so the client sends no token there, even one of
-    // another key.
-    for token in [TOKEN, OTHER] {
-        let result = connect(&listener, token, || assert_ne!(serve_as_old_node(&listener), token));
-        assert!(matches!(result, Err(Error::Io(..))), "{result:?}");
-    }
+    let result = connect(&listener, TOKEN, || {
+        let mut stream = accept(&listener);
+        assert_ne!(frame::read::<Hello>(&mut stream).unwrap().token, TOKEN);
+        frame::write(&mut stream, &Response::NotAllowed).unwrap();
+        assert_eq!(frame::read::<Hello>(&mut stream).unwrap_err().kind(), ErrorKind::UnexpectedEof);
+    });
+    assert!(matches!(result, Err(Error::NoHandshake(_))), "{result:?}");
 }
 
 /// A program without the token echoes the client's opening as its proof. The client must
@@ -177,8 +151,7 @@ fn forwarder_cannot_issue_requests() {
             });
             assert_eq!(frame::read::<Response>(&mut client).unwrap(), Response::Done);
             let (nonce, proof) = frame::read::<Challenge>(&mut client).unwrap().unwrap();
-            let port = listener.local_addr().unwrap().port();
-            transcript.respond(&mut client, port, nonce, proof, 11).unwrap();
+            transcript.respond(&mut client, nonce, proof, 11).unwrap();
             if reflects {
                 io::copy(&mut &client.socket, &mut &client.socket).unwrap();
             } else {

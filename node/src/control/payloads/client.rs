@@ -806,14 +806,15 @@ impl ExcerptSubscription {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpStream;
+    use std::net::{TcpListener, TcpStream};
     use std::{io, thread};
 
     use gossip_protocol::testing::start;
     use gossip_protocol::{Config, Key, Node, NodeId};
 
     use super::*;
-    use crate::control::Hello;
+    use crate::control::channel::Channel;
+    use crate::control::handshake::Opening;
 
     const KEY: Key = Key([1; 32]);
 
@@ -837,12 +838,10 @@ mod tests {
     }
 
     /// Serves one connection as `release` would, with only the requests that statistics need.
-    fn serve(release: Release, node: &Node, mut stream: TcpStream) -> io::Result<()> {
-        let hello: Hello = frame::read(&mut stream)?;
-        if hello.token != Token::of(&KEY) {
-            return frame::write(&mut stream, &Response::NotAllowed);
-        }
-        if release == Release::V0_1_0 && hello.version != control::VERSION {
+    fn serve(release: Release, node: &Node, stream: TcpStream) -> io::Result<()> {
+        let mut stream = Channel::plain(stream);
+        let version = Opening::read(&mut stream, &[Token::of(&KEY)])?.answer(&mut stream)?;
+        if release == Release::V0_1_0 && version != Some(control::VERSION) {
             return frame::write(&mut stream, &Response::OtherVersion(control::VERSION));
         }
         frame::write(&mut stream, &Response::Done)?;
@@ -871,13 +870,12 @@ mod tests {
         }
     }
 
-    /// Fetches the statistics from a mock node that exits after this many authenticated
-    /// connections. Each takes two TCP connections, because the mock refuses the handshake.
+    /// Fetches the statistics from a mock node that exits after this many connections.
     fn statistics_of(release: Release, connections: usize) -> Result<Statistics, Error> {
-        let listener = control::handshake::tests::listener();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
         let run = move || {
-            for stream in listener.incoming().take(2 * connections) {
+            for stream in listener.incoming().take(connections) {
                 // The client ends the exchange by disconnecting.
                 let _ = serve(release, &node(), stream.unwrap());
             }
