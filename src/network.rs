@@ -33,6 +33,7 @@ mod launcher;
 mod membership;
 pub(crate) mod messages;
 mod node_config;
+mod node_spec;
 pub(crate) mod query;
 mod reconfigure;
 pub(crate) mod slow_peers;
@@ -53,7 +54,7 @@ pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
 pub use host::process_id::Holder;
 pub(crate) use host::process_id::is_attachment;
 use host::{limits, node_log, ports};
-pub(crate) use launcher::OPTIONS_FLAG;
+pub(crate) use node_spec::{NodeSpec, Started, listen_ip};
 pub use reconfigure::Rewired;
 pub(crate) use state::NetworkDir;
 pub(crate) use state::join::Join;
@@ -66,22 +67,6 @@ pub(crate) use stop::Outcome;
 
 /// The timeout for a request to a node's control port.
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The startup result of a `gossip run-node --launched` process. The process reads
-/// `runtime::Options` and an optional metrics address from stdin (followed by a
-/// `runtime::ClusterConfig` if it joins a cluster), writes this value to stdout as
-/// bincode, and closes stdout.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Started {
-    /// Both sockets are bound and the event loop is running.
-    Ready,
-    /// The address is already in use.
-    PortTaken(SocketAddr),
-    /// Startup failed for another reason.
-    Failed(String),
-    /// The metrics endpoint could not be started, for this reason.
-    NoMetrics(String),
-}
 
 /// The parameters of [`StateDir::start`].
 #[derive(Clone, Debug)]

@@ -20,8 +20,11 @@ use crate::key::{self, read_keys};
 use crate::runtime::clock::Clock;
 use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
 
+mod launch;
 #[cfg(feature = "storage")]
 mod restore;
+
+pub use launch::Launch;
 
 /// With port 0, the maximum attempts to find a port number that is free for both UDP and TCP.
 #[cfg(feature = "control")]
@@ -97,6 +100,8 @@ pub struct Builder {
     handover_timeout: Duration,
     has_offload: bool,
     clock: Clock,
+    /// Present for a node that a launcher starts.
+    launched: Option<launch::Launched>,
     #[cfg(feature = "control")]
     has_control_port: bool,
     #[cfg(feature = "metrics")]
@@ -133,6 +138,7 @@ impl Builder {
             handover_timeout: HANDOVER_TIMEOUT,
             has_offload: true,
             clock: Clock::default(),
+            launched: None,
             #[cfg(feature = "control")]
             has_control_port: false,
             #[cfg(feature = "metrics")]
@@ -153,7 +159,9 @@ impl Builder {
         Ok(Self::new(read_keys(&path)?).watch_key_file(path))
     }
 
-    /// Reloads the keys whenever this file changes; see [`Runtime::watch_key_file`].
+    /// Reloads the keys whenever this file changes. While it is missing or invalid, the previous
+    /// keys stay in use and the node reports that. The file need not exist yet. If the path is a
+    /// pipe or device at the start, it is not watched.
     pub fn watch_key_file(self, path: impl Into<PathBuf>) -> Self {
         Self { key_file: Some(path.into()), ..self }
     }
@@ -397,9 +405,10 @@ impl Builder {
         let rng_seed = self.rng_seed.map_or_else(|| random().map(u64::from_le_bytes), Ok)?;
         let node =
             self.number.or(self.first_number).unwrap_or_else(|| runtime::draw_number(rng_seed));
-        let nonce = random()?;
-        // No stored incarnation is known yet, hence 0. `bind_durable` redoes this if it finds one.
-        let start = Start { incarnation: self.incarnation_after(0, &nonce), nonce };
+        let start = match self.launched {
+            Some(_) => self.config.start,
+            None => self.fresh_start()?,
+        };
         let config =
             Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
 
@@ -425,7 +434,15 @@ impl Builder {
         let cluster = ClusterConfig { options, seeds, redraw_number: self.number.is_none() };
 
         let listen = self.listen.unwrap_or_else(discovery::default_listen);
-        Ok((Options { config, faults: Vec::new(), listen, confirm_within: None }, cluster))
+        let faults = self.launched.as_ref().map(|it| it.faults.clone()).unwrap_or_default();
+        let confirm_within = self.launched.as_ref().map(|it| it.confirm_within);
+        Ok((Options { config, faults, listen, confirm_within }, cluster))
+    }
+
+    fn fresh_start(&self) -> Result<Start, runtime::Error> {
+        let nonce = random()?;
+        // No stored incarnation is known yet, hence 0. `bind_durable` redoes this if it finds one.
+        Ok(Start { incarnation: self.incarnation_after(0, &nonce), nonce })
     }
 
     fn commit_interval_max(&self) -> Duration {
@@ -448,7 +465,10 @@ impl Builder {
         options: &Options,
         cluster: &ClusterConfig,
     ) -> Result<Runtime, SpawnError> {
-        let bind = || Runtime::in_cluster(options, cluster.clone(), self.clock);
+        let bind = || match self.launched.is_some() && self.seeds.is_empty() {
+            true => Runtime::outside_cluster(options, self.clock),
+            false => Runtime::in_cluster(options, cluster.clone(), self.clock),
+        };
         let mut runtime = bind()?;
 
         #[cfg(feature = "control")]

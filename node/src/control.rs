@@ -141,7 +141,7 @@ pub struct Hello {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
     /// Confirms the node's startup; see
-    /// [`Options::confirm_within`](crate::runtime::Options::confirm_within).
+    /// [`Launch::confirm_within`](crate::Launch::confirm_within).
     Confirm,
     /// Broadcasts messages in order, as many as flow control allows and at most 1,024. For
     /// payloads that are binary or exceed a frame, use [`payloads::PayloadClient::send`].

@@ -128,6 +128,8 @@ mod storage;
 mod subscription;
 mod sync;
 
+#[doc(hidden)]
+pub use builder::Launch;
 pub use builder::{Builder, SpawnError};
 pub use control::StorageFailure;
 /// The sans-IO core, with the types of all further options and reports.

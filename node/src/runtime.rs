@@ -1,7 +1,7 @@
 //! The socket loop that drives a [`Node`], and its supporting threads.
 //!
-//! Most programs need only [`Builder`](crate::Builder). Use [`Runtime`] to run the loop on a thread
-//! of your own, or to see every event.
+//! Every node starts through [`Builder`](crate::Builder). Its method `bind` returns the [`Runtime`],
+//! to run the loop on a thread of your own, or to see every event.
 //!
 //! ```text
 //!                    datagrams
@@ -34,13 +34,12 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
-    Config, DeliveryOptions, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, NodeOptions,
-    Notice, Now, Outputs, SlowPeers, Survey, SurveyId, Wall,
+    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, NodeOptions,
+    Notice, Now, Outputs, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::RecvFlags;
-use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "control")]
 mod activity;
@@ -86,7 +85,8 @@ pub use catch_up::CATCH_UP_TIMEOUT;
 use catch_up::CatchUpWaits;
 use clock::{Clock, SleepDetector};
 use cluster::Cluster;
-pub use cluster::{ClusterConfig, DRAWN_NUMBERS, draw_number};
+pub(crate) use cluster::ClusterConfig;
+pub use cluster::{DRAWN_NUMBERS, draw_number};
 pub use command_queue::Stopper;
 use command_queue::{CommandQueue, Commands};
 use debug_log::DebugLog;
@@ -122,18 +122,15 @@ const PRECISE_TIMER_WITHIN: Duration = Duration::from_millis(100);
 /// The pause after a receive error, to avoid spinning.
 const ERROR_BACKOFF: Duration = Duration::from_millis(1);
 
-/// The options for [`Runtime::bind`].
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Options {
-    /// The protocol configuration. Check it with [`Config::validate`] first.
-    pub config: Config,
+/// What a node needs to bind its socket.
+#[derive(Clone, Debug)]
+pub(crate) struct Options {
+    pub(crate) config: Config,
     /// The initial fault rules for outgoing datagrams; normally empty.
-    pub faults: Vec<FaultRule>,
-    /// The UDP address to bind. The control port uses the same port number on 127.0.0.1.
-    pub listen: SocketAddr,
-    /// If set, the node exits unless it gets [`Request::Confirm`](crate::control::Request) within
-    /// this time, so that a launcher that crashes leaves no orphans.
-    pub confirm_within: Option<Duration>,
+    pub(crate) faults: Vec<FaultRule>,
+    pub(crate) listen: SocketAddr,
+    /// See [`Launch::confirm_within`](crate::Launch::confirm_within).
+    pub(crate) confirm_within: Option<Duration>,
 }
 
 /// An error that prevents a node from starting or continuing.
@@ -148,7 +145,7 @@ pub enum Error {
     /// The listen address does not belong to this machine.
     #[error("this machine does not have the address {0}")]
     NoAddress(std::net::IpAddr),
-    /// Startup was not confirmed within [`Options::confirm_within`].
+    /// The launcher did not confirm the startup in time.
     #[error("timed out waiting for the startup to be confirmed")]
     NotConfirmed,
     /// An older node, at this address, has the same number.
@@ -208,14 +205,13 @@ pub struct Runtime {
     handover_timeout: Duration,
     /// The messages that the handover has left unshared.
     unshared: shutdown::Unshared,
-    names_unserved_peers: bool,
     #[cfg(feature = "control")]
     control: Option<control_port::OpenPort>,
     /// Present while a client, such as the program's web page, polls this node's activity.
     #[cfg(feature = "control")]
     recorder: Option<activity::Recorder>,
     #[cfg(feature = "metrics")]
-    exporters: exporter::Exporters,
+    exporter: Option<crate::http::Server>,
     #[cfg(feature = "storage")]
     journal: Option<Box<journal::Journal>>,
     /// Dropped last, so that the tasks that this wakes find the node stopped.
@@ -259,17 +255,9 @@ struct Received {
 }
 
 impl Runtime {
-    /// Binds the UDP socket and, with the `control` feature, the control port.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a port is in use, the address is not local, or a socket or thread cannot be
-    /// created. Nothing stays bound on failure.
-    pub fn bind(options: Options) -> Result<Self, Error> {
-        let new = |now| Node::new(&options.config, now);
-        let mut runtime = Self::bind_with(&options, Clock::default(), new)?;
-        runtime.open_default_ports(&options.config)?;
-        Ok(runtime)
+    /// Binds the UDP socket of a node that knows its whole network, and so is in no cluster.
+    pub(crate) fn outside_cluster(options: &Options, clock: Clock) -> Result<Self, Error> {
+        Self::bind_with(options, clock, |now| Node::new(&options.config, now))
     }
 
     /// Returns the size of the receive buffer that the system granted, in bytes.
@@ -297,38 +285,13 @@ impl Runtime {
         Stopper(Arc::clone(&self.queue))
     }
 
-    /// Replaces the node's options.
-    pub fn set_options(&mut self, options: NodeOptions) {
-        #[cfg(feature = "storage")]
-        if self.journal.is_some() {
-            self.admission.waits_for_disk = options.commit_interval.is_zero();
-        }
+    pub(crate) fn set_options(&mut self, options: NodeOptions) {
         self.node.set_options(options);
         self.node.set_listen_addr(self.socket.local_addr());
     }
 
     pub(crate) fn set_offload(&mut self, is_on: bool) {
         self.socket.set_offload(is_on);
-    }
-
-    /// Sets [`NodeOptions::slow_peers`].
-    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
-        self.node.set_slow_peers(slow_peers);
-    }
-
-    /// Sets [`NodeOptions::batch`].
-    pub fn set_batch(&mut self, time: Duration) {
-        self.node.set_batch(time);
-    }
-
-    /// Sets [`NodeOptions::relaying`].
-    pub fn set_relaying(&mut self, is_relaying: bool) {
-        self.node.set_relaying(is_relaying);
-    }
-
-    /// Sets [`NodeOptions::gap_timeout`] and [`NodeOptions::retention_age`].
-    pub fn set_delivery(&mut self, options: DeliveryOptions) {
-        self.node.set_delivery(self.clock.now(), options);
     }
 
     /// Subscribes to all events, including message deliveries, for monitoring. To process every
@@ -822,26 +785,17 @@ impl Runtime {
             security_state: security::SecurityState::default(),
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: shutdown::Unshared::default(),
-            names_unserved_peers: false,
             #[cfg(feature = "control")]
             control: None,
             #[cfg(feature = "control")]
             recorder: None,
             #[cfg(feature = "metrics")]
-            exporters: exporter::Exporters::default(),
+            exporter: None,
             #[cfg(feature = "storage")]
             journal: None,
             #[cfg(feature = "async")]
             calls: tasks::Calls::default(),
         })
-    }
-
-    /// Opens the control port, if the `control` feature is on.
-    #[cfg_attr(not(feature = "control"), expect(unused_variables, reason = "it has none"))]
-    fn open_default_ports(&mut self, config: &Config) -> Result<(), Error> {
-        #[cfg(feature = "control")]
-        self.open_control_port(config)?;
-        Ok(())
     }
 
     /// Replaces the fault rules. If that changes a delay, the node measures its RTTs again.

@@ -1,21 +1,19 @@
 //! `run-node --launched`: a node that `start-network` spawned.
 //!
-//! The process reads its configuration from stdin, reports the result on stdout, and runs the node.
-//! A thousand may start at once, so to stay small it runs no argument parser, opens no terminal and
-//! installs no signal handler.
+//! The process reads its settings from stdin, reports the result on stdout, and runs the node. A
+//! thousand may start at once, so to stay small it runs no argument parser and opens no terminal.
 
 use std::env;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::{self, Read, Write};
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use gossip_node::discovery;
-use gossip_node::runtime::{self, ClusterConfig, Options, Runtime};
+use gossip_node::runtime::{self, HANDOVER_TIMEOUT, Runtime};
+use gossip_node::{Builder, SpawnError};
 use gossip_protocol::codec;
-use gossip_protocol::{Event, Key, NodeId};
+use gossip_protocol::{Event, Key, Keys};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::close;
 use rustix::stdio::{dup2_stdin, dup2_stdout};
@@ -23,8 +21,8 @@ use rustix::stdio::{dup2_stdin, dup2_stdout};
 use crate::cli::error::not_listening;
 use crate::cli::render::events;
 use crate::cli::render::time::TimeZone;
-use crate::cli::{Error, key_changes, output, stop};
-use crate::network::{CappedLog, LaunchOptions, OPTIONS_FLAG, Started, StateDir, failed_exit};
+use crate::cli::{Error, interrupt, key_changes, output, stop};
+use crate::network::{CappedLog, NodeSpec, Started, StateDir, failed_exit};
 use crate::platform;
 
 /// An upper bound on the configuration, far above any valid size.
@@ -45,8 +43,8 @@ pub fn is_meant_by(arguments: &[OsString]) -> bool {
 #[must_use]
 pub fn run() -> ExitCode {
     detach();
-    let (node, runtime) = match prepare() {
-        Ok(ready) => ready,
+    let runtime = match read_spec().and_then(start) {
+        Ok(runtime) => runtime,
         Err(failed) => {
             let _ = answer(&failed);
             return ExitCode::FAILURE;
@@ -57,7 +55,7 @@ pub fn run() -> ExitCode {
         return ExitCode::FAILURE;
     }
 
-    match live(node, runtime) {
+    match live(runtime) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             output::note(&failed_exit::line(&stop::explain(error).1));
@@ -77,75 +75,68 @@ fn detach() {
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
 }
 
-fn prepare() -> Result<(NodeId, Runtime), Started> {
+fn read_spec() -> Result<NodeSpec, Started> {
     let mut bytes = Vec::new();
     let read = io::stdin().lock().take(SPEC_BYTES_MAX).read_to_end(&mut bytes);
     read.map_err(|error| {
         Started::Failed(format!("cannot read the node's configuration: {error}"))
     })?;
 
-    let undecodable =
-        |error| Started::Failed(format!("cannot decode the node's configuration: {error}"));
-    let ((mut options, metrics), used): ((Options, Option<SocketAddr>), _) =
-        codec::decode_prefix(&bytes).map_err(undecodable)?;
-    let node = options.config.node;
-    let key = options.config.key;
-
-    // A node that joins a cluster gets a further value, and must be reachable from other hosts.
-    let bound = if used < bytes.len() {
-        let cluster: ClusterConfig = codec::decode(&bytes[used..]).map_err(undecodable)?;
-        options.listen.set_ip(discovery::default_listen().ip());
-        Runtime::bind_in_cluster(options, cluster)
-    } else {
-        Runtime::bind(options)
-    };
-
-    match bound {
-        Ok(mut runtime) => {
-            apply_options(&mut runtime, node, key).map_err(Started::Failed)?;
-            if let Some(addr) = metrics {
-                runtime
-                    .serve_metrics(addr)
-                    .map_err(|error| Started::NoMetrics(not_listening(addr, &error)))?;
-            }
-            Ok((node, runtime))
-        }
-        Err(runtime::Error::PortTaken(addr) | runtime::Error::ControlPortTaken(addr)) => {
-            Err(Started::PortTaken(addr))
-        }
-        Err(error) => Err(Started::Failed(error.to_string())),
-    }
+    codec::decode(&bytes).map_err(|error| {
+        Started::Failed(format!("cannot decode the node's configuration: {error}"))
+    })
 }
 
-/// Applies the [`LaunchOptions`] in the arguments, if there are any.
-fn apply_options(runtime: &mut Runtime, node: NodeId, configured: Key) -> Result<(), String> {
-    let arguments: Vec<String> = env::args_os().map(|it| it.to_string_lossy().into()).collect();
-    // The launcher passes `--network NAME` before them.
-    let [.., network, last] = &arguments[..] else { return Ok(()) };
-    let Some(json) = last.strip_prefix(OPTIONS_FLAG) else { return Ok(()) };
-    let mut options: LaunchOptions =
-        serde_json::from_str(json).map_err(|error| format!("invalid options: {error}"))?;
+/// Binds the node, and makes a termination signal stop it after its handover.
+fn start(spec: NodeSpec) -> Result<Runtime, Started> {
+    let rotating_network = spec.key_file.is_some().then(|| spec.network.clone());
+    let stop_timeout = (HANDOVER_TIMEOUT + interrupt::STOP_TIMEOUT)
+        .saturating_add(spec.launch.config.timing.leave_timeout);
+    let mut runtime = builder(spec).bind().map_err(not_started)?;
 
-    options.node.relaying &= !options.non_relaying.contains(&node.0);
-    runtime.set_options(options.node);
-    runtime.name_unserved_peers();
-    runtime.secure(options.security).map_err(|error| error.to_string())?;
+    let stopper = runtime.stopper();
+    interrupt::call(stop_timeout, move || stopper.stop())
+        .map_err(|error| Started::Failed(error.on_one_line()))?;
 
-    let Some(path) = options.key_file else { return Ok(()) };
-    runtime.set_keys(configured.into());
-    let changes = runtime.key_changes();
-    // The launcher confirms the node with the key in its configuration. If the file has changed
-    // since, or is unreadable, the first reload deals with that.
-    if path.is_file()
-        && let Ok(keys) = gossip_node::read_keys(&path)
-        && keys.iter().any(|key| *key == configured)
-    {
-        runtime.set_keys(keys);
+    if let Some(network) = rotating_network {
+        let state = StateDir::from_env().map_err(|error| Started::Failed(error.to_string()))?;
+        key_changes::record(state, network, runtime.key_changes())
+            .map_err(|error| Started::Failed(error.to_string()))?;
     }
+    Ok(runtime)
+}
 
-    runtime.watch_key_file(&path).map_err(|error| error.to_string())?;
-    let state = StateDir::from_env().map_err(|error| error.to_string())?;
-    key_changes::record(state, network.clone(), changes).map_err(|error| error.to_string())
+fn builder(spec: NodeSpec) -> Builder {
+    let keys = keys(spec.launch.config.key, spec.key_file.as_deref());
+    let mut builder = Builder::new(keys)
+        .launched(spec.launch)
+        .listen(spec.listen)
+        .join(spec.seeds)
+        .options(spec.options)
+        .encryption(spec.security.encryption)
+        .control_port();
+
+    builder = spec.security.label.into_iter().fold(builder, Builder::cluster);
+    builder = spec.name.into_iter().fold(builder, Builder::name);
+    builder = spec.metrics.into_iter().fold(builder, Builder::metrics);
+    spec.key_file.into_iter().fold(builder, Builder::watch_key_file)
+}
+
+/// The keys to start with. The launcher confirms the node with the `configured` one, so that must be
+/// in use. If the file has changed since, or is unreadable, the first reload deals with that.
+fn keys(configured: Key, file: Option<&Path>) -> Keys {
+    let file = file.filter(|path| path.is_file());
+    let read = file.and_then(|path| gossip_node::read_keys(path).ok());
+    read.filter(|keys| *keys.first() == configured).unwrap_or_else(|| configured.into())
+}
+
+fn not_started(error: SpawnError) -> Started {
+    use runtime::Error::{ControlPortTaken, PortTaken};
+    match error {
+        SpawnError::Runtime(PortTaken(addr) | ControlPortTaken(addr)) => Started::PortTaken(addr),
+        SpawnError::Metrics(addr, error) => Started::NoMetrics(not_listening(addr, &error)),
+        error => Started::Failed(error.to_string()),
+    }
 }
 
 fn answer(started: &Started) -> io::Result<()> {
@@ -163,7 +154,8 @@ fn close_pipes() -> io::Result<()> {
 }
 
 /// Runs the node, logging every event except accepted and delivered messages.
-fn live(node: NodeId, runtime: Runtime) -> Result<(), runtime::Error> {
+fn live(runtime: Runtime) -> Result<(), runtime::Error> {
+    let node = runtime.origin().node;
     let mut log = CappedLog::stderr().ok();
     let mut on_event = |at, event: &Event| {
         if matches!(event, Event::Accepted { .. } | Event::Delivered { .. }) {

@@ -14,8 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::RecvTimeoutError;
+use gossip_node::Launch;
 use gossip_node::control::{Request, Response, client};
-use gossip_node::runtime::{Options, clock};
+use gossip_node::runtime::clock;
 use gossip_protocol::codec;
 use gossip_protocol::{FaultRule, Key, Monotonic, NodeId};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -25,7 +26,7 @@ use rustix::process::Signal;
 use super::node_config::PlannedNode;
 use super::state::NetworkDir;
 use super::{
-    Error, Join, LaunchOptions, NodeRecord, ProcessId, Progress, Started, fan_out, faults, limits,
+    Error, Join, LaunchOptions, NodeRecord, NodeSpec, ProcessId, Progress, Started, fan_out, faults, limits, listen_ip,
     metrics_addr, node_log, ports,
 };
 use crate::platform;
@@ -53,10 +54,6 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// How much of a node's log is shown when it could not start.
 const LOG_TAIL_LINES: usize = 5;
-
-/// The argument that precedes the [`LaunchOptions`] of a launched node, as JSON. They are not part of
-/// the configuration on stdin, whose format is released.
-pub(crate) const OPTIONS_FLAG: &str = "--options=";
 
 /// The context for starting the nodes of one network.
 pub(super) struct Launcher<'a> {
@@ -147,9 +144,9 @@ impl Launcher<'_> {
     /// the child does not read.
     fn spawn(&self, planned: &PlannedNode, total: usize) -> Result<(Child, ChildStdout), Error> {
         let log = self.dir.open_log(planned.config.node)?;
-        let config = self.encode_config(planned, total)?;
+        let spec = codec::encode(&self.spec(planned, total)?);
         let stdin =
-            platform::unnamed_file(&config).map_err(|source| self.spawn_error(source, total))?;
+            platform::unnamed_file(&spec).map_err(|source| self.spawn_error(source, total))?;
 
         // Avoid `pre_exec`, which would make std fork and copy this process's memory. A separate
         // process group shields the node from Ctrl-C and terminal hangups. The session stays
@@ -159,7 +156,6 @@ impl Launcher<'_> {
             .process_group(0)
             // The network name lets users find the process, for example with `ps`.
             .args(["run-node", "--launched", "--network", &self.dir.name])
-            .args(self.options_argument())
             .stdin(stdin)
             .stdout(Stdio::piped())
             .stderr(log)
@@ -170,21 +166,28 @@ impl Launcher<'_> {
         Ok((child, stdout))
     }
 
-    /// The bytes that a node reads from stdin. `total` is the number of nodes in this launch.
-    fn encode_config(&self, planned: &PlannedNode, total: usize) -> Result<Vec<u8>, Error> {
+    /// What a node reads from stdin. `total` is the number of nodes in this launch.
+    fn spec(&self, planned: &PlannedNode, total: usize) -> Result<NodeSpec, Error> {
         let node = planned.config.node;
-        let options = Options {
+        let launch = Launch {
             config: planned.config.clone(),
             faults: faults::of_sender(self.faults, node),
-            listen: planned.addr,
-            confirm_within: Some(confirm_within(total)),
+            confirm_within: confirm_within(total),
         };
+        let mut options = self.options.node.clone();
+        options.relaying &= !self.options.non_relaying.contains(&node.0);
 
-        let mut bytes = codec::encode(&(options, self.metrics_addr_of(node)?));
-        if let Some(join) = self.join {
-            codec::encode_into(&join.cluster_config(node), &mut bytes);
-        }
-        Ok(bytes)
+        Ok(NodeSpec {
+            network: self.dir.name.clone(),
+            launch,
+            listen: SocketAddr::new(listen_ip(self.join), planned.addr.port()),
+            metrics: self.metrics_addr_of(node)?,
+            options,
+            security: self.options.security.clone(),
+            seeds: self.join.map(|join| join.seeds.clone()).unwrap_or_default(),
+            name: self.join.map(|join| join.name(node)),
+            key_file: self.options.key_file.clone(),
+        })
     }
 
     /// Where `node` serves its metrics, if they are enabled.
@@ -195,15 +198,6 @@ impl Launcher<'_> {
             Some(addr) => Ok(Some(addr)),
             None => Err(Error::NoMetrics(node, "its port would be above 65535".into())),
         }
-    }
-
-    /// The argument that carries the options, unless they are the defaults.
-    fn options_argument(&self) -> Option<String> {
-        if *self.options == LaunchOptions::default() {
-            return None;
-        }
-        let json = serde_json::to_string(self.options).expect("they are plain data");
-        Some(format!("{OPTIONS_FLAG}{json}"))
     }
 
     fn spawn_error(&self, source: io::Error, total: usize) -> Error {

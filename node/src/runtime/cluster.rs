@@ -16,7 +16,6 @@ use gossip_protocol::{
     ClusterOptions, Config, Faults, Item, MessageInfo, MessageQuery, Monotonic, Node, NodeId, Now,
     Origin, Query, Start, StartAt, Survey, Which, fresh_incarnation,
 };
-use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
 use super::clock::Clock;
@@ -33,22 +32,21 @@ pub const DRAWN_NUMBERS: Range<u32> = 1_000_000..1 << 31;
 /// coincidence.
 const REDRAWS_MAX: usize = 8;
 
-/// What [`Runtime::bind_in_cluster`] adds to [`Options`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ClusterConfig {
+/// What [`Runtime::in_cluster`] adds to [`Options`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterConfig {
     /// The node's name, links and advertised address.
-    pub options: ClusterOptions,
+    pub(crate) options: ClusterOptions,
     /// Where to find the cluster: at most [`SEEDS_MAX`] seeds, which may include this node. Names
     /// are resolved every three seconds, or every second while that fails.
-    pub seeds: Vec<Seed>,
+    pub(crate) seeds: Vec<Seed>,
     /// Whether to continue with a drawn number if an older node has this node's number, instead of
     /// failing with [`Error::NumberTaken`].
     ///
     /// This is like a restart, so subscribers may get retained messages again. Accepted messages
     /// that never left the node are sent again with new ids, and a warning names any that may be
     /// lost. See [`Runtime::redrawn_numbers`].
-    pub redraw_number: bool,
+    pub(crate) redraw_number: bool,
 }
 
 /// Derives a node number in [`DRAWN_NUMBERS`] from a random seed.
@@ -80,19 +78,7 @@ pub(super) struct Cluster {
 }
 
 impl Runtime {
-    /// Like [`Runtime::bind`], for a node in a cluster. Seed names are resolved once it runs.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`Runtime::bind`]. Invalid options and too many seeds are an [`Error::Io`] of
-    /// the kind `InvalidInput`.
-    pub fn bind_in_cluster(options: Options, cluster: ClusterConfig) -> Result<Self, Error> {
-        let mut runtime = Self::in_cluster(&options, cluster, Clock::default())?;
-        runtime.open_default_ports(&options.config)?;
-        Ok(runtime)
-    }
-
-    /// Binds only the UDP socket.
+    /// Binds the UDP socket of a node in a cluster. Seed names are resolved once it runs.
     pub(crate) fn in_cluster(
         options: &Options,
         cluster: ClusterConfig,
@@ -426,10 +412,11 @@ mod tests {
         let listen = ([127, 0, 0, 1], 0).into();
         let options =
             Options { config: config.clone(), faults: Vec::new(), listen, confirm_within: None };
-        match Runtime::bind_in_cluster(options, cluster.clone()) {
+        let mut runtime = Runtime::in_cluster(&options, cluster.clone(), Clock::default())?;
+        match runtime.open_control_port(config) {
             // The system picked a port that is free only for UDP.
             Err(Error::ControlPortTaken(_)) => bind(config, cluster),
-            bound => bound,
+            opened => opened.map(|()| runtime),
         }
     }
 
@@ -520,9 +507,10 @@ mod tests {
     fn options_survive_number_redraw() {
         let cluster = ClusterConfig { redraw_number: true, ..ClusterConfig::default() };
         let mut runtime = bind(&config(1), &cluster).unwrap();
-        runtime.set_slow_peers(SlowPeers::Skip);
-        runtime.set_batch(Duration::from_millis(5));
-        let options = runtime.node.options().clone();
+        let mut options = runtime.node.options().clone();
+        options.slow_peers = SlowPeers::Skip;
+        options.batch = Duration::from_millis(5);
+        runtime.set_options(options.clone());
         assert!(runtime.redraw_number(crate::runtime::clock::now()));
         assert_eq!(*runtime.node.options(), options);
         assert_eq!(runtime.node.transport_status().slow_peers, SlowPeers::Skip);

@@ -5,9 +5,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Arc, OnceLock};
-
-use crossbeam_channel::{Receiver, Sender, unbounded};
+use std::sync::Arc;
 
 use super::command_queue::CommandQueue;
 use super::{Runtime, metrics};
@@ -21,22 +19,6 @@ const LIMITS: Limits =
 const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
-/// The running HTTP servers, which stop when this is dropped.
-#[derive(Debug)]
-pub(super) struct Exporters {
-    /// Owns the servers, and is never read. It is a channel instead of a `Vec` because the public
-    /// [`Runtime::serve_metrics`] has to add to it through `&self`.
-    listening: (Sender<Server>, Receiver<Server>),
-    /// The address of the first server that was started.
-    first_addr: OnceLock<SocketAddr>,
-}
-
-impl Default for Exporters {
-    fn default() -> Self {
-        Self { listening: unbounded(), first_addr: OnceLock::new() }
-    }
-}
-
 struct Exporter {
     queue: Arc<CommandQueue>,
 }
@@ -45,22 +27,16 @@ impl Runtime {
     /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over
     /// HTTP at `addr` until the node stops. There is no authentication. `/ready` follows
     /// [`Node::is_ready`](gossip_protocol::Node::is_ready).
-    ///
-    /// # Errors
-    ///
-    /// Fails if the address cannot be bound or the thread cannot be spawned.
-    pub fn serve_metrics(&self, addr: SocketAddr) -> io::Result<()> {
+    pub(crate) fn serve_metrics(&mut self, addr: SocketAddr) -> io::Result<()> {
         let listener = TcpListener::bind(addr)?;
         let exporter = Exporter { queue: Arc::clone(&self.queue) };
-        let listening = Server::spawn("metrics", listener, LIMITS, move |it| exporter.serve(it))?;
-        self.exporters.first_addr.get_or_init(|| listening.addr());
-        // This cannot fail, because `self` holds the receiver.
-        let _ = self.exporters.listening.0.send(listening);
+        let server = Server::spawn("metrics", listener, LIMITS, move |it| exporter.serve(it))?;
+        self.exporter = Some(server);
         Ok(())
     }
 
     pub(crate) fn metrics_addr(&self) -> Option<SocketAddr> {
-        self.exporters.first_addr.get().copied()
+        self.exporter.as_ref().map(Server::addr)
     }
 }
 

@@ -58,18 +58,14 @@ impl SecurityState {
 
 impl Runtime {
     /// Sets the node's encryption and cluster label.
-    ///
-    /// # Errors
-    ///
-    /// Fails if `security` is invalid, or the system has no random bytes.
-    pub fn secure(&mut self, security: Security) -> Result<(), Error> {
+    pub(crate) fn secure(&mut self, security: Security) -> Result<(), Error> {
         self.security_state.security = security;
         let applied = self.security_state.apply(self.clock.now(), &mut self.node);
         applied.map_err(|error| Error::Io("secure the node", error))
     }
 
     /// Replaces the network keys; see [`Node::set_keys`]. The control port accepts the same ones.
-    pub fn set_keys(&mut self, keys: Keys) {
+    pub(crate) fn set_keys(&mut self, keys: Keys) {
         self.node.set_keys(self.clock.now(), &keys);
         #[cfg(feature = "control")]
         if let Some(control) = &self.control {
@@ -98,14 +94,8 @@ impl Runtime {
         keys
     }
 
-    /// Reloads the keys whenever this file changes. While it is missing or invalid, the previous
-    /// keys stay in use and the node reports that. The file need not exist yet. If the path is a
-    /// pipe or device when this is called, it is not watched.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the thread cannot be started.
-    pub fn watch_key_file(&mut self, path: &Path) -> Result<(), Error> {
+    /// See [`Builder::watch_key_file`](crate::Builder::watch_key_file).
+    pub(crate) fn watch_key_file(&mut self, path: &Path) -> Result<(), Error> {
         if is_special(path) {
             return Ok(());
         }

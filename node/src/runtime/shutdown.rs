@@ -107,9 +107,7 @@ impl From<Error> for ShutdownError {
 }
 
 impl Runtime {
-    /// Sets how long a stopping node serves its neighbours and hands over its messages. The
-    /// default is [`HANDOVER_TIMEOUT`].
-    pub fn set_handover_timeout(&mut self, timeout: Duration) {
+    pub(crate) fn set_handover_timeout(&mut self, timeout: Duration) {
         self.handover_timeout = timeout;
     }
 
@@ -139,13 +137,6 @@ impl Runtime {
         }
     }
 
-    /// Makes the error after a failed handover name the peers that lack messages. It then converts
-    /// into a [`ShutdownError`], but does not downcast to one. Not a stable API.
-    #[doc(hidden)]
-    pub fn name_unserved_peers(&mut self) {
-        self.names_unserved_peers = true;
-    }
-
     /// Saves what is left, and reports the messages that may be lost.
     pub(super) fn finish(&mut self) -> io::Result<()> {
         // Messages are still queued only if there was no handover.
@@ -163,10 +154,7 @@ impl Runtime {
                 tracing::warn!("{unshared}; kept for the next start");
                 Ok(())
             }
-            _ if !unshared.ids.is_empty() => Err(match self.names_unserved_peers {
-                true => io::Error::other(unshared),
-                false => io::Error::other(ShutdownError::Undelivered(unshared.ids)),
-            }),
+            _ if !unshared.ids.is_empty() => Err(io::Error::other(unshared)),
             Some(Err(why)) => Err(io::Error::other(ShutdownError::Storage(why))),
             _ => Ok(()),
         }

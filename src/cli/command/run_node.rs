@@ -260,8 +260,7 @@ fn live(
         || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe_with_gaps());
     let printer = (args.events == OnOff::On).then(print).transpose()?;
 
-    // The error of a `Handle` has no room for these peers.
-    runtime.name_unserved_peers();
+    // The error of a `Handle` has no room for the peers that lack messages.
     let (explain, explained) = bounded(1);
     let handle = runtime.spawn_then(move |ended| {
         let Err((error, why)) = ended.map_err(stop::explain) else { return Ok(()) };

@@ -7,7 +7,6 @@ use std::fs::File;
 use std::io::Write;
 
 use gossip_node::discovery::Seed;
-use gossip_node::runtime::ClusterConfig;
 use gossip_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +29,7 @@ const BASE_STEP: u32 = 100;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Join {
     version: u32,
-    seeds: Vec<Seed>,
+    pub(in crate::network) seeds: Vec<Seed>,
     /// The start of each node's name.
     host: String,
     base: u32,
@@ -55,15 +54,6 @@ impl Join {
 
     pub(crate) fn name(&self, node: NodeId) -> String {
         format!("{}-{}", self.host, self.ordinal(node))
-    }
-
-    /// A node's configuration. The topology's links are fixed; links into the cluster are added.
-    pub(in crate::network) fn cluster_config(&self, node: NodeId) -> ClusterConfig {
-        let mut config = ClusterConfig::default();
-        config.seeds.clone_from(&self.seeds);
-        config.options.name = Some(self.name(node));
-        config.options.fixed_neighbours = true;
-        config
     }
 
     /// Adds the base to every node number of a network.

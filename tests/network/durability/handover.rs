@@ -7,7 +7,7 @@
 use rustix::process::Signal;
 
 use super::{NodeProcess, addr, lab, start, texts};
-use crate::harness::{Lab, signal};
+use crate::harness::{Lab, signal, wait_for};
 
 /// Starts two linked nodes, partitions them, and sends a message from node 1. Returns both nodes
 /// and the id of that message.
@@ -107,4 +107,22 @@ fn neighbour_that_refuses_a_message_is_not_a_replica() {
     assert_eq!(run.code, Some(1), "{run:?}");
     let (code, log) = first.stop();
     assert!(code == Some(1) && log.contains(run.stdout.trim()), "{code:?}: {log}");
+}
+
+#[test]
+fn launched_node_hands_over_on_sigterm() {
+    let lab = Lab::new();
+    lab.start("circular -n 2 --overlay fixed");
+    lab.ok("partition-network 1 2");
+    lab.ok("send-message 1 unshared");
+
+    let process = lab.record().nodes[0].process;
+    signal(process.pid.try_into().unwrap(), Signal::TERM);
+    // Only a node that is handing over refuses a message and still answers.
+    wait_for("the handover", || lab.run("send-message 1 late").code == Some(1));
+    assert!(process.is_alive());
+    lab.run("heal-network");
+
+    wait_for("node 1 to exit", || !process.is_alive());
+    assert_eq!(texts(&lab, "2 all")[0], "unshared");
 }
