@@ -43,7 +43,7 @@ pub enum SpawnError {
     /// The name, the number of links or the advertised address is invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterOptionsError),
-    /// The cluster label is invalid, or encryption is not compiled in.
+    /// The cluster label is invalid, or the node must encrypt and the `encryption` feature is off.
     #[error(transparent)]
     Security(#[from] SecurityError),
     /// A socket or thread could not be created.
@@ -87,7 +87,8 @@ pub struct Builder {
     config: Config,
     keys: Keys,
     key_file: Option<PathBuf>,
-    security: Security,
+    encryption: Option<Encryption>,
+    label: Option<String>,
     number: Option<NodeId>,
     first_number: Option<NodeId>,
     incarnation: Option<Incarnation>,
@@ -125,7 +126,8 @@ impl Builder {
             ),
             keys: keys.into(),
             key_file: None,
-            security: Security::default(),
+            encryption: None,
+            label: None,
             number: None,
             first_number: None,
             incarnation: None,
@@ -166,23 +168,21 @@ impl Builder {
         Self { key_file: Some(path.into()), ..self }
     }
 
-    /// Encrypts all traffic. The node then links only with nodes that encrypt too.
+    /// Encrypts all traffic, even on loopback. The node then links only with nodes that encrypt too.
     #[cfg(feature = "encryption")]
     pub fn encrypt(self) -> Self {
         self.encryption(Encryption::Required)
     }
 
-    /// Sets whether the node encrypts. Anything but the default, `Off`, needs the `encryption`
-    /// feature.
-    pub fn encryption(mut self, encryption: Encryption) -> Self {
-        self.security.encryption = encryption;
-        self
+    /// Sets whether the node encrypts. The default is `Required`, or `Off` if the node
+    /// [listens](Self::listen) on loopback. Anything but `Off` needs the `encryption` feature.
+    pub fn encryption(self, encryption: Encryption) -> Self {
+        Self { encryption: Some(encryption), ..self }
     }
 
     /// Sets the cluster's label. Nodes with different labels never link, even if they share a key.
-    pub fn cluster(mut self, label: impl Into<String>) -> Self {
-        self.security.label = Some(label.into());
-        self
+    pub fn cluster(self, label: impl Into<String>) -> Self {
+        Self { label: Some(label.into()), ..self }
     }
 
     /// Adds seeds through which to find the cluster, as `HOST[:PORT]`. They may include this node,
@@ -413,7 +413,8 @@ impl Builder {
             Config { node, start, seed: rng_seed, key: *self.keys.first(), ..self.config.clone() };
 
         config.validate()?;
-        self.security.validate()?;
+        let listen = self.listen.unwrap_or_else(discovery::default_listen);
+        self.security(listen).validate()?;
         let countable =
             if self.options.member_table == Some(false) { 1 } else { members::MEMBERS_MAX };
         if self.options.min_members > countable {
@@ -433,10 +434,17 @@ impl Builder {
         options.validate()?;
         let cluster = ClusterConfig { options, seeds, redraw_number: self.number.is_none() };
 
-        let listen = self.listen.unwrap_or_else(discovery::default_listen);
         let faults = self.launched.as_ref().map(|it| it.faults.clone()).unwrap_or_default();
         let confirm_within = self.launched.as_ref().map(|it| it.confirm_within);
         Ok((Options { config, faults, listen, confirm_within }, cluster))
+    }
+
+    /// The Cargo feature never selects the mode: any other crate in the build can turn it on.
+    fn security(&self, listen: SocketAddr) -> Security {
+        let mut security = Security::default();
+        security.encryption = self.encryption.unwrap_or(Encryption::default_on(listen.ip()));
+        security.label.clone_from(&self.label);
+        security
     }
 
     fn fresh_start(&self) -> Result<Start, runtime::Error> {
@@ -491,7 +499,7 @@ impl Builder {
             runtime.serve_metrics(addr).map_err(|error| SpawnError::Metrics(addr, error))?;
         }
 
-        runtime.secure(self.security.clone())?;
+        runtime.secure(self.security(options.listen))?;
         runtime.set_keys(self.keys.clone());
         if let Some(path) = &self.key_file {
             runtime.watch_key_file(path)?;

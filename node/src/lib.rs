@@ -26,12 +26,12 @@
 //!
 //! # Features
 //!
-//! None is on by default.
+//! Only `encryption` is on by default.
 //!
 //! | Feature | Adds |
 //! |---|---|
 //! | `async` | `Builder::spawn_async`: futures and streams for any executor |
-//! | `encryption` | `Builder::encrypt`: datagrams are encrypted as well as authenticated |
+//! | `encryption` | Encrypted datagrams, which a node requires unless it listens on loopback or has [another mode](Builder::encryption). It needs a C compiler |
 //! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
 //! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node, and its clients in [`control`] |
 //! | `metrics` | `Builder::metrics`: Prometheus metrics and health probes |

@@ -1,5 +1,6 @@
 //! Options for encryption and for telling clusters apart.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,15 @@ pub enum Encryption {
     Transitional,
     /// The node never sends or accepts frames in clear text.
     Required,
+}
+
+impl Encryption {
+    /// Returns the mode of a node that listens on this address, if none was chosen: `Required`,
+    /// unless only its own host can reach it.
+    #[must_use]
+    pub fn default_on(listen: IpAddr) -> Self {
+        if listen.to_canonical().is_loopback() { Self::Off } else { Self::Required }
+    }
 }
 
 /// The options for [`Node::secure`](crate::Node::secure).
@@ -49,7 +59,10 @@ pub enum SecurityError {
     #[error("the rekeying interval must be at least 1 s")]
     RekeyAfter,
     /// The crate was built without its `encryption` feature.
-    #[error("encryption needs the Cargo feature `encryption`")]
+    #[error(
+        "encryption, which is the default beyond loopback, needs the Cargo feature `encryption`; \
+         to send clear text instead, choose `Encryption::Off`"
+    )]
     Unsupported,
 }
 

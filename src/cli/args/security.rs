@@ -1,25 +1,29 @@
 //! `--encrypt` and `--cluster`, for the commands that start nodes.
 
+use std::net::IpAddr;
+
 use gossip_protocol::{Encryption, Security};
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(with_variables))]
 pub(crate) struct SecurityChoice {
-    /// Encrypt all traffic; --encrypt=transitional also accepts clear text. Also set by
-    /// GOSSIP_ENCRYPT=true
+    /// Encryption: required, transitional (also accepts clear text) or off [default: required, or
+    /// off on loopback]. Also set by GOSSIP_ENCRYPT
     #[arg(long, value_name = "MODE", value_parser = mode, num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "required")]
-    encrypt: Option<Encryption>,
+    pub(crate) encrypt: Option<Encryption>,
     /// Link only with nodes that have the same label, even if others share the key. Also set by
     /// GOSSIP_CLUSTER
     #[arg(long, value_name = "LABEL", value_parser = label)]
-    cluster: Option<String>,
+    pub(crate) cluster: Option<String>,
 }
 
 impl SecurityChoice {
-    pub(crate) fn security(&self) -> Security {
+    /// The settings of nodes that listen on this address. A launched network stores them, so that
+    /// nodes that start later get the same mode.
+    pub(crate) fn security(&self, listen: IpAddr) -> Security {
         let mut security = Security::default();
-        security.encryption = self.encrypt.unwrap_or_default();
+        security.encryption = self.encrypt.unwrap_or(Encryption::default_on(listen));
         security.label = self.cluster.clone();
         security
     }

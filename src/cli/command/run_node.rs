@@ -305,7 +305,6 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     // Release 577b404 exits with 1 for the command lines that it accepts.
     let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
     let keys = read(&args.key_file)?;
-    let security = args.security.security();
     let stop_timeout = args
         .handover_timeout
         .unwrap_or(runtime::HANDOVER_TIMEOUT)
@@ -314,7 +313,6 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
 
     let mut builder = Builder::new(keys.clone())
         .watch_key_file(&args.key_file)
-        .encryption(security.encryption)
         .join(&args.join)
         .peers(args.peers.iter().copied())
         .limits(settings.limits)
@@ -329,7 +327,8 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     builder = name.into_iter().fold(builder, Builder::name);
     builder =
         args.tags()?.into_iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
-    builder = security.label.into_iter().fold(builder, Builder::cluster);
+    builder = args.security.encrypt.into_iter().fold(builder, Builder::encryption);
+    builder = args.security.cluster.iter().fold(builder, Builder::cluster);
     builder = args.node.into_iter().fold(builder, Builder::number);
     builder = args.incarnation.into_iter().fold(builder, Builder::incarnation);
     builder = args.listen.into_iter().fold(builder, Builder::listen);

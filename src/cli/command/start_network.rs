@@ -280,7 +280,7 @@ fn started(
     let options = LaunchOptions {
         node: args.changes.node_options(&args.options.0)?,
         non_relaying: Vec::new(),
-        security: args.security.security(),
+        security: args.security.security(network::listen_ip(cluster.map(|(join, _)| join))),
         // The options are stored as JSON.
         key_file: key_file.filter(|path| path.is_file() && path.to_str().is_some()),
     };
