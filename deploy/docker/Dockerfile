@@ -7,6 +7,8 @@ COPY --chown=65532:65532 empty /keys
 COPY --chown=65532:65532 empty /data
 COPY root /
 ENV PATH=/
+# The engine logs stdout even if it is a terminal, and events have the texts of messages.
+ENV GOSSIP_EVENTS=off
 USER 65532:65532
 EXPOSE 7000/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/gossip", "check-node"]

@@ -1,6 +1,7 @@
 //! Value parsers and options shared by several commands.
 
 use std::env;
+use std::io::{self, IsTerminal};
 use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::{Bound, RangeBounds};
@@ -45,6 +46,12 @@ pub(crate) enum OnOff {
     #[default]
     On,
     Off,
+}
+
+/// Whether a command that runs nodes prints the texts of messages, given its `--events`. Redirected
+/// output usually ends up in a log, which more people can read than have the key.
+pub(crate) fn prints_payloads(events: Option<OnOff>, is_json: bool) -> bool {
+    events.map_or(is_json || io::stdout().is_terminal(), |events| events == OnOff::On)
 }
 
 /// The name of an option's environment variable.

@@ -60,6 +60,10 @@ pub(crate) struct Filter {
     /// Show only these kinds of event, comma-separated
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     kind: Vec<Kind>,
+
+    /// Whether to leave out the events that have the text of a message.
+    #[arg(skip)]
+    pub(crate) hides_payloads: bool,
 }
 
 impl Filter {
@@ -82,6 +86,9 @@ impl Filter {
                 return matches_node && is_kind && self.message.is_none_or(|id| covers(gap, id));
             }
             Happened::Lost { .. } => return matches_node,
+            Happened::Accepted { .. } | Happened::Delivered { .. } if self.hides_payloads => {
+                return false;
+            }
             Happened::Accepted { id, .. }
             | Happened::Delivered { id, .. }
             | Happened::MessageStuck { id, .. } => id,

@@ -210,8 +210,10 @@ fn concurrent_stops_leave_nothing() {
 #[test]
 fn foreground_stops_on_signal() {
     let lab = Lab::new();
-    let line =
-        format!("start-network circular -n 4 --foreground --ports-origin {}", lab.ports_origin());
+    let line = format!(
+        "start-network circular -n 4 --foreground --events on --ports-origin {}",
+        lab.ports_origin()
+    );
     let mut child = lab.command(&line).spawn().unwrap();
     let mut lines = Lines::of(child.stdout.take().unwrap());
     assert!(lines.next("the network summary").contains("default"));

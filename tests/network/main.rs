@@ -25,6 +25,7 @@ mod idle;
 mod keys;
 mod launch;
 mod launch_join;
+mod leaks;
 mod load_balancer;
 mod members;
 mod messages;

@@ -39,8 +39,9 @@ Examples:
   gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file cluster.key
 
 Create the key file with `gossip new-key`. The first example is the same on every host, including
-the seeds. The other commands also work with nodes started this way on this machine. Events go to
-stdout, and the log goes to stderr.
+the seeds. The other commands also work with nodes started this way on this machine. The log goes
+to stderr, and never has the text of a message. Traffic is encrypted, unless the node listens on
+loopback. A node that encrypts does not link with one that does not.
 
 On Ctrl-C, the node hands over all messages that it stores, and leaves the network. If it
 cannot and has no --data-dir, it names them and exits with 1.
@@ -116,9 +117,9 @@ pub(crate) struct Args {
     /// File with the API's bearer token, which `gossip new-key` can create
     #[arg(long, value_name = "FILE")]
     api_token_file: Option<PathBuf>,
-    /// Print each event on stdout, with message texts
-    #[arg(long, value_name = "on|off", default_value_t, value_enum)]
-    events: OnOff,
+    /// Print each event on stdout, with message texts [default: on for a terminal or --json]
+    #[arg(long, value_name = "on|off", value_enum)]
+    events: Option<OnOff>,
     /// Pass bursts of datagrams through the kernel as one, where the system can
     #[arg(long, value_name = "on|off", default_value_t, value_enum, hide_short_help = true)]
     offload: OnOff,
@@ -258,7 +259,7 @@ fn live(
     interrupt::wait_for_children();
     let print =
         || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe_with_gaps());
-    let printer = (args.events == OnOff::On).then(print).transpose()?;
+    let printer = args::prints_payloads(args.events, json).then(print).transpose()?;
 
     // The error of a `Handle` has no room for the peers that lack messages.
     let (explain, explained) = bounded(1);

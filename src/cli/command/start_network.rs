@@ -12,6 +12,7 @@ use gossip_sim::topology::measure::Figures;
 
 use super::open_network;
 use crate::api;
+use crate::cli::args::OnOff;
 use crate::cli::args::node_options::NodeOptionFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
@@ -47,6 +48,7 @@ default file. To plot to a file named like a topology, write ./circular. With --
 ends the page and leaves the network running, unless --foreground is also given.";
 
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("events", args::with_variable))]
 pub(crate) struct Args {
     #[command(flatten)]
     topology: topology_choice::TopologyWords,
@@ -89,6 +91,10 @@ pub(crate) struct Args {
     /// Stay in the foreground, stream events, and stop the network on Ctrl-C
     #[arg(long)]
     foreground: bool,
+    /// With --foreground, include the events that have message texts [default: on for a terminal or
+    /// --json]. Also set by GOSSIP_EVENTS
+    #[arg(long, value_name = "on|off", value_enum, hide_short_help = true)]
+    events: Option<OnOff>,
     /// Then show the network in the browser, as `gossip open-network` does, until Ctrl-C
     #[arg(long)]
     open: bool,
@@ -210,7 +216,9 @@ fn show_live(global: &Global, args: &Args, interrupt: &Interrupt) -> Result<(), 
 
     interrupt::wait_for_children();
     let ready = |_| "Ctrl-C stops the network".to_owned();
-    event_stream::watch(global, interrupt, &Default::default(), &ready)
+    let mut filter = event_stream::Filter::default();
+    filter.hides_payloads = !args::prints_payloads(args.events, global.json);
+    event_stream::watch(global, interrupt, &filter, &ready)
 }
 
 /// Set for the process of [`start_in_child`], which then does not serve the page.
