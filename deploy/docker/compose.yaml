@@ -20,10 +20,7 @@ services:
       # The service's name resolves to all of its containers.
       GOSSIP_JOIN: node
       GOSSIP_KEY_FILE: /keys/cluster.key
-      GOSSIP_ENCRYPT: "true"
       GOSSIP_DATA_DIR: /data
-      # Events would copy the text of each message into the container's log.
-      GOSSIP_EVENTS: "off"
       # Far fewer disk requests, but a crash of all holders loses the last second. Send with replicas.
       # GOSSIP_COMMIT_INTERVAL: 1s
       # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.

@@ -47,7 +47,7 @@ impl Replica {
 
 fn main() -> Result<(), Box<dyn Error>> {
     // In production, use `from_key_file`, and one replica per host with the default address.
-    let builder = Builder::new(Key([7; 32])).encrypt().listen("127.0.0.1:0".parse()?);
+    let builder = Builder::new(Key([7; 32])).listen("127.0.0.1:0".parse()?);
     let first = Replica::new(builder.clone())?;
     let builder = builder.join([first.node.local_addr()]);
     let mut replicas = [first, Replica::new(builder.clone())?, Replica::new(builder)?];

@@ -8,7 +8,7 @@ use gossip_node::{Builder, Item, Key, StartAt};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // In production, use `from_key_file`, and one node per host with the default address.
-    let builder = Builder::new(Key([7; 32])).encrypt().listen("127.0.0.1:0".parse()?);
+    let builder = Builder::new(Key([7; 32])).listen("127.0.0.1:0".parse()?);
     let first = builder.clone().spawn()?;
     first.send_retained("config/log-level", "debug")?;
 
