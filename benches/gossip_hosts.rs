@@ -89,8 +89,9 @@ impl<'a> Nodes<'a> {
             Self { site, testbed, directory, processes, token, sender: None, reply_max };
         for host in nodes.hosts() {
             let mut command = nodes.command(host, &format!("run-node {}", arguments(host)))?;
-            // As a variable, which a `--program` of an earlier release ignores.
-            command.args(["--key-file", "key"]).env("GOSSIP_EVENTS", "off");
+            // As variables, so that a variant's options override them.
+            command.args(["--key-file", "key"]);
+            command.env("GOSSIP_EVENTS", "off").env("GOSSIP_ENCRYPT", "off");
             let log = File::create(nodes.directory.join(format!("{host}.log")))?;
             nodes.processes.push(command.stdout(Stdio::null()).stderr(log).spawn()?);
         }

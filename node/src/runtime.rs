@@ -34,8 +34,8 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
-    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, NodeOptions,
-    Notice, Now, Outputs, Survey, SurveyId, Wall,
+    Config, Event, FaultCounts, FaultRule, Faults, Monotonic, Node, NodeOptions, Notice, Now,
+    Outputs, Survey, SurveyId, Wall,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;

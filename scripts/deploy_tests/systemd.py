@@ -182,7 +182,7 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     step("the user service joins it too")
     for node, host in enumerate(hosts, 1):
         host.write("alice", "/home/alice/cluster.key", key)
-        options = f"--join seeds --encrypt --listen 0.0.0.0:7001 --name user-{node}"
+        options = f"--join seeds --listen 0.0.0.0:7001 --name user-{node}"
         for _ in range(2):
             start_user_service(host, node, f"{options} --key-file /home/alice/cluster.key")
     await_members(deb, ["deb", "tarball", "user-1", "user-2"])

@@ -1,8 +1,8 @@
 //! Value parsers and options shared by several commands.
 
 use std::env;
-use std::io::{self, IsTerminal};
 use std::fmt::Display;
+use std::io::{self, IsTerminal};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;

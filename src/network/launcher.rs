@@ -26,8 +26,8 @@ use rustix::process::Signal;
 use super::node_config::PlannedNode;
 use super::state::NetworkDir;
 use super::{
-    Error, Join, LaunchOptions, NodeRecord, NodeSpec, ProcessId, Progress, Started, fan_out, faults, limits, listen_ip,
-    metrics_addr, node_log, ports,
+    Error, Join, LaunchOptions, NodeRecord, NodeSpec, ProcessId, Progress, Started, fan_out,
+    faults, limits, listen_ip, metrics_addr, node_log, ports,
 };
 use crate::platform;
 

@@ -74,7 +74,9 @@ pub enum Error {
     #[error("the node on {0} has a different key, or runs release 0.1.2 behind a forwarded port")]
     NotAllowed(SocketAddr),
     /// The program on the port does not know the handshake.
-    #[error("the program on {0} refuses the handshake; if it is a node of 0.1.1 or earlier, upgrade it")]
+    #[error(
+        "the program on {0} refuses the handshake; if it is a node of 0.1.1 or earlier, upgrade it"
+    )]
     NoHandshake(SocketAddr),
     /// The node uses another version of the control protocol.
     #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_node::protocol::{ConfigError, MemberState, Timing};
-use gossip_node::{Item, NodeId, SpawnError, StorageError, runtime};
+use gossip_node::{Encryption, Item, NodeId, SpawnError, StorageError, runtime};
 
 use crate::harness::*;
 
@@ -165,4 +165,18 @@ fn becomes_ready_without_former_peers() {
     let timing = Timing { first_contact_timeout: SHORT_WAIT, ..Timing::default() };
     let node = durable.timing(timing).spawn().unwrap();
     wait_until("the node is ready", || node.info().unwrap().ready);
+}
+
+#[test]
+fn encrypts_by_default_unless_on_loopback() {
+    // These nodes have no seed or peer, so they send nothing.
+    let mode = |builder: gossip_node::Builder, ip: [u8; 4]| {
+        let node = builder.listen((ip, 0).into()).spawn().unwrap();
+        node.security_status().unwrap().encryption
+    };
+    let (loopback, all) = ([127, 0, 0, 1], [0, 0, 0, 0]);
+    assert_eq!(mode(builder(), loopback), Encryption::Off);
+    assert_eq!(mode(builder(), all), Encryption::Required);
+    assert_eq!(mode(builder().encrypt(), loopback), Encryption::Required);
+    assert_eq!(mode(builder().encryption(Encryption::Off), all), Encryption::Off);
 }

@@ -97,3 +97,19 @@ impl Security {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_loopback_is_clear_by_default() {
+        let mode = |ip: &str| Encryption::default_on(ip.parse().unwrap());
+        for ip in ["127.0.0.1", "127.8.0.2", "::1", "::ffff:127.0.0.1"] {
+            assert_eq!(mode(ip), Encryption::Off, "{ip}");
+        }
+        for ip in ["0.0.0.0", "::", "192.0.2.1", "fe80::1", "::ffff:192.0.2.1"] {
+            assert_eq!(mode(ip), Encryption::Required, "{ip}");
+        }
+    }
+}

@@ -85,10 +85,8 @@ fn install_keys(directory: &Path, host: &Host<'_>, version: usize, text: &str) {
 
 /// Starts an encrypting node with the key file from [`install_keys`], and a data directory.
 fn start_with_secret<'a>(host: &'a Host<'_>) -> HostNode<'a> {
-    let line = format!(
-        "run-node --join seeds --encrypt --key-file secret-{0}/key --data-dir data-{0}",
-        host.number
-    );
+    let line =
+        format!("run-node --join seeds --key-file secret-{0}/key --data-dir data-{0}", host.number);
     host.spawn(host.command(&line).arg("--json"))
 }
 
@@ -154,7 +152,8 @@ fn enabling_encryption_host_by_host_loses_nothing() {
         let start = |index: usize, option: &str| {
             hosts[index].start(&format!("{} --join seeds {option}", index + 1))
         };
-        let mut nodes: Vec<_> = (0..hosts.len()).map(|index| start(index, "")).collect();
+        let mut nodes: Vec<_> =
+            (0..hosts.len()).map(|index| start(index, "--encrypt=off")).collect();
         let mut count = 0;
         // In the mode `transitional`, a node can talk to both encrypting and unencrypted nodes.
         // Move the cluster to that mode and then to `required`, by restarting one host at a time
@@ -212,14 +211,59 @@ fn contains(bytes: &[u8], text: &str) -> bool {
 
 #[test]
 #[ignore = "needs namespaces"]
-fn capture_shows_no_plaintext() {
+fn capture_shows_no_plaintext_by_default() {
     with_hosts(|net| {
         let hosts = net.add_many(3);
         net.resolve("seeds", [hosts[0].ipv4()]);
-        let [clear, encrypted] = ["", "--encrypt"].map(|option| capture(net, &hosts, option));
+        let [clear, encrypted] = ["--encrypt=off", ""].map(|option| capture(net, &hosts, option));
         for text in ["secret-text", "secret-chunk", "secret-topic", "secret-name"] {
             assert!(contains(&clear, text), "{text}");
         }
         assert!(!contains(&encrypted, "secret"));
+    });
+}
+
+/// An operator restarts the hosts of a clear cluster with the default, and waits for each. Whether the
+/// first is the seed or not, it must stop the roll and say why.
+#[test]
+#[ignore = "needs namespaces"]
+fn node_beside_a_clear_cluster_names_the_upgrade_step() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        net.resolve("seeds", [hosts[0].ipv4()]);
+        for restarted in [0, 1] {
+            let _clear = hosts[1 - restarted].start("--join seeds --encrypt=off");
+            let host = &hosts[restarted];
+            let mut node = host.start("--join seeds");
+
+            let step = "GOSSIP_ENCRYPT=transitional";
+            node.until_logged(&[&hosts[1 - restarted].ipv4(), step]);
+            assert!(host.run("status").stdout.contains(step));
+            for probe in ["check-node", "check-node --caught-up"] {
+                assert!(host.run(probe).fails(probe).contains(step));
+            }
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs namespaces"]
+fn launched_network_encrypts_only_if_it_joins() {
+    with_hosts(|net| {
+        let hosts = net.add_many(2);
+        net.resolve("seeds", [hosts[0].ipv4()]);
+        let _seed = hosts[0].start("--join seeds");
+
+        for (options, mode) in [("--join seeds --key-file my.key", "required"), ("", "off")] {
+            hosts[1].json(&format!("start-network circular -n 2 {options}"));
+            // A node that starts later gets the network's mode.
+            hosts[1].json("add-node");
+            let members = if options.is_empty() { 3 } else { 4 };
+            hosts[1].until("list-members", |reply| {
+                let all = reply["members"].as_array().unwrap();
+                all.len() == members && all.iter().all(|it| it["security"]["encryption"] == mode)
+            });
+            hosts[1].json("stop-network");
+        }
     });
 }
