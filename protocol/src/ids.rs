@@ -169,6 +169,11 @@ pub struct PeerAddr {
     pub addr: SocketAddr,
 }
 
+/// Compares addresses, treating an IPv4-mapped IPv6 address as its IPv4 form.
+pub(crate) fn same_addr(a: SocketAddr, b: SocketAddr) -> bool {
+    a == b || (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
+}
+
 impl PeerAddr {
     /// Translates an address that the node at `reporter` passed on. A loopback address means the
     /// reporter's own host.

@@ -329,7 +329,8 @@ fn dual_stack_hub_shares_usable_addresses() {
         lab.command(&line).spawn().unwrap()
     };
     let hub = format!("--peer 1@127.0.0.1:{}", port(1));
-    let nodes = [run(1, "[::]", ""), run(2, "127.0.0.1", &hub), run(3, "127.0.0.1", &hub)];
+    let nodes =
+        [run(1, "[::]", "--encrypt=off"), run(2, "127.0.0.1", &hub), run(3, "127.0.0.1", &hub)];
     let has_live_peer = |reply: &Value, node: u16| {
         let peers = reply["peers"].as_array().unwrap().iter();
         let addr = format!("127.0.0.1:{}", port(node));
@@ -424,7 +425,7 @@ fn duplicate_node_number_exits() {
     lab.until("list-peers 1", |reply| reply["peers"][0]["state"] == "alive");
     let (port, peer_port) = (lab.ports_origin() + 3, lab.ports_origin() + 1);
     let line = format!(
-        "run-node 2 --network two --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key"
+        "run-node 2 --network two --listen 127.0.0.1:{port} --peer 1@127.0.0.1:{peer_port} --key-file my.key --events on"
     );
     let run = lab.run(&line);
     let original_addr = format!("127.0.0.1:{}", lab.ports_origin() + 2);

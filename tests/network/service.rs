@@ -22,7 +22,10 @@ fn start_network_args(lab: &Lab) -> String {
 /// Creates a key, and returns the arguments that run a node with it.
 fn run_node_args(lab: &Lab) -> String {
     lab.ok("new-key my.key");
-    format!("run-node 1 --listen 127.0.0.1:{} --key-file my.key", lab.ports_origin() + 1)
+    format!(
+        "run-node 1 --listen 127.0.0.1:{} --key-file my.key --events on",
+        lab.ports_origin() + 1
+    )
 }
 
 fn pids(lab: &Lab) -> Vec<i32> {

@@ -26,7 +26,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handshake::same_addr;
 use incoming::Incoming;
 use keyring::{KeySerial, Keyring};
 use loss::RecentLoss;
@@ -38,7 +37,7 @@ use crate::datagram::extension::SUPPORTED;
 use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
-use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
+use crate::ids::{Incarnation, NodeId, Origin, PeerAddr, same_addr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;

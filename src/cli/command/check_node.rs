@@ -77,7 +77,7 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
         return Err(Error::failed(
             format!("node {node} is not ready"),
             format!("no neighbour is alive; it is {}", wait.as_deref().unwrap_or("cut off")),
-            "its log names seeds that do not resolve or answer, and datagrams that cannot be sent",
+            "its log names the seeds and peers that it cannot reach, and why",
         ));
     }
     Ok(checked)

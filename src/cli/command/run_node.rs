@@ -117,7 +117,7 @@ pub(crate) struct Args {
     /// File with the API's bearer token, which `gossip new-key` can create
     #[arg(long, value_name = "FILE")]
     api_token_file: Option<PathBuf>,
-    /// Print each event on stdout, with message texts [default: on for a terminal or --json]
+    /// Print events and texts [default: on for a terminal or with --json]
     #[arg(long, value_name = "on|off", value_enum)]
     events: Option<OnOff>,
     /// Pass bursts of datagrams through the kernel as one, where the system can

@@ -154,11 +154,6 @@ fn secret(hasher: &blake3::Hasher) -> Secret {
     Secret { key, id: SessionId(id), serial: KeySerial::default() }
 }
 
-/// Compares addresses, treating an IPv4-mapped IPv6 address as its IPv4 form.
-pub(super) fn same_addr(a: SocketAddr, b: SocketAddr) -> bool {
-    a == b || (a.ip().to_canonical(), a.port()) == (b.ip().to_canonical(), b.port())
-}
-
 /// Computes a nonce without its tick. `label` separates hellos from welcomes. `answered` is the
 /// nonce that a welcome replies to, and is empty for a hello.
 fn nonce(config: &Config, label: &[u8], answered: &[u8], peer: PeerAddr, epoch: u64) -> Nonce {

@@ -9,14 +9,14 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::exchange::{Exchange, Step};
-use super::handshake::{Secret, same_addr};
+use super::handshake::Secret;
 use super::replay_window::Receipt;
 use super::session::Session;
 use super::{Datagram, Entry, HELLO_INTERVAL, REPLIES_MAX, Sessions, handshake, me, sealed};
 use crate::config::{Config, Wiped};
 use crate::datagram::frame::{self, Frames};
 use crate::datagram::header::{Dropped, Header, KeyId, Nonce, Nonces, Sealed, SessionId};
-use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
+use crate::ids::{Incarnation, NodeId, Origin, PeerAddr, same_addr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 

@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::handshake::same_addr;
+use crate::ids::same_addr;
 use crate::report::Notice;
 use crate::time::Monotonic;
 

@@ -9,7 +9,6 @@
 use std::time::Duration;
 
 use super::exchange::{Exchange, Step};
-use super::handshake::same_addr;
 use super::keyring::{KeySerial, Keyring};
 use super::mismatch::{EXCHANGE_TIMEOUT, Mismatch, Symptom};
 use super::session::Session;
@@ -19,7 +18,7 @@ use crate::datagram::codec;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{Dropped, SessionId};
 use crate::datagram::outbox::{self, Outputs};
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{NodeId, PeerAddr, same_addr};
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
 

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::exchange::{Exchange, Step};
-use super::handshake::{Secret, same_addr};
+use super::handshake::Secret;
 use super::keyring::{KeySerial, Keyring};
 use super::replay_window::{Receipt, ReplayWindow};
 use crate::config::{Config, Wiped};
 use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
-use crate::ids::{Incarnation, Origin};
+use crate::ids::{Incarnation, Origin, same_addr};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
