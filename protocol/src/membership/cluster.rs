@@ -124,8 +124,7 @@ impl Membership {
             return false;
         }
         let has_seeds = self.cluster.as_ref().is_some_and(|cluster| cluster.seeds.has_others());
-        let has_mismatch = !fx.sessions.mismatches().is_empty();
-        let expects_neighbours = has_seeds || has_mismatch || self.overlay.configured_degree > 0;
+        let expects_neighbours = has_seeds || self.overlay.configured_degree > 0;
         !expects_neighbours || self.peers.iter().any(|peer| peer.status == PeerStatus::Alive)
     }
 
@@ -139,11 +138,8 @@ impl Membership {
             // has never had one, a running cluster may exist that has not polled it yet.
             states().next().is_none() && seeds.is_some_and(|seeds| seeds.may_be_unpolled(fx))
         } else {
-            // The node has yet to join, cannot link to a member, or has lost neighbours that did not
-            // announce leaving.
-            seeds.is_some_and(Seeds::has_others)
-                || !fx.sessions.mismatches().is_empty()
-                || states().any(|it| it != PeerState::Removed)
+            // The node has yet to join, or has lost neighbours that did not announce leaving.
+            seeds.is_some_and(Seeds::has_others) || states().any(|it| it != PeerState::Removed)
         }
     }
 

@@ -87,6 +87,15 @@ impl Node {
     /// Whether there may be members to which the node has no path.
     pub(super) fn is_cut_off(&self) -> bool {
         !self.broadcast.catch_up.is_done() && self.membership.is_cut_off(&self.fx)
+            || self.is_shut_out()
+    }
+
+    /// Whether the node has only found members whose encryption does not fit its own. A node that
+    /// has caught up is not, or any stray node with the key could take it out of service.
+    pub(super) fn is_shut_out(&self) -> bool {
+        !self.fx.sessions.mismatches().is_empty()
+            && !self.broadcast.catch_up.is_done()
+            && self.broadcast.links.alive().next().is_none()
     }
 
     /// Handles the loss of the last live neighbour. **Being left is not being cut off.**
@@ -138,7 +147,7 @@ impl Node {
 
     fn reach(&self) -> Reach {
         let Self { fx, membership, broadcast, .. } = self;
-        if self.lacks_members() || membership.is_cut_off(fx) {
+        if self.lacks_members() || membership.is_cut_off(fx) || self.is_shut_out() {
             return Reach::CutOff;
         }
         if broadcast.links.alive().next().is_none() {

@@ -53,7 +53,7 @@ impl Node {
     /// [launched](Config::launch) together with its neighbours must also have reached a seed.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.membership.is_ready(&self.fx)
+        self.membership.is_ready(&self.fx) && !self.is_shut_out()
     }
 
     /// Returns the seed addresses if the node takes itself for the whole cluster, because they all

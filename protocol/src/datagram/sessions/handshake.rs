@@ -16,7 +16,6 @@
 //! left out. Repeated hellos would otherwise get different welcomes, and a node of an earlier
 //! release creates a new session for each.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::keyring::KeySerial;

@@ -1,7 +1,7 @@
 //! Remembers the members to which this node cannot link, because only one of the two encrypts.
 //!
 //! Such a peer has proved that it has the key, so it may hold messages that this node lacks. While it
-//! is remembered, the node does not take itself and its neighbours for the whole cluster. That stops
+//! is remembered, a new node does not take itself and its neighbours for the whole cluster. That stops
 //! a rolling restart at the first host whose encryption does not fit the others'.
 
 use std::net::SocketAddr;

@@ -74,20 +74,23 @@ mod tests {
     }
 
     #[test]
-    fn stray_node_does_not_disturb_a_running_cluster() {
-        let mut network = joining(&[Required, Required, Off], 1);
-        network.filter = Box::new(|from, to, _| from != 3 && to != 3);
-        network.run(SECOND * 20);
+    fn stray_node_disturbs_no_node_that_has_caught_up() {
+        for modes in [&[Required, Off][..], &[Required, Required, Off]] {
+            let (mut network, stray) = (joining(modes, 1), modes.len() as u32);
+            network.filter = Box::new(move |from, to, _| from != stray && to != stray);
+            network.run(SECOND * 20);
 
-        network.filter = Box::new(|_, _, _| true);
-        for _ in 0..30 {
-            network.run(SECOND);
-            for node in [1, 2] {
-                assert!(network.node(node).is_ready());
-                assert_eq!(network.node(node).connectivity(), CaughtUp);
+            network.filter = Box::new(|_, _, _| true);
+            for _ in 0..30 {
+                network.run(SECOND);
+                for node in 1..stray {
+                    assert!(network.node(node).is_ready());
+                    assert_eq!(network.node(node).connectivity(), CaughtUp);
+                }
             }
+            let expected = Notice::PeerSendsClearText { addr: addr(stray).addr };
+            assert_eq!(notices(&mut network, 1), [expected]);
         }
-        assert_eq!(notices(&mut network, 1), [Notice::PeerSendsClearText { addr: addr(3).addr }]);
     }
 
     #[test]
