@@ -42,8 +42,20 @@ pub(crate) fn is_special(path: &Path) -> bool {
 /// Reads the keys from the result of opening `path`, and adds the path to any error.
 fn read_opened(path: &Path, file: io::Result<File>) -> io::Result<Keys> {
     file.and_then(read_keys_from).map_err(|error| {
-        io::Error::new(error.kind(), format!("cannot read the key in {}: {error}", path.display()))
+        let path = shown_key_path(path);
+        io::Error::new(error.kind(), format!("cannot read the key in {path}: {error}"))
     })
+}
+
+/// Returns the path of a secret's file for an error message. A key that was given in place of its
+/// path is hidden, because the error ends up in a log. Not a stable API.
+#[must_use]
+pub fn shown_key_path(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    match text.parse::<Keys>() {
+        Ok(_) => "<a secret, given instead of a path>".into(),
+        Err(_) => text.into_owned(),
+    }
 }
 
 /// Like [`read_keys`], from an open file.

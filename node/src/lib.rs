@@ -141,6 +141,8 @@ pub use gossip_protocol::{
 #[cfg(feature = "async")]
 pub use handle::asynchronous::{AsyncHandle, Update};
 pub use handle::{Error, Handle};
+#[doc(hidden)]
+pub use key::shown_key_path;
 pub use key::{read_keys, read_keys_from};
 #[doc(hidden)]
 pub use payload_pool::{PayloadPool, SharedPayload, SharedPayloads};

@@ -10,7 +10,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use blake3::Hash; // 32 bytes, and their digits
-use gossip_node::read_keys_from;
+use gossip_node::{read_keys_from, shown_key_path};
 use gossip_protocol::{Key, Keys};
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
 use rustix::io::Errno;
@@ -76,7 +76,7 @@ fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Res
             "create one with `gossip new-key FILE`, and use the same file for every node",
         ),
         _ => error(
-            format!("cannot read the key in {}", path.display()),
+            format!("cannot read the key in {}", shown_key_path(path)),
             reason(&cause),
             "check the path and its permissions, or use another one",
         ),

@@ -67,13 +67,29 @@ fn log_metrics_and_state_have_no_secret() {
     // Commands get the key from the record, which only its owner can read.
     let state = contents_except(&lab.state_home(), "network.json");
     let record = fs::read_to_string(lab.network_dir("default").join("network.json")).unwrap();
+    let status = lab.ok("status");
     stop(node);
 
-    let written = read(&lab, "log") + scraped.as_str().unwrap() + &state;
+    let written = read(&lab, "log") + scraped.as_str().unwrap() + &state + &status;
     for secret in [PAYLOAD, token.trim(), read(&lab, "my.key").trim()] {
         assert!(!written.contains(secret), "{secret} is in {written}");
     }
     assert!(!record.contains(PAYLOAD) && !record.contains(token.trim()));
+}
+
+#[test]
+fn secret_in_place_of_its_path_is_not_repeated() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let secret = lab.ok("new-key -");
+    let secret = secret.trim();
+
+    let api = format!("--api {} --api-token-file {secret}", lab.spare_addr(1));
+    for line in [run_node_line(&lab, "").replace("my.key", secret), run_node_line(&lab, &api)] {
+        let run = lab.run(&line);
+        assert!(run.code != Some(0) && !run.stderr.contains(secret), "{run:?}");
+    }
+    assert!(!gossip_node::read_keys(secret).unwrap_err().to_string().contains(secret));
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn status_summarises_networks() {
     lab.ok("inject-faults --to 2 --delay 5ms");
     lab.ok("kill-node 3");
     // Node 3 had the message before it was killed, so the coverage is still 3 of 3.
-    assert_lines_contain([&["2 of 3", "1 down"], &["10%", "5ms"], &["1.1", "apple", "3 of 3"]]);
+    assert_lines_contain([&["2 of 3", "1 down"], &["10%", "5ms"], &["1.1", "3 of 3"]]);
     lab.ok(&format!("start-network -n 4 --network two --ports-origin {}", lab.ports_origin() + 10));
     assert_eq!(lab.json("status")["networks"].as_array().unwrap().len(), 2);
     assert_eq!(lab.json("status --network two")["networks"][0]["up"], 4);

@@ -5,11 +5,8 @@ use gossip_sim::analysis::trace::NodeState;
 use crate::api;
 use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
-use crate::cli::render::payload::Payload;
 use crate::cli::render::trace::covered;
-use crate::cli::render::{
-    clocks, cluster, count, delivery, escape, faults, links_text, slow_peers,
-};
+use crate::cli::render::{clocks, cluster, count, delivery, faults, links_text, slow_peers};
 use crate::cli::{Error, Global, output};
 use crate::compat::networks::OldNetwork;
 use crate::network::cluster::Cluster;
@@ -145,7 +142,7 @@ fn faults_text(record: &Record) -> String {
     if faults.is_empty() { "none".into() } else { faults.join("; ") }
 }
 
+/// It leaves out the message's text, because this output is pasted into tickets.
 fn last_text(last: &Gathered) -> String {
-    let text = escape::excerpt(&Payload::of_trace(last).label());
-    format!("{} {text}: {}", last.trace.id, covered(last.trace.figures.coverage))
+    format!("{}: {}", last.trace.id, covered(last.trace.figures.coverage))
 }

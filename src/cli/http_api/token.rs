@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use gossip_node::http::Request;
+use gossip_node::shown_key_path;
 use gossip_protocol::Keys;
 
 use super::reply::{Refusal, Status};
@@ -20,7 +21,7 @@ pub(super) struct Token(blake3::Hash);
 impl Token {
     pub(super) fn read(path: &Path, keys: &Keys) -> Result<Self, Error> {
         let unusable = |why: &str| {
-            let what = format!("cannot use the API token in {}", path.display());
+            let what = format!("cannot use the API token in {}", shown_key_path(path));
             Error::usage(what, why, "create a file of its own with `gossip new-key FILE`")
         };
 
