@@ -21,6 +21,9 @@ services:
       GOSSIP_JOIN: node
       GOSSIP_KEY_FILE: /keys/cluster.key
       GOSSIP_DATA_DIR: /data
+      # Both are defaults, which a rollback of the image must not turn off.
+      GOSSIP_ENCRYPT: "true"
+      GOSSIP_EVENTS: "off"
       # Far fewer disk requests, but a crash of all holders loses the last second. Send with replicas.
       # GOSSIP_COMMIT_INTERVAL: 1s
       # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.

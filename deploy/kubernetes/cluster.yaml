@@ -56,6 +56,9 @@ spec:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
             - { name: GOSSIP_DATA_DIR, value: /data }
+            # Both are defaults, which a rollback of the image must not turn off.
+            - { name: GOSSIP_ENCRYPT, value: "true" }
+            - { name: GOSSIP_EVENTS, value: "off" }
             # IPv4 and IPv6. On a kernel without IPv6 (ipv6.disable=1), use 0.0.0.0:9100.
             - { name: GOSSIP_METRICS, value: "[::]:9100" }
             # Far fewer disk requests, but a crash of all holders loses the last second. Send with replicas.
