@@ -9,6 +9,7 @@ use std::os::fd::AsFd;
 
 use rustix::io::Errno;
 
+pub(crate) mod atomic_file;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]

@@ -357,10 +357,10 @@ mod tests {
         let state = temp.state();
         let other = Helper::idle();
         let dir = write_record(&state, &record("default", &[other.process()]));
-        fs::create_dir(dir.path.join("network.json.new")).unwrap();
+        fs::create_dir(dir.path.join("network.json.gossip-new")).unwrap();
         let program = script(&temp, "echo started >&2");
         let added = state.add_node("default", None, &program);
-        assert!(matches!(added, Err(Error::StateBroken(..))), "{added:?}");
+        assert!(matches!(added, Err(Error::State { .. })), "{added:?}");
         assert!(!dir.log_file(NodeId(2)).exists(), "the others have met it");
     }
 

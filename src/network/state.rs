@@ -17,6 +17,7 @@ use serde::Deserialize;
 
 use super::host::POLL_INTERVAL;
 use super::{Error, Holder, Record, StateDir};
+use crate::platform::atomic_file::{AtomicFile, DRAFT_SUFFIX};
 
 mod drawn;
 pub(super) mod join;
@@ -27,8 +28,8 @@ pub(super) mod strategies;
 mod trusted_files;
 
 use trusted_files::{
-    check_no_link, check_not_writable_by_others, check_owner, make_directory, open_lock,
-    open_to_write, read_file,
+    check_no_link, check_not_writable_by_others, check_owner, give_to_directory_owner,
+    make_directory, open_lock, open_to_write, read_file,
 };
 
 /// The version of `network.json`.
@@ -183,10 +184,11 @@ impl NetworkDir {
 
     /// Replaces one of the network's files atomically. Call it with the lock held.
     fn replace(&self, path: &Path, text: &[u8]) -> Result<(), Error> {
-        let new = self.path.join("network.json.new");
-        let mut file = open_to_write(File::options().write(true).truncate(true), &new)?;
-        file.write_all(text).map_err(Error::state("write", &new))?;
-        fs::rename(&new, path).map_err(Error::state("write", path))
+        let written = AtomicFile::new(path).locked().private().write(|file| {
+            give_to_directory_owner(file, path);
+            file.write_all(text)
+        });
+        written.map_err(Error::state("write", path))
     }
 
     /// Creates the directory, then locks it like [`NetworkDir::lock`].
@@ -264,7 +266,8 @@ impl NetworkDir {
     pub(super) fn remove(&self, _lock: &Lock) -> Result<(), Error> {
         let logs = self.path.join("logs");
         ignore_not_found(fs::remove_dir_all(&logs)).map_err(Error::state("remove", &logs))?;
-        for name in ["network.json.new", "network.json", join::FILE, options::FILE, "lock"] {
+        let draft = format!("network.json{DRAFT_SUFFIX}");
+        for name in [&draft, "network.json", join::FILE, options::FILE, "lock"] {
             let path = self.path.join(name);
             ignore_not_found(fs::remove_file(&path)).map_err(Error::state("remove", &path))?;
         }

@@ -175,14 +175,9 @@ fn non_regular_lock_fails_immediately() {
     assert_eq!(lab.json("show-network")["totals"]["up"], 2);
     fs::remove_file(&path).unwrap();
 
-    // The same applies to the other files that a command writes.
-    let new = path.with_file_name("network.json.new");
-    crate::harness::make_fifo(&new);
-    let error = lab.fails("remove-node 1");
-    assert!(
-        error.contains("network.json.new\n") && error.contains("not a regular file"),
-        "{error}"
-    );
+    // Whatever has the name of the record's draft is replaced.
+    crate::harness::make_fifo(&path.with_file_name("network.json.gossip-new"));
+    lab.ok("remove-node 1");
     lab.ok("stop-network");
 }
 

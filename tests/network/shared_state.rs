@@ -83,7 +83,6 @@ fn refuses_symbolic_links() {
     for (link, target) in [
         ("lock", "notes/node-1.log"),
         ("network.json", "notes/node-1.log"),
-        ("network.json.new", "notes/node-1.log"),
         ("logs", "notes"),
         // The network's directory itself is the link.
         ("", "notes"),

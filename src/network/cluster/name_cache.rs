@@ -4,6 +4,7 @@
 //! such a node can still be selected by number.
 
 use std::fs;
+use std::io::Write;
 use std::path::PathBuf;
 
 use gossip_protocol::NodeId;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Cluster, Names};
 use crate::network::{ProcessId, Record, StateDir};
+use crate::platform::atomic_file::AtomicFile;
 
 const VERSION: u32 = 1;
 
@@ -44,9 +46,7 @@ impl StateDir {
         let cache =
             Cache { version: VERSION, names: names.into_iter().filter_map(entry).collect() };
         let bytes = serde_json::to_vec(&cache).expect("the cache is plain data");
-        // Readers must never see a partial file.
-        let new = path.with_extension(std::process::id().to_string());
-        let _ = fs::write(&new, bytes).and_then(|()| fs::rename(&new, &path));
+        let _ = AtomicFile::new(&path).write(|file| file.write_all(&bytes));
     }
 
     fn name_cache(&self, record: &Record) -> Option<PathBuf> {

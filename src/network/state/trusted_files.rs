@@ -99,14 +99,10 @@ pub(super) fn open(
     };
     match opened.and_then(|file| Ok((file.metadata()?, file))) {
         Ok((metadata, file)) if metadata.is_file() => {
-            // Give a file that root has just created to the directory's owner. A file with contents
-            // or a second hard link could be any of root's files, so it keeps its owner.
-            if metadata.uid() == 0
-                && metadata.len() == 0
-                && metadata.nlink() == 1
-                && let Some((user, group)) = path.parent().and_then(owner_if_managed_by_root)
-            {
-                let _ = fchown(&file, Some(user), Some(group));
+            // A file with contents or a second hard link could be any of root's files, so it keeps
+            // its owner.
+            if metadata.uid() == 0 && metadata.len() == 0 && metadata.nlink() == 1 {
+                give_to_directory_owner(&file, path);
             }
             Ok(Some(file))
         }
@@ -114,6 +110,13 @@ pub(super) fn open(
         Err(error) if has_errno(&error, Errno::LOOP) => Err(symlink_error(path)),
         Err(error) if !is_not_regular(&error) => Err(Error::state(doing, path)(error)),
         _ => Err(Error::StateBroken(path.to_owned(), "not a regular file".into())),
+    }
+}
+
+/// Gives a file that root has just created at `path` to the owner of its directory.
+pub(super) fn give_to_directory_owner(file: &File, path: &Path) {
+    if let Some((user, group)) = path.parent().and_then(owner_if_managed_by_root) {
+        let _ = fchown(file, Some(user), Some(group));
     }
 }
 

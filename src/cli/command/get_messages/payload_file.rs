@@ -3,12 +3,12 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::Path;
-use std::process;
 
 use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::render::escape;
 use crate::cli::{Error, output};
+use crate::platform::atomic_file::AtomicFile;
 
 /// Writes a payload to a file, or to stdout if `path` is `-`.
 pub(super) fn write(path: &Path, payload: &[u8]) -> Result<(), Error> {
@@ -21,7 +21,7 @@ pub(super) fn write(path: &Path, payload: &[u8]) -> Result<(), Error> {
     // Opening an existing file also checks that it may be overwritten.
     let mut existing = match File::options().append(true).open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return replace(path, payload, None).map_err(failed);
+            return replace(path, payload).map_err(failed);
         }
         opened => opened.map_err(failed)?,
     };
@@ -29,7 +29,7 @@ pub(super) fn write(path: &Path, payload: &[u8]) -> Result<(), Error> {
     let metadata = existing.metadata().map_err(failed)?;
     if metadata.is_file() && !names_descriptor(path) {
         let target = fs::canonicalize(path).map_err(failed)?;
-        return replace(&target, payload, Some(metadata.permissions())).map_err(failed);
+        return replace(&target, payload).map_err(failed);
     }
 
     check_terminal(&existing, payload)?;
@@ -47,21 +47,10 @@ fn names_descriptor(path: &Path) -> bool {
 }
 
 /// Writes a temporary file and renames it, so that `path` never holds part of a payload.
-fn replace(path: &Path, payload: &[u8], permissions: Option<fs::Permissions>) -> io::Result<()> {
+fn replace(path: &Path, payload: &[u8]) -> io::Result<()> {
     // Exceeding `ulimit -f` should fail the write, so that the temporary file is removed.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
-    let temporary = path.with_file_name(format!(".gossip-{}.part", process::id()));
-    let mut file = File::create_new(&temporary)?;
-    let written = permissions
-        .map_or(Ok(()), |permissions| file.set_permissions(permissions))
-        .and_then(|()| file.write_all(payload))
-        .and_then(|()| file.sync_all())
-        .and_then(|()| fs::rename(&temporary, path));
-    if written.is_err() {
-        // The error to report is the first one.
-        let _ = fs::remove_file(&temporary);
-    }
-    written
+    AtomicFile::new(path).synced().write(|file| file.write_all(payload))
 }
 
 /// Fails if `to` is a terminal and the payload could garble or control it.
