@@ -30,20 +30,8 @@ fn words(entry: &Path, url: &str) -> Vec<OsString> {
         return vec![entry.into(), url.into()];
     };
     let line = if line.contains("%s") { line.replace("%s", url) } else { format!("{line} {url}") };
-
-    let mut words = Vec::new();
-    let mut word = String::new();
-    let mut quote = None;
-    for character in line.chars() {
-        match (quote, character) {
-            (None, '\'' | '"') => quote = Some(character),
-            (None, ' ' | '\t') => words.push(std::mem::take(&mut word)),
-            _ if quote == Some(character) => quote = None,
-            _ => word.push(character),
-        }
-    }
-
-    words.into_iter().chain([word]).filter(|it| !it.is_empty()).map(OsString::from).collect()
+    // An unclosed quote leaves no words, and so no program to run.
+    shlex::split(&line).into_iter().flatten().map(OsString::from).collect()
 }
 
 fn spawn(words: &[OsString]) -> io::Result<()> {
