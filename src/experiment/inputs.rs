@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{Error, FolderError, InputKind, TopologyError};
 use super::notice::Notice;
+use super::release::Release;
 use super::text::{self, Text};
 use super::topology;
 use super::workload::latency_matrix;
@@ -65,6 +66,8 @@ pub(super) struct Inputs {
     are_optional: bool,
     /// Whether the experiment is the copy in a results folder, which some release accepted.
     pub(super) is_stored: bool,
+    /// Why this release would refuse a stored input. It stays usable in its own folder only.
+    refusal: Option<Error>,
 }
 
 /// What the runs in a results folder were computed from.
@@ -112,20 +115,46 @@ impl Inputs {
         Ok(Self { are_optional: true, is_stored: true, ..Self::stored_in(folder)? })
     }
 
-    /// When merging, turns a reader's rejection of an input into a notice and `None`. The release
-    /// that made the runs accepted that input.
-    pub(super) fn tolerate<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
-        let (file, reason) = match read {
-            Err(Error::Topology(TopologyError::Parse { file, error, .. })) if self.are_optional => {
-                (file, error.to_string())
-            }
-            Err(Error::Regions { path, error }) if self.are_optional => {
-                (path.display().to_string(), error.to_string())
-            }
-            read => return read.map(Some),
+    /// Calls `parse` with the rules of this release. If they refuse a stored input, it is read as
+    /// the last release did. When merging, the result is `None` if that fails too.
+    pub(super) fn parse<T>(
+        &mut self,
+        mut parse: impl FnMut(&mut Self, Release) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        let refusal = match parse(self, Release::Current) {
+            Err(error) if self.is_stored => error,
+            parsed => return parsed.map(Some),
         };
-        self.notices.push(Notice::RejectedInput { file, reason });
-        Ok(None)
+        let Some((file, reason)) = rejected_file(&refusal) else { return Err(refusal) };
+
+        match parse(self, Release::V0_1_9) {
+            Ok(parsed) => self.excuse(refusal).map(|()| Some(parsed)),
+            Err(_) if self.are_optional => {
+                self.notices.push(Notice::RejectedInput { file, reason });
+                Ok(None)
+            }
+            Err(_) => Err(refusal),
+        }
+    }
+
+    /// Returns `refusal`, unless it concerns a stored input. That only bars new folders.
+    pub(super) fn excuse(&mut self, refusal: Error) -> Result<(), Error> {
+        let Some((file, reason)) = rejected_file(&refusal).filter(|_| self.is_stored) else {
+            return Err(refusal);
+        };
+
+        let is_same =
+            |notice: &Notice| matches!(notice, Notice::OldReading { file: it, .. } if *it == file);
+        if !self.notices.iter().any(is_same) {
+            self.notices.push(Notice::OldReading { file, reason });
+        }
+        self.refusal.get_or_insert(refusal);
+        Ok(())
+    }
+
+    /// Fails if new runs would start the folder `out` with an input that this release refuses.
+    pub(super) fn check_new_folder(&mut self, out: &Path) -> Result<(), Error> {
+        self.refusal.take().filter(|_| !out.join(MANIFEST).exists()).map_or(Ok(()), Err)
     }
 
     /// Returns the file that the experiment calls `name`, reading it on first use.
@@ -270,6 +299,17 @@ impl Record {
         bytes.filter(|bytes| hash(bytes) == self.blake3).ok_or_else(|| {
             Error::folder(folder, FolderError::CopyChanged { copy, original: self.path.clone() })
         })
+    }
+}
+
+/// The file and the reason, if `error` is a reader's rejection of an input.
+fn rejected_file(error: &Error) -> Option<(String, String)> {
+    match error {
+        Error::Topology(TopologyError::Parse { file, error, .. }) => {
+            Some((file.clone(), error.to_string()))
+        }
+        Error::Regions { path, error } => Some((path.display().to_string(), error.to_string())),
+        _ => None,
     }
 }
 

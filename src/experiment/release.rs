@@ -11,7 +11,8 @@ pub(crate) enum Release {
     V0_1_2,
     /// Preferred any other column to one such as `rtt_64_bytes`.
     V0_1_3,
-    /// Releases 0.1.4 to 0.1.9.
+    /// Releases 0.1.4 to 0.1.9. They knew only `latency` as the name of a link's latency, kept the
+    /// zeros of a triangular table, and guessed where a file was ambiguous.
     V0_1_9,
     #[default]
     Current,

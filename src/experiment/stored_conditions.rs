@@ -21,9 +21,19 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
 
     // Thousands of cases may share one table, which its address identifies.
     let mut readings = BTreeMap::new();
+    let mut topologies = BTreeMap::new();
     for (case, releases) in cases.iter_mut().zip(releases) {
-        if releases.iter().any(|release| was_read_differently(&case.topology, *release)) {
+        let has_old_runs = releases.first().is_some_and(|first| *first < Release::Current);
+        let lacked_latencies = has_old_runs && case.topology.has_new_latencies();
+        if releases.iter().any(|release| was_read_differently(&case.topology, *release))
+            || (lacked_latencies && releases.contains(&Release::Current))
+        {
             case.topology = Arc::new(BuiltTopology::unknown(&case.scenario.spreading));
+        } else if lacked_latencies {
+            // The entry keeps the original alive, so that its address is not used again.
+            let read = || (Arc::clone(&case.topology), Arc::new(case.topology.without_latencies()));
+            let (_, old) = topologies.entry(Arc::as_ptr(&case.topology)).or_insert_with(read);
+            case.topology = Arc::clone(old);
         }
 
         let workload = &mut case.scenario.workload;
@@ -31,8 +41,7 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
             continue;
         };
         let mut matrices = releases.into_iter().map(|release| {
-            let options =
-                TableOptions { release, is_stored: true, ..workload.table_options.clone() };
+            let options = TableOptions { release, ..workload.table_options.clone() };
             let read = || match release {
                 Release::Current => Some(Arc::clone(&matrix)),
                 _ => LatencyMatrix::decode(&bytes, &options).ok().map(Arc::new),
@@ -54,7 +63,9 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
 fn was_read_differently(topology: &BuiltTopology, release: Release) -> bool {
     topology.notes.iter().any(|note| match note {
         Note::Warning { warning: Warning::HostBandwidths(_), .. } => release == Release::V0_1_0,
-        Note::Warning { warning: Warning::BareTimes, .. } => release <= Release::V0_1_1,
+        Note::Warning { warning: Warning::BareTimes, .. } => {
+            release <= Release::V0_1_1 && !topology.has_new_latencies()
+        }
         Note::Warning { warning: Warning::AmbiguousUnit, .. } => release == Release::V0_1_2,
         _ => false,
     })

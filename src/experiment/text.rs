@@ -1,18 +1,21 @@
-//! Reads text files as editors and spreadsheets save them: with any line ending, and as UTF-8 or
-//! UTF-16.
+//! Reads files within a size limit, and their text with one kind of line end.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The contents of a text file.
+use gossip_sim::topology::file::Encoding;
+use gossip_sim::topology::file::decode::{self, DecodeError};
+
+/// The contents of a file that the program wrote, and that a spreadsheet may have saved again.
 #[derive(Debug)]
 pub(super) struct Text {
     /// The text without a byte order mark. Every line ends in `\n`, except perhaps the last.
     pub(super) content: String,
     /// Whether the file holds exactly the bytes of `content`.
     pub(super) is_verbatim: bool,
-    /// Whether invalid sequences were replaced with U+FFFD.
+    /// Whether invalid sequences were replaced with U+FFFD. Numbers and keys are ASCII, so that
+    /// changes none of them.
     pub(super) is_lossy: bool,
 }
 
@@ -24,21 +27,19 @@ impl Text {
     }
 
     pub(super) fn decode(bytes: Vec<u8>) -> Self {
-        let (mut content, is_lossy) = match bytes[..] {
-            [0xff, 0xfe, ..] => utf16(&bytes, u16::from_le_bytes),
-            [0xfe, 0xff, ..] => utf16(&bytes, u16::from_be_bytes),
-            _ => match String::from_utf8(bytes) {
-                Ok(content) => (content, false),
-                Err(error) => (String::from_utf8_lossy(error.as_bytes()).into_owned(), true),
-            },
-        };
-        let is_marked = content.starts_with('\u{feff}') || content.contains('\r');
-        if is_marked {
-            content = content.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-            content = content.replace('\r', "\n");
-        }
-        Self { content, is_verbatim: !is_marked && !is_lossy, is_lossy }
+        let decoded = decode::decode_lossy(&bytes, None);
+        let content = decoded.text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        Self { is_verbatim: content.as_bytes() == bytes, content, is_lossy: decoded.is_lossy }
     }
+}
+
+/// Decodes a file that a user wrote. Every line ends in `\n`, except perhaps the last.
+pub(super) fn decode(
+    bytes: &[u8],
+    encoding: Option<Encoding>,
+    bytes_max: u64,
+) -> Result<String, DecodeError> {
+    Ok(decode::decode(bytes, encoding, bytes_max as usize)?.trimmed().replace("\r\n", "\n"))
 }
 
 /// Like [`Text::read`], without decoding.
@@ -69,16 +70,4 @@ pub(super) fn read_file(file: File, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// The number of the line that contains the byte at `offset`, counted from 1.
 pub(super) fn line_at(text: &str, offset: usize) -> usize {
     text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
-}
-
-/// Decodes UTF-16, and returns whether any of it was invalid.
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, bool) {
-    let (pairs, rest) = bytes.as_chunks();
-    let mut units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    // An odd byte becomes an unpaired surrogate, which is invalid.
-    units.extend(rest.iter().map(|_| 0xd800));
-    match String::from_utf16(&units) {
-        Ok(content) => (content, false),
-        Err(_) => (String::from_utf16_lossy(&units), true),
-    }
 }

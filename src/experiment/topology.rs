@@ -6,17 +6,19 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use gossip_protocol::{NodeRanges, PartnerChoice};
-use gossip_sim::topology::file::link_traits::HostBandwidth;
+use gossip_sim::topology::file::link_traits::{HostBandwidth, LinkTraits};
 use gossip_sim::topology::file::{
-    self, Columns, Dialect, Encoding, ImportError, ImportOptions, Imported, Limit, Particulars,
-    Separator, Told, Unread, Warning,
+    self, Columns, Dialect, Encoding, Gap, ImportError, ImportOptions, Imported, Limit,
+    Particulars, Separator, Told, Unread, Warning,
 };
 use gossip_sim::topology::{self, Adapted, Graph, Kind};
 use serde::Deserialize;
 
 use super::error::{FileReading, TopologyError};
+use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::value::{self, ValueError, deserializers};
+use super::workload::latency_matrix::TableOptions;
 
 /// The prefix of a topology that is read from a file.
 pub(crate) const FILE_PREFIX: &str = "file:";
@@ -46,7 +48,7 @@ pub(crate) struct TopologySpec {
     /// Whether an edge list has a header.
     #[serde(deserialize_with = "header")]
     pub(crate) header: Option<bool>,
-    /// The text encoding of a file.
+    /// The encoding of a topology file or latency table that is not UTF-8.
     #[serde(deserialize_with = "encoding")]
     pub(crate) encoding: Option<Encoding>,
 }
@@ -100,11 +102,13 @@ pub(crate) enum Note {
     /// The graph holds only the `degree` nodes that each node monitors.
     Sparse { degree: u32 },
     /// A file was read in this way.
-    Read { file: String, reading: FileReading },
+    Read { file: String, dialect: Dialect },
     /// Parts of a file were changed or dropped.
     Changed { file: String, change: Told },
-    /// A file may not mean what was read from it.
+    /// A remark on how a file was understood.
     Warning { file: String, warning: Warning },
+    /// The links lack a value, which [a study needs](super::gaps::check) from elsewhere.
+    Gap { file: String, gap: Gap },
 }
 
 impl TopologySpec {
@@ -141,18 +145,19 @@ impl TopologySpec {
     }
 
     /// Builds the topology with `nodes` nodes, or else `default_nodes`. A file has its own size,
-    /// which `nodes` must match if given.
+    /// which `nodes` must match if given, and `latencies` says how to read its latencies.
     pub(crate) fn build(
         &self,
         nodes: Option<u32>,
         default_nodes: u32,
         spreading: &SpreadingSpec,
+        latencies: &TableOptions,
         seed: u64,
     ) -> Result<BuiltTopology, TopologyError> {
         let kind = self.kind()?;
         if let (Kind::FromFile, [word]) = (kind, &self.words[..]) {
             let path = Path::new(&word[FILE_PREFIX.len()..]);
-            return self.parse(path, &read_bytes(path)?, nodes, spreading);
+            return self.parse(path, &read_bytes(path)?, nodes, spreading, latencies);
         }
 
         let nodes = nodes.unwrap_or(default_nodes);
@@ -180,22 +185,29 @@ impl TopologySpec {
         bytes: &[u8],
         nodes: Option<u32>,
         spreading: &SpreadingSpec,
+        latencies: &TableOptions,
     ) -> Result<BuiltTopology, TopologyError> {
         let file = file_name(path);
         let partners = spreading.partners(Kind::FromFile, 0);
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
-        let Imported { graph, particulars, hosts, dialect, changes, warnings, .. } =
-            file::import(bytes, &name, &self.import_options()).map_err(|error| {
-                let reading = self.refused_reading(bytes, &name, &error).map(Box::new);
-                TopologyError::Parse { file: file.clone(), error, reading }
+        let options = self.import_options(nodes, latencies);
+        let imported = match options.is_legacy {
+            true => import_as_stored(bytes, &name, options).map_err(|error| (error, None)),
+            false => import(bytes, &name, options),
+        };
+        let Imported { graph, particulars, hosts, dialect, changes, warnings, gaps, .. } = imported
+            .map_err(|(error, reading)| TopologyError::Parse {
+                file: file.clone(),
+                error,
+                reading,
             })?;
 
-        let mut notes =
-            vec![Note::Read { file: file.clone(), reading: self.reading(dialect, &changes) }];
+        let mut notes = vec![Note::Read { file: file.clone(), dialect }];
         let changed = |change| Note::Changed { file: file.clone(), change };
         notes.extend(changes.into_iter().map(changed));
         let warned = |warning| Note::Warning { file: file.clone(), warning };
         notes.extend(warnings.into_iter().map(warned));
+        notes.extend(gaps.into_iter().map(|gap| Note::Gap { file: file.clone(), gap }));
 
         let kind = Kind::FromFile;
         let topology =
@@ -207,32 +219,6 @@ impl TopologySpec {
             }
             _ => Ok(topology),
         }
-    }
-
-    /// How a file was read whose graph is refused. The error lacks that, so this imports it again.
-    fn refused_reading(
-        &self,
-        bytes: &[u8],
-        name: &str,
-        error: &ImportError,
-    ) -> Option<FileReading> {
-        let ImportError::Graph(Unread::Pieces(_) | Unread::Directed(_)) = error else {
-            return None;
-        };
-        let lenient = Self { undirected: true, largest_piece: true, ..self.clone() };
-        let imported = file::import(bytes, name, &lenient.import_options()).ok()?;
-        Some(self.reading(imported.dialect, &imported.changes))
-    }
-
-    fn reading(&self, dialect: Dialect, changes: &[Told]) -> FileReading {
-        let is_guessed = self.separator.is_none() || self.columns.is_none();
-        let falls_apart = |change: &Told| match (change, &dialect.table) {
-            (Told::Piece { taken, nodes, .. }, Some(table)) => {
-                2 * taken <= *nodes || !table.has_shared_nodes
-            }
-            _ => false,
-        };
-        FileReading { is_doubtful: is_guessed && changes.iter().any(falls_apart), dialect }
     }
 
     /// The options for reading a topology file that are set, each with its value. That of a flag is
@@ -256,7 +242,7 @@ impl TopologySpec {
         options.into_iter().filter_map(|(option, value)| Some((option, value?))).collect()
     }
 
-    fn import_options(&self) -> ImportOptions {
+    fn import_options(&self, nodes: Option<u32>, latencies: &TableOptions) -> ImportOptions {
         let mut options = ImportOptions::default();
         options.undirected = self.undirected;
         options.largest_piece = self.largest_piece;
@@ -264,8 +250,69 @@ impl TopologySpec {
         options.columns = self.columns.clone();
         options.header = self.header;
         options.encoding = self.encoding;
+        options.latency_column = latencies.column.clone();
+        options.latency_unit = latencies.unit;
+        options.round_trip = latencies.round_trip;
+        options.is_size_known = nodes.is_some();
+        options.is_legacy = latencies.release < Release::Current;
         options
     }
+}
+
+/// Imports a file. If its graph is refused, the error comes with how the file was read.
+fn import(
+    bytes: &[u8],
+    name: &str,
+    mut options: ImportOptions,
+) -> Result<Imported, (ImportError, Option<Box<FileReading>>)> {
+    let error = match file::import(bytes, name, &options) {
+        Ok(imported) if falls_apart(&imported, &options) => {
+            options.largest_piece = false;
+            let error = file::import(bytes, name, &options).expect_err("it has several components");
+            return Err((
+                error,
+                Some(FileReading { dialect: imported.dialect, is_doubtful: true }.into()),
+            ));
+        }
+        Err(error @ ImportError::Graph(Unread::Pieces(_) | Unread::Directed(_))) => error,
+        result => return result.map_err(|error| (error, None)),
+    };
+
+    // The error lacks the dialect, so the file is imported again.
+    options.undirected = true;
+    options.largest_piece = true;
+    options.is_size_known = true;
+    let reading = file::import(bytes, name, &options).ok().map(|imported| FileReading {
+        is_doubtful: falls_apart(&imported, &options),
+        dialect: imported.dialect,
+    });
+    Err((error, reading.map(Box::new)))
+}
+
+/// Whether the graph falls apart as it does if the separator or the columns were guessed wrongly.
+fn falls_apart(imported: &Imported, options: &ImportOptions) -> bool {
+    let Some(table) = &imported.dialect.table else { return false };
+    let is_guessed =
+        !table.has_header && (options.separator.is_none() || options.columns.is_none());
+    let is_scattered = |change: &Told| matches!(change, Told::Piece { taken, nodes, .. } if 2 * taken <= *nodes || !table.has_shared_nodes);
+    is_guessed && imported.changes.iter().any(is_scattered)
+}
+
+/// Imports a file as releases 0.1.x did. Unless it was UTF-8, they guessed its encoding.
+fn import_as_stored(
+    bytes: &[u8],
+    name: &str,
+    mut options: ImportOptions,
+) -> Result<Imported, ImportError> {
+    let mut imported = file::import(bytes, name, &options);
+    if matches!(imported, Err(ImportError::Decode(_))) {
+        let utf16 = if bytes.starts_with(&[0]) { "utf-16be" } else { "utf-16le" };
+        for guess in ["windows-1252", utf16] {
+            options.encoding = guess.parse().ok();
+            imported = imported.or_else(|_| file::import(bytes, name, &options));
+        }
+    }
+    imported
 }
 
 impl BuiltTopology {
@@ -281,6 +328,23 @@ impl BuiltTopology {
             watched: Kind::FromFile,
             notes: Vec::new(),
         }
+    }
+
+    /// Whether the latencies are in an attribute that releases 0.1.x did not apply, such as `delay`.
+    pub(super) fn has_new_latencies(&self) -> bool {
+        let is_new = |note: &Note| matches!(note, Note::Read { dialect, .. } if dialect.latency_source.is_some());
+        self.notes.iter().any(is_new)
+    }
+
+    /// The topology as it is if the latencies of its file are not applied.
+    pub(super) fn without_latencies(&self) -> Self {
+        let mut particulars = self.particulars.clone();
+        particulars.links.retain_mut(|(_, link)| {
+            link.latency = None;
+            *link != LinkTraits::default()
+        });
+        let graph = self.graph.clone();
+        Self { graph, particulars, hosts: self.hosts.clone(), notes: Vec::new(), ..*self }
     }
 
     /// The number of nodes, unless the topology is [unknown](Self::unknown).

@@ -5,8 +5,8 @@
 //! ignored. If a file is ambiguous, the import fails and the error names the option to set.
 //!
 //! Some public names differ from the standard terms: [`Particulars`] is a file's metadata, [`Told`]
-//! is a notice, [`Unread`] is an error, [`Leave`] holds the options that permit a graph,
-//! [`LinkTraits`] are link properties, and a *piece* is a connected component.
+//! is a notice, [`Unread`] is an error, [`LinkTraits`] are link properties, and a *piece* is a
+//! connected component.
 //!
 //! ```
 //! use gossip_sim::topology::file::{ImportOptions, import};
@@ -25,7 +25,7 @@ use super::Graph;
 
 mod attribute;
 mod builder;
-mod decode;
+pub mod decode;
 mod detect;
 mod dot;
 mod edge_list;
@@ -33,8 +33,10 @@ mod error;
 mod format;
 mod gml;
 mod ids;
+mod interpreter;
 mod json;
 mod label;
+pub mod latency_name;
 mod limits;
 pub mod link_traits;
 mod notice;
@@ -42,14 +44,15 @@ mod options;
 mod spelling;
 mod xml;
 
-use builder::{Builder, Built};
-pub use error::{Ambiguity, ImportError, Unread};
-pub use format::{Dialect, FileFormat, Format, Table};
+use builder::Builder;
+pub use error::{Ambiguity, ImportError, PropertyError, Unread};
+pub use format::{Dialect, FileFormat, Table};
+use interpreter::Interpreter;
 pub use label::Labels;
 pub use limits::{BYTES_MAX, Limit, STREAM_BYTES_MAX};
 use link_traits::{HostBandwidth, LinkTraits};
-pub use notice::{Count, Told, Warning};
-pub use options::{Column, Columns, Encoding, ImportOptions, Leave, OptionError, Separator};
+pub use notice::{Count, Gap, LinkPlace, Told, Warning};
+pub use options::{Column, Columns, Encoding, ImportOptions, OptionError, Separator};
 
 /// The result of [`import`].
 #[derive(Clone, Debug)]
@@ -65,21 +68,10 @@ pub struct Imported {
     pub dialect: Dialect,
     /// What was merged, converted or dropped to make the graph a network.
     pub changes: Vec<Told>,
-    /// Signs that the graph may differ from what the file's author meant.
+    /// Remarks on how the file was understood.
     pub warnings: Vec<Warning>,
-}
-
-/// The result of [`read`].
-#[derive(Clone, Debug)]
-pub struct Network {
-    /// The graph.
-    pub graph: Graph,
-    /// Node labels and link properties.
-    pub particulars: Particulars,
-    /// The detected format, or the closest one that [`Format`] has.
-    pub format: Format,
-    /// Notices about what was changed or ignored.
-    pub told: Vec<Told>,
+    /// What the links and hosts lack. The caller must fill or refuse each gap that affects it.
+    pub gaps: Vec<Gap>,
 }
 
 /// The metadata of a topology file: its name, node labels and link properties.
@@ -100,8 +92,11 @@ pub struct Particulars {
 /// Returns an [`ImportError`] if the contents are malformed, ambiguous, in an unsupported format or
 /// beyond a [`Limit`], or if the graph is empty, directed or disconnected.
 pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Imported, ImportError> {
-    let decoded = decode::decode(bytes, options.encoding)?;
-    let text = decoded.text();
+    if bytes.len() > BYTES_MAX {
+        return Err(Limit::Bytes.into());
+    }
+    let decoded = decode::decode(bytes, options.encoding, STREAM_BYTES_MAX)?;
+    let text = decoded.trimmed();
 
     // In JSON, two column names select the keys of a link's source and target.
     let keys = options.columns.as_ref().and_then(Columns::names);
@@ -112,50 +107,46 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         detected => detected?,
     };
 
-    let mut builder = Builder::default();
+    let (mut builder, mut table) = read(text, format, options.latency_column.as_deref(), options)?;
+    if let Some(source) = builder.attributes.find_source()? {
+        drop(builder);
+        (builder, table) = read(text, format, Some(&source), options)?;
+    }
+
+    let dialect = Dialect {
+        format,
+        is_gzip: decoded.is_gzip,
+        encoding: Some(decoded.encoding).filter(|it| it.0 != encoding_rs::UTF_8),
+        table,
+        latency_source: builder.attributes.source().map(label::excerpt),
+        is_round_trip: builder.attributes.halves_latencies(),
+        ignored: builder.attributes.unused(),
+    };
+    let mut imported = builder.finish(name, text, dialect, options)?;
+
+    if format != FileFormat::EdgeList && (options.separator.is_some() || options.header.is_some()) {
+        imported.warnings.push(Warning::TableOptionsUnused);
+    }
+    Ok(imported)
+}
+
+/// Collects the nodes and links of a text, with the latencies in the attribute `latency_source`.
+fn read(
+    text: &str,
+    format: FileFormat,
+    latency_source: Option<&str>,
+    options: &ImportOptions,
+) -> Result<(Builder, Option<Table>), ImportError> {
+    let mut builder = Builder::new(Interpreter::new(latency_source, options)?);
+    let keys = options.columns.as_ref().and_then(Columns::names);
     let table = match format {
         FileFormat::EdgeList => edge_list::read(text, options, &mut builder),
         FileFormat::Dot => dot::read(text, &mut builder).map(|()| None),
         FileFormat::Gml => gml::read(text, &mut builder).map(|()| None),
         FileFormat::NodeLinkJson => json::read(text, keys, &mut builder).map(|()| None),
         FileFormat::GraphMl | FileFormat::Gexf | FileFormat::Xgmml => {
-            xml::read(text, format, &mut builder).map(|()| None)
+            xml::read(text, &mut builder).map(|()| None)
         }
     };
-    let table = table.map_err(|failure| failure.locate(text, format))?;
-
-    if format != FileFormat::EdgeList && (options.separator.is_some() || options.header.is_some()) {
-        builder.warn(Warning::TableOptionsUnused);
-    }
-    if let Some(warning) = decoded.check_guess(builder.ids())? {
-        builder.warn(warning);
-    }
-
-    let dialect = Dialect {
-        format,
-        is_gzip: decoded.is_gzip,
-        encoding: decoded.encoding,
-        table,
-        ignored: builder.ignored(),
-    };
-
-    let Built { graph, labels, links, hosts, changes, warnings } = builder.finish(options)?;
-    let particulars = Particulars { file: name.into(), labels, links };
-    Ok(Imported { graph, particulars, hosts, dialect, changes, warnings })
-}
-
-/// Reads a topology from text. Prefer [`import`], which has more options, more precise errors, and
-/// warnings that this function cannot return.
-///
-/// # Errors
-///
-/// Fails when [`import`] does. Errors that [`Unread`] has no variant for become [`Unread::Syntax`].
-pub fn read(text: &str, file: &str, leave: Leave) -> Result<Network, Unread> {
-    let Imported { graph, particulars, dialect, mut changes, warnings, .. } =
-        import(text.as_bytes(), file, &leave.into())?;
-    changes.extend(warnings.iter().find_map(|warning| match warning {
-        Warning::Direction(links) => Some(Told::Directed(*links)),
-        _ => None,
-    }));
-    Ok(Network { graph, particulars, format: dialect.format.closest(), told: changes })
+    Ok((builder, table.map_err(|failure| failure.locate(text, format))?))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use gossip_sim::topology::Kind;
-use gossip_sim::topology::file::{Columns, Encoding, Separator, Told, Warning};
+use gossip_sim::topology::file::{Columns, Encoding, Separator, Warning};
 use gossip_sim::topology::kind::{ALL, Entry, Parameter};
 
 use super::latency_table;
@@ -14,8 +14,9 @@ use crate::cli::render::{count, topology_json, topology_text};
 use crate::cli::study::whole_datagrams;
 use crate::cli::{Error, output};
 use crate::experiment::Case;
-use crate::experiment::error::{FileReading, TopologyError};
+use crate::experiment::error::TopologyError;
 use crate::experiment::topology::{BuiltTopology, FILE_PREFIX, Note, TopologySpec, yes_or_no};
+use crate::experiment::workload::TableOptions;
 use crate::picture::{self, Picture, Scene};
 
 /// The topology argument, and the options for reading a topology file.
@@ -43,7 +44,7 @@ pub(crate) struct TopologyWords {
     /// Whether an edge list has a header row [default: detected]
     #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
     header: Option<bool>,
-    /// Text encoding of a topology file, such as windows-1251 [default: UTF-8 or UTF-16]
+    /// Text encoding of a topology file or latency table that is not UTF-8, such as windows-1252
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
 }
@@ -88,7 +89,13 @@ impl TopologyWords {
         switches: &Switches,
         seed: u64,
     ) -> Result<BuiltTopology, Error> {
-        let built = self.spec().build(nodes, default_nodes, &switches.spec(), seed);
+        let built = self.spec().build(
+            nodes,
+            default_nodes,
+            &switches.spec(),
+            &TableOptions::default(),
+            seed,
+        );
         let topology = built.map_err(|error| topology_error(verb, error))?;
         notes(&topology).for_each(|note| output::note(&note));
         Ok(topology)
@@ -106,45 +113,26 @@ pub(crate) fn print_notes(cases: &[Case]) {
 }
 
 fn notes(topology: &BuiltTopology) -> impl Iterator<Item = String> {
-    let doubts = topology.notes.iter().filter_map(|note| match note {
-        Note::Read { file, reading } => {
-            Some(format!("warning: {file} may be misread: {}", reading.advice()?))
-        }
-        _ => None,
-    });
-
-    let notes = topology.notes.iter().map(|note| match note {
+    topology.notes.iter().map(|note| match note {
         Note::Adapted(adapted) => adapted.to_string(),
         Note::Sparse { degree } => format!(
             "copies go to any node; the links shown are the {degree} nodes that each one monitors"
         ),
-        Note::Read { file, reading: FileReading { dialect, .. } } => {
+        Note::Read { file, dialect } => {
             let links = count(topology.graph.edge_count() as u64, "link");
             let read =
                 format!("{file}: {}, {}, {links}", dialect.format, count(topology.nodes(), "node"));
             let details = dialect.details();
             if details.is_empty() { read } else { format!("{read} ({})", details.join(", ")) }
         }
-        Note::Changed { file, change: change @ Told::NotApplied { .. } } => {
-            format!("warning: {file}: {change}")
-        }
         Note::Changed { file, change } => format!("{file}: {change}"),
         Note::Warning {
             file,
             warning: note @ (Warning::Groups(_) | Warning::HostBandwidths(_) | Warning::BareTimes),
         } => format!("{file}: {note}"),
-        Note::Warning { file, warning } => {
-            let advice = match warning {
-                Warning::Direction(_) => "; --undirected confirms this",
-                Warning::CountsRow(_) => "; --header yes skips it, and --header no confirms it",
-                Warning::GuessedEncoding => "; --encoding selects another",
-                _ => "",
-            };
-            format!("warning: {file}: {warning}{advice}")
-        }
-    });
-
-    notes.chain(doubts)
+        Note::Warning { file, warning } => format!("warning: {file}: {warning}"),
+        Note::Gap { file, gap } => format!("{file}: {gap}"),
+    })
 }
 
 /// Formats a topology error. `verb` names the action that failed, such as `start`.

@@ -2,7 +2,11 @@
 //! from the command line.
 
 use gossip_sim::topology::Error as E;
-use gossip_sim::topology::file::{Ambiguity, FileFormat, ImportError, Limit, Unread};
+use gossip_sim::topology::file::decode::DecodeError;
+use gossip_sim::topology::file::link_traits::Property;
+use gossip_sim::topology::file::{
+    Ambiguity, FileFormat, Gap, ImportError, Limit, PropertyError, Unread,
+};
 use gossip_sim::topology::kind::{ALL, Entry, KindError};
 use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
 
@@ -94,9 +98,27 @@ impl Error {
     ) -> Self {
         let what = format!("cannot read a topology from {name}");
         let read = reading.map(|reading| format!("read as {}, ", reading.text()));
-        let check = reading.and_then(FileReading::advice).map(|advice| advice + "; otherwise ");
         let why = read.unwrap_or_default() + &error.to_string();
-        Self::usage(what, why, check.unwrap_or_default() + &file_advice(error))
+        let is_apart = matches!(error, ImportError::Graph(Unread::Pieces(_)));
+        let next = reading.filter(|_| is_apart).and_then(FileReading::advice);
+        Self::usage(what, why, next.unwrap_or_else(|| file_advice(error)))
+    }
+
+    /// What to do about a topology file or a latency table that is not text.
+    pub(in crate::cli) fn decoding_advice(error: &DecodeError) -> String {
+        let encoding = |example| {
+            format!(
+                "save the file as UTF-8, or name its encoding, such as {}",
+                option("encoding", example)
+            )
+        };
+        match error {
+            DecodeError::Encoding { .. } => encoding("windows-1252"),
+            DecodeError::Binary => encoding("utf-16le"),
+            DecodeError::Gzip(_) => "download or compress the file again".into(),
+            DecodeError::TooLarge(_) => "use a smaller file".into(),
+            _ => "save or unpack it as a text file, such as CSV".into(),
+        }
     }
 }
 
@@ -110,15 +132,17 @@ impl FileReading {
         format!("an {format} ({details}, first link `{source}` to `{target}`)")
     }
 
-    /// How to correct the reading, if it is doubtful.
-    pub(in crate::cli) fn advice(&self) -> Option<String> {
-        let [source, target] =
-            &self.dialect.table.as_ref().filter(|_| self.is_doubtful)?.first_link;
+    /// How to correct or confirm the reading, if it is doubtful.
+    fn advice(&self) -> Option<String> {
+        let table = self.dialect.table.as_ref().filter(|_| self.is_doubtful)?;
+        let [source, target] = &table.first_link;
         let separators = [(';', " semicolon"), ('|', " pipe"), (',', " comma"), (' ', " space")];
         let within = separators.iter().find(|(c, _)| source.contains(*c) || target.contains(*c));
         let value = within.map_or("", |(_, value)| value);
         Some(format!(
-            "if `{source}` and `{target}` are not two nodes, set --separator{value} or --columns"
+            "if `{source}` and `{target}` are not two nodes, set --separator{value} or --columns; \
+             otherwise add --largest-piece --separator {} --columns {},{}",
+            table.separator, table.ends[0], table.ends[1]
         ))
     }
 }
@@ -159,12 +183,82 @@ fn file_advice(error: &ImportError) -> String {
         }
         ImportError::Ambiguous { cause, .. } => ambiguity_advice(cause),
         ImportError::NoColumn { .. } => "correct --columns, or set --separator".into(),
-        ImportError::Encoding { .. } => format!(
-            "save the file as UTF-8, or name its encoding, such as {}",
-            option("encoding", "windows-1251")
+        ImportError::Graph(Unread::SeveralGraphs) => "keep one graph in the file".into(),
+        ImportError::Graph(Unread::DuplicateId(_)) => "give each node an id of its own".into(),
+        ImportError::Graph(Unread::CommentLikeNames) => {
+            "put such names in double quotes, and remove the comments between the links".into()
+        }
+        ImportError::Spelling { nodes, .. } => format!(
+            "correct the name or, if it is a node of its own, add --num-nodes {nodes} (in an \
+             experiment: num-nodes = {nodes})"
         ),
-        ImportError::Gzip(_) => "download or compress the file again".into(),
+        ImportError::Decode(error) => Error::decoding_advice(error),
+        ImportError::Property(error) => property_advice(error),
+        ImportError::Gap(gap) => gap_advice(gap),
         _ => CONVERT.into(),
+    }
+}
+
+/// Only studies without `--regions` have options for the latencies of links, so editing comes first.
+fn property_advice(error: &PropertyError) -> String {
+    match error {
+        PropertyError::Invalid(Property::Latency, _) => {
+            "correct that value; if the numbers are microseconds, name the column `latency_us`".into()
+        }
+        PropertyError::Conflict(..) => {
+            "keep one value for each pair of nodes; a table for --regions may have one per direction"
+                .into()
+        }
+        PropertyError::SeveralLatencies(names) => format!(
+            "keep only one, or choose it in a study without --regions, such as {}",
+            option("latency-column", &names[0])
+        ),
+        PropertyError::NoLatencies(_) => "correct --latency-column".into(),
+        PropertyError::Unit(_) => format!(
+            "put the unit in the name, as in `latency_s` or `latency_ms`, or in a study without \
+             --regions add --latency-unit ms or {}",
+            option("latency-unit", "s")
+        ),
+        PropertyError::RoundTrip(_) => "name it `rtt` or `latency`, or in a study without --regions \
+            add --round-trip or --round-trip=no (in an experiment: round-trip = true or false)"
+            .into(),
+        _ => "correct that value".into(),
+    }
+}
+
+fn gap_advice(gap: &Gap) -> String {
+    let without_limit = || format!("run without it by adding {}", option("uplink", "unlimited"));
+    match gap {
+        Gap::Latency { .. } => format!(
+            "give every link a latency, or set one for the others, such as {}",
+            option("delay", "10ms")
+        ),
+        Gap::BandwidthUnit(_) => format!(
+            "add the unit to the values or to the name, as in `bandwidth_mbps`, or {}",
+            without_limit()
+        ),
+        Gap::Lookalike { property: Property::Latency, .. } => format!(
+            "give the links an attribute `latency`, choose theirs with --latency-column, or run \
+             without it by adding a delay, such as {}",
+            option("delay", "1ms")
+        ),
+        Gap::Lookalike { property: Property::Jitter, .. } => format!(
+            "give the links an attribute `jitter`, or run without it by adding {}",
+            option("jitter", "0ms")
+        ),
+        Gap::Lookalike { property: Property::Loss, .. } => format!(
+            "give the links an attribute `packet_loss` or `packet_loss_pct`, or run without it by \
+             adding {}",
+            option("loss", "0%")
+        ),
+        Gap::Lookalike { property: Property::Bandwidth, .. } => format!(
+            "give the links an attribute such as `bandwidth_mbps` or `bandwidth_bps`, or {}",
+            without_limit()
+        ),
+        Gap::HostBandwidth { is_up, .. } => format!(
+            "correct that value, or replace all of them, such as with {}",
+            option(if *is_up { "uplink" } else { "downlink" }, "100Mbit")
+        ),
     }
 }
 
@@ -173,6 +267,9 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
     match cause {
         Ambiguity::Separator(one, other) => {
             format!("add --separator {other} or {}", option("separator", one.name()))
+        }
+        Ambiguity::Counts(_) => {
+            format!("add --header no for a link, or {} to skip it", option("header", "yes"))
         }
         Ambiguity::Header(_) => format!("add --header no or {}", option("header", "yes")),
         Ambiguity::RowNumbers => {
@@ -200,7 +297,7 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
 
 /// An option as a flag and as the key of an experiment file.
 fn option(name: &str, value: &str) -> String {
-    format!("--{name} {value} (in an experiment: {name} = \"{value}\")")
+    format!("--{name} {} (in an experiment: {name} = {value:?})", shell::word(value))
 }
 
 impl From<E> for Error {

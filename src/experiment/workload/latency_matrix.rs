@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use gossip_sim::topology::file::link_traits::parse_latency;
 
-use crate::experiment::text::Text;
+use crate::experiment::release::Release;
+use crate::experiment::text::{self, Text};
 
 mod column;
 mod error;
@@ -53,14 +54,20 @@ pub(crate) struct LatencyMatrix {
 }
 
 impl LatencyMatrix {
-    /// Parses a file in UTF-8 or UTF-16.
+    /// Parses a file. Fails if it is ambiguous, unless the options name an earlier release.
     pub(crate) fn decode(bytes: &[u8], options: &TableOptions) -> Result<Self, MatrixError> {
-        Self::parse(&Text::decode(bytes.to_vec()).content, options)
+        if options.release < Release::Current {
+            return Self::parse(&Text::decode(bytes.to_vec()).content, options);
+        }
+
+        // Ambiguity is checked last, or else `parse` would go on to a layout that fits by chance.
+        let mut matrix = Self::parse(&text::decode(bytes, options.encoding, BYTES_MAX)?, options)?;
+        matrix.reading.ambiguity.take().map_or(Ok(matrix), Err)
     }
 
     /// Parses a table of any form, with any common separator. Names are compared without regard to
     /// ASCII case.
-    pub(crate) fn parse(text: &str, options: &TableOptions) -> Result<Self, MatrixError> {
+    fn parse(text: &str, options: &TableOptions) -> Result<Self, MatrixError> {
         if !rows::fits(text) {
             return Err(MatrixError::TooLarge);
         }
@@ -103,7 +110,7 @@ impl LatencyMatrix {
 
     fn from_layout(layout: Layout<'_>, options: &TableOptions) -> Result<Self, MatrixError> {
         let long = layout.names.iter().zip(&layout.lines).find(|it| it.0.len() > NAME_BYTES_MAX);
-        if let Some((name, &line)) = long.filter(|_| !options.is_stored) {
+        if let Some((name, &line)) = long.filter(|_| options.release == Release::Current) {
             return Err(MatrixError::LongName { line, name: quoted(name) });
         }
         if options.column.is_some() && layout.column.is_none() {
@@ -112,10 +119,10 @@ impl LatencyMatrix {
         }
 
         let mut reading = Reading::of(&layout, options);
-        let given = one_way_latencies(&layout, &reading)?;
-        // Matrices with names have always been read in milliseconds, so they only get a warning.
-        if let Some(line) = reading.seconds_line.filter(|_| layout.form != Form::Matrix) {
-            return Err(MatrixError::Unit { line });
+        let mut given = one_way_latencies(&layout, &reading)?;
+        if options.release == Release::Current {
+            clear_triangle_of_zeros(&mut given);
+            reading.ambiguity = reading.ambiguity.or_else(|| unclear_zero(&layout, &given));
         }
 
         let count = layout.names.len();
@@ -153,6 +160,35 @@ fn hides(layout: &Layout<'_>, error: Option<&MatrixError>, separator: u8) -> boo
         }
         _ => false,
     }
+}
+
+/// If one side of the diagonal has only zeros, they stand for empty cells: `numpy.triu` and
+/// spreadsheets fill a triangular table in this way.
+fn clear_triangle_of_zeros(given: &mut [Vec<Option<Duration>>]) {
+    let count = given.len();
+    let lower = (0..count).flat_map(|from| (0..from).map(move |to| (from, to)));
+    let upper = lower.clone().map(|(from, to)| (to, from));
+
+    for triangle in [lower.collect::<Vec<_>>(), upper.collect()] {
+        if triangle.iter().all(|&(from, to)| given[from][to].is_none_or(|it| it.is_zero())) {
+            for (from, to) in triangle {
+                // Without a number opposite, the zero is all that the table says.
+                given[from][to] = given[from][to].filter(|_| given[to][from].is_none());
+            }
+        }
+    }
+}
+
+/// Finds a bare zero between two regions. Data sets write that for a probe that failed.
+fn unclear_zero(layout: &Layout<'_>, given: &[Vec<Option<Duration>>]) -> Option<MatrixError> {
+    let &Entry { from, to, line, .. } = layout.entries.iter().find(|entry| {
+        entry.from != entry.to
+            && given[entry.from][entry.to] == Some(Duration::ZERO)
+            && entry.is_given()
+            && parse_latency(&entry.text, "").is_none()
+    })?;
+    let [from, to] = [from, to].map(|region| quoted(&layout.names[region]));
+    Some(MatrixError::Zero { line, from, to })
 }
 
 /// The latencies that the table gives, by sender and then receiver.

@@ -15,6 +15,8 @@ const LINK_STATS: &str = "sending_region,receiving_region,bitrate_bps,avgrtt\n\
 const PERCENTILES: &str = "source,destination,p50_rtt_ms,p90_rtt_ms\neu,us,90,100\nus,eu,90,100\n";
 /// Sends one message between two nodes, with the latencies in the file `table`.
 const ONE_HOP: &str = "simulate line -n 2 --from 1 --seed 1 --regions table";
+/// The same, for a table that does not say whether its times are one-way.
+const ONE_WAY_HOP: &str = "simulate line -n 2 --from 1 --seed 1 --regions table --round-trip=no";
 
 /// Runs a simulation. Returns the time to full coverage in milliseconds, and stderr.
 fn simulate(lab: &Lab, args: &str) -> (f64, String) {
@@ -34,21 +36,26 @@ fn table_formats_are_read_and_reported() {
     let no_diagonal = ",north,south\nnorth,,70\nsouth,70,\n";
     // Each row has a table, options, the expected latency, and what stderr must mention.
     for (table, options, millis, parts) in [
-        (BARE_MATRIX, "", 70.0, &["matrix", "in ms", "one-way", "--round-trip"][..]),
+        (BARE_MATRIX, "--round-trip=no", 70.0, &["matrix", "in ms", "one-way"][..]),
         (BARE_MATRIX, "--round-trip", 35.0, &["halved"]),
-        (BARE_MATRIX, "--latency-unit us", 0.07, &["in us"]),
+        (BARE_MATRIX, "--latency-unit us --round-trip=no", 0.07, &["in us"]),
         (&footer, "", 35.0, &["halved", "line 4"]),
         (&footer, "--round-trip", 35.0, &["halved"]),
         (&footer, "--round-trip=no", 70.0, &["one-way"]),
-        (markdown, "", 35.0, &["matrix"]),
+        (markdown, "--round-trip=no", 35.0, &["matrix"]),
         (pairs, "", 35.0, &["pair"]),
         (LINK_STATS, "--placement eu,ap", 100.0, &["3 regions", "halved", "bitrate_bps"]),
         (PERCENTILES, "--latency-column p50_rtt_ms", 45.0, &["p90_rtt_ms"]),
         (PERCENTILES, "--latency-column 4", 50.0, &["halved"]),
-        (no_diagonal, "", 70.0, &["1ms within a region"]),
+        (no_diagonal, "--round-trip=no", 70.0, &["1ms within a region"]),
         (no_diagonal, "--placement south --round-trip", 1.0, &["1ms within a region"]),
-        ("0,1,2\n2,35,80\n35,2,55\n80,55,2\n", "--placement 0:1,2:2", 80.0, &["3 regions"]),
-        ("6 70\n70 8\n", "--placement 1:1,2:2-2", 70.0, &["without row names"]),
+        (
+            "0,1,2\n2,35,80\n35,2,55\n80,55,2\n",
+            "--placement 0:1,2:2 --round-trip=no",
+            80.0,
+            &["3 regions"],
+        ),
+        ("6 70\n70 8\n", "--placement 1:1,2:2-2 --round-trip=no", 70.0, &["without row names"]),
     ] {
         write(&lab, "table", table);
         let (time, stderr) = simulate(&lab, &format!("{ONE_HOP} {options}"));
@@ -60,19 +67,19 @@ fn table_formats_are_read_and_reported() {
 #[test]
 fn latency_word_or_option_wins_and_the_column_is_named() {
     let lab = Lab::new();
-    for (column, options, millis, warns) in [
-        ("rtt_64_bytes", "", 45.0, false),
-        ("rtt_64_bytes", "--latency-column rtt_64_bytes", 45.0, false),
-        ("latency_1kb", "", 90.0, false),
-        ("latency_no_loss", "", 90.0, false),
-        ("cost", "--latency-unit ms", 90.0, false),
-        ("rtt_stddev", "", 45.0, true),
-        ("mbps", "--latency-column mbps", 90.0, true),
+    for (column, options, millis) in [
+        ("rtt_64_bytes", "", 45.0),
+        ("rtt_64_bytes", "--latency-column rtt_64_bytes", 45.0),
+        ("latency_1kb", "", 90.0),
+        ("latency_no_loss", "", 90.0),
+        ("cost", "--latency-unit ms --round-trip=no", 90.0),
+        ("rtt_stddev", "--latency-column rtt_stddev", 45.0),
+        ("mbps", "--latency-column mbps --round-trip=no", 90.0),
     ] {
         write(&lab, "table", &format!("src,dst,{column}\neu,us,90\nus,eu,90\n"));
         let args = format!("{ONE_HOP} {options}");
         let (time, stderr) = simulate(&lab, &args);
-        assert_eq!((time, stderr.contains("warning")), (millis, warns), "{stderr}");
+        assert_eq!((time, stderr.contains("warning")), (millis, false), "{stderr}");
         assert_mentions(&lab.ok(&args), &[&format!("'{column}'")]);
     }
 }
@@ -99,7 +106,7 @@ fn advised_latency_column_works() {
         (PERCENTILES, "--latency-column p99", &["p99", "p90_rtt_ms"]),
         ("src,dst,min_rtt,avg_rtt,max_rtt\neu,us,80,90,120\n", "", &["min_rtt", "max_rtt"]),
         ("x,y,rtt $(low),rtt high\neu,us,90,100\n", "", &["rtt high"]),
-        ("eu us 45 50\nus eu 45 50\n", "", &["line 1"]),
+        ("One-way\neu us 45 50\nus eu 45 50\n", "", &["line 2"]),
     ] {
         write(&lab, "table", table);
         let error = lab.run(&format!("{ONE_HOP} {options}")).fails_usage(table);
@@ -161,7 +168,7 @@ fn pairs_of_200_cities_are_read() {
     let table: String = (0..200 * 200).map(row).collect();
     assert!(table.len() > 1_300_000);
     write(&lab, "table", &table);
-    let (time, stderr) = simulate(&lab, ONE_HOP);
+    let (time, stderr) = simulate(&lab, ONE_WAY_HOP);
     assert_eq!(time, 70.0);
     assert_mentions(&stderr, &["200 regions"]);
 }
@@ -180,8 +187,7 @@ fn topology_names_its_ignored_columns() {
     let lab = Lab::new();
     write(&lab, "links", LINK_STATS);
     let (_, stderr) = simulate(&lab, "simulate file:links --seed 1");
-    let warning = stderr.lines().find(|line| line.contains("warning")).unwrap();
-    assert_mentions(warning, &["bitrate_bps", "avgrtt"]);
+    assert_mentions(&stderr, &["latency from `avgrtt`", "halved", "ignoring `bitrate_bps`"]);
     write(&lab, "links", "from,to,Dauer,owner\na,b,5,x\n");
     assert_mentions(&simulate(&lab, "simulate file:links --seed 1").1, &["Dauer", "owner"]);
 }
@@ -264,12 +270,13 @@ fn index_column_before_the_names_is_skipped() {
         ",From,10.0.0.1,eu,asia\n0,10.0.0.1,2,9,9\n1,eu,9,2,110\n2,asia,9,110,2\n",
     ] {
         write(&lab, "table", table);
-        let (time, _) = simulate(&lab, &format!("{ONE_HOP} --placement eu,asia"));
+        let option = if table.contains("RTT") { "" } else { "--round-trip=no" };
+        let (time, _) = simulate(&lab, &format!("{ONE_HOP} --placement eu,asia {option}"));
         assert_eq!(time, 110.0, "{table}");
     }
 
     write(&lab, "table", ",From,1-eu,2-asia\n0,1-eu,2,110\n1,2-asia,110,2\n");
-    assert_eq!(simulate(&lab, &format!("{ONE_HOP} --placement 1-eu,2-asia")).0, 110.0);
+    assert_eq!(simulate(&lab, &format!("{ONE_WAY_HOP} --placement 1-eu,2-asia")).0, 110.0);
 }
 
 #[test]

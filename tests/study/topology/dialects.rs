@@ -2,14 +2,16 @@
 //!
 //! A dialect is one way to write an edge list: its separator, quoting, header and encoding. The
 //! reader must detect it. Besides the graph, it returns `changes` (what it merged or dropped, as
-//! `Told` values) and `warnings` (signs that it may have misread the file). Expected links are
+//! `Told` values) and `warnings` (remarks on how it understood the file). Expected links are
 //! written as `a-b`, separated by spaces.
 
+use gossip_sim::topology::file::decode::DecodeError;
+use gossip_sim::topology::file::link_traits::Property;
 use gossip_sim::topology::file::{
-    Ambiguity, Count, ImportError, Told, Unread as ReadError, Warning,
+    Ambiguity, Count, Gap, ImportError, PropertyError, Told, Unread as ReadError, Warning,
 };
 
-use super::imported::{gzip, import_error, latencies, links, read, utf16};
+use super::imported::{gzip, import_error, latencies, links, read, read_with, utf16};
 
 /// The links that most files here describe: the triangle 5, 6, 7, with node 9 attached to node 7.
 const KITE: &str = "5-6 5-7 6-7 7-9";
@@ -137,21 +139,36 @@ fn encodings_and_gzip_change_nothing() {
         text.replace('\n', "\r").into_bytes(),
         utf16(&with_bom_and_crlf, u16::to_le_bytes),
         utf16(&with_bom_and_crlf, u16::to_be_bytes),
-        utf16(text, u16::to_le_bytes),
-        gzip(&utf16(text, u16::to_be_bytes)),
+        gzip(&utf16(&with_bom_and_crlf, u16::to_be_bytes)),
         // Two concatenated gzip streams, split in the middle of a character.
         [gzip(first), gzip(second)].concat(),
         with_bom_and_crlf.into_bytes(),
     ];
     assert_read(&files, "Genève-Zürich Zürich-Берн");
-    assert!(matches!(import_error(&gzip(text.as_bytes())[..20]), ImportError::Gzip(_)));
+    assert!(matches!(
+        import_error(&gzip(text.as_bytes())[..20]),
+        ImportError::Decode(DecodeError::Gzip(_))
+    ));
 }
 
 #[test]
-fn legacy_encoding_warns() {
-    let imported = read(b"B\xe4r,B\xf6r\nB\xf6r,Zug\n");
-    assert_eq!(links(&imported), "Bär-Bör Bör-Zug");
-    assert_eq!(imported.warnings, [Warning::GuessedEncoding]);
+fn encoding_is_never_guessed() {
+    let text = "Zug,Bör\nBör,Bär\n";
+    let latin = b"Zug,Chur\rChur,B\xe4r\r";
+    let error = import_error(latin);
+    assert!(matches!(error, ImportError::Decode(DecodeError::Encoding { line: 2, .. })), "{error}");
+    let unmarked = utf16(text, u16::to_le_bytes);
+    assert_eq!(import_error(&unmarked), DecodeError::Binary.into());
+
+    for (file, encoding, expected) in [
+        (&latin[..], "windows-1252", "Zug-Chur Chur-Bär"),
+        (&unmarked, "utf-16le", "Zug-Bör Bör-Bär"),
+        // The option may be meant for another file of the same study.
+        (text.as_bytes(), "windows-1252", "Zug-Bör Bör-Bär"),
+    ] {
+        let imported = read_with(file, |options| options.encoding = encoding.parse().ok());
+        assert_eq!(links(&imported.unwrap()), expected, "{encoding}");
+    }
 }
 
 #[test]
@@ -194,42 +211,88 @@ fn short_weighted_lists_are_not_matrices() {
     assert_eq!((imported.changes, imported.warnings), (vec![Told::Parallel(Count(1))], vec![]));
 }
 
-/// A column or attribute that looks like a link property, but is not applied, causes a warning.
+/// Every file has one link with a latency of 3 ms.
 #[test]
-fn unapplied_properties_warn() {
+fn latency_has_the_names_of_latency_tables() {
     for file in [
-        "source,target,delay\na,b,3\n",
-        "a,b,3 ms\n",
-        "a b {'rtt': 3}\n",
-        "from,to,ms\na,b,3\n",
-        "from,to,Mbit/s\na,b,3\n",
+        "Node1,Node2,Delay(ms)\na,b,3\n",
+        "from,to,avg_ping_ms,ping_count\na,b,6,10\n",
+        "from,to,Round-trip time (µs)\na,b,6000\n",
+        "from,to,delay_s\na,b,0.003\n",
+        "from,to,oneWayDelayMs\na,b,3\n",
+        "from,to,rtt_stddev,avgrtt,delay_reason\na,b,1,6ms,rain\n",
+        "from,to,rtt,latency\na,b,50,3ms\n",
+        "a b {'rtt': '6 ms'}\n",
+        "graph { edge [delay=\"3ms\"]; a -- b }",
+        "graph [ edge [ source 1 target 2 RTT_ms 6 ] ]",
+        "<graphml><key id='k' attr.name='delay_ms'><default>3</default></key>\
+         <graph><edge source='a' target='b'/></graph></graphml>",
+        r#"{"links": [{"source": 1, "target": 2, "data": {"rtt_us": 6000}}]}"#,
     ] {
-        assert!(matches!(read(file).warnings[..], [Warning::Unapplied(_)]), "{file}");
+        let imported = read(file);
+        assert_eq!(latencies(&imported), [3_000], "{file}");
+        assert_eq!((imported.warnings, imported.gaps), (vec![], vec![]), "{file}");
     }
-    // If a link is listed with two latencies, only the first is applied.
-    let imported = read("a b latency=1ms\nb a latency=2ms\n");
-    assert_eq!(latencies(&imported), [1_000]);
-    assert_eq!(imported.warnings, [Warning::ConflictingDuplicates(Count(1))]);
 }
 
 #[test]
-fn likely_typos_warn() {
-    for (file, warning) in [
-        ("Bern,Zug\nZug,bern.\n", Warning::SimilarIds("bern.".into(), "Bern".into())),
-        ("1 2\n2 １\n", Warning::SimilarIds("１".into(), "1".into())),
-        ("1 2\n2 3\n3 4\n4 5\n5 l\n", Warning::OddId("l".into())),
-        // The first row could also mean "4 nodes, 3 links".
-        ("4 3\n1 2\n1 3\n2 4\n", Warning::CountsRow("4 3".into())),
+fn unapplied_properties_are_gaps() {
+    for (file, expected) in [
+        ("a,b,3 ms\n", Property::Latency),
+        ("from,to,ms\na,b,3\n", Property::Latency),
+        ("from,to,jitter_p99\na,b,3\n", Property::Jitter),
+        ("from,to,loss\na,b,3\n", Property::Loss),
+        ("from,to,Mbit/s\na,b,3\n", Property::Bandwidth),
     ] {
-        assert_eq!(read(file).warnings, [warning], "{file}");
+        let gaps = read(file).gaps;
+        let is_expected =
+            matches!(gaps[..], [Gap::Lookalike { property, .. }] if property == expected);
+        assert!(is_expected, "{file}: {gaps:?}");
     }
+}
+
+/// Every file has its mistake on line 2.
+#[test]
+fn bad_properties_report_their_link() {
+    for (file, expected) in [
+        ("a b latency=1ms\nb c latency=-1\n", Property::Latency),
+        ("a b latency=1ms\nb c latency=7m\n", Property::Latency),
+        ("a b delay=1ms\nb a delay=2ms\n", Property::Latency),
+        ("graph {\n a -- b [jitter=soon] }", Property::Jitter),
+        ("graph [\n edge [ source 1 target 2 packet_loss 5 ] ]", Property::Loss),
+        ("<graph>\n<edge source='a' target='b' bandwidth='1 GB'/></graph>", Property::Bandwidth),
+    ] {
+        let error = import_error(file);
+        let ImportError::Property(
+            PropertyError::Invalid(property, link) | PropertyError::Conflict(property, link),
+        ) = &error
+        else {
+            panic!("{file}: {error}")
+        };
+        assert_eq!((*property, link.line), (expected, Some(2)), "{file}");
+    }
+}
+
+#[test]
+fn properties_of_dropped_links_do_not_matter() {
+    let file = "from,to,latency_ms\na,b,1\nb,c,2\na,a,soon\nb,b,\nx,y,-1\ny,x,4\nv,w,\n";
+    let imported = read_with(file, |options| options.largest_piece = true).unwrap();
+    assert_eq!((latencies(&imported), imported.gaps), (vec![1_000, 2_000], vec![]));
+}
+
+#[test]
+fn likely_typos_are_refused() {
+    for file in ["Bern,Zug\nZug,bern.\n", "1 2\n2 １\n", "1 2\n2 3\n3 4\n4 5\n5 l\n"] {
+        assert!(matches!(import_error(file), ImportError::Spelling { .. }), "{file}");
+        read_with(file, |options| options.is_size_known = true).unwrap();
+    }
+    assert_eq!(read("hub 1\nhub 2\nhub 3\nhub 4\nhub 5\n").graph.node_count(), 6);
+    assert_eq!(import_error("a #b\n#b c\nc a\n"), ReadError::CommentLikeNames.into());
     // The composed and decomposed forms of `ö` name the same node, without a warning.
     assert_read(&["Köln,Bonn\nKo\u{308}ln,Ulm\n"], "Köln-Bonn Köln-Ulm");
 }
 
-/// A network's links are undirected. If a file's metadata calls links directed, the reader warns,
-/// whereas arrows or a `Directed graph` comment cause an error. `Count` is the number of directed
-/// links.
+/// A network's links are undirected. `Count` is the number of directed links.
 #[test]
 fn direction_is_never_dropped_silently() {
     for file in [
@@ -237,12 +300,28 @@ fn direction_is_never_dropped_silently() {
         "from,to,directed\n5,6,TRUE\n6,7,FALSE\n7,9,TRUE\n",
         "% asym unweighted\n5 6\n6 7\n",
         "%%MatrixMarket matrix coordinate pattern general\n3 3 2\n1 2\n2 3\n",
+        "5 -> 6\n7 <- 6\n7 -- 9\n",
+        "5 -> 6\n6 <- 5\n",
+        "from,to,direction\n5,6,in\n6,5,out\n",
+        "# Directed graph: x\n5 6\n6 7\n",
     ] {
-        assert_eq!(read(file).warnings, [Warning::Direction(Count(2))], "{file}");
-    }
-    for file in ["5 -> 6\n7 <- 6\n7 -- 9\n", "# Directed graph: x\n5 6\n6 7\n"] {
         assert_eq!(import_error(file), ReadError::Directed(Count(2)).into(), "{file}");
     }
+}
+
+#[test]
+fn links_in_both_directions_are_undirected() {
+    for file in
+        ["digraph { 5 -> 6; 6 -> 5; 6 -> 6 }", "Source,Target,Type\n5,6,Directed\n6,5,Directed\n"]
+    {
+        assert_eq!(links(&read(file)), "5-6", "{file}");
+    }
+}
+
+#[test]
+fn counted_nodes_without_links_are_components() {
+    let file = "%%MatrixMarket matrix coordinate pattern symmetric\n4 4 2\n2 1\n3 2\n";
+    assert_eq!(import_error(file), ReadError::Pieces(vec![3, 1]).into());
 }
 
 /// In a bipartite graph, the two columns name different sets of nodes, so `1 1` is no self-loop.

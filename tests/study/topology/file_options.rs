@@ -15,7 +15,7 @@ const LIGHTNING: &[u8] = br#"{
 /// Each entry has an ambiguous file, the option and value that resolve it, and the number of nodes
 /// in the resulting graph's largest connected component (`--largest-piece`).
 const AMBIGUOUS: [(&[u8], &str, &str, u64); 8] = [
-    (b"a,b;c,d\ne,f;g,h\n", "separator", "semicolon", 2),
+    (b"a,b;c,d\n", "separator", "semicolon", 2),
     (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),
     (b"0,5,6\n1,6,7\n2,7,5\n3,7,9\n", "columns", "2,3", 4),
     (b"season,home,away\n1999,5,6\n1999,6,7\n", "columns", "home,away", 3),
@@ -68,18 +68,6 @@ fn reports_format_and_applies_properties() {
 }
 
 #[test]
-fn direction_warns_until_confirmed() {
-    let lab = Lab::new();
-    fs::write(lab.directory().join("links"), "Source,Target,Type\nx,y,Directed\n").unwrap();
-    for (option, warns) in [("", true), ("--undirected", false)] {
-        let run = lab.run(&format!("simulate file:links {option}"));
-        assert!(run.stderr.contains("direct"), "{run:?}");
-        assert_eq!(run.stderr.contains("warning"), warns, "{run:?}");
-        run.ok(option);
-    }
-}
-
-#[test]
 fn misread_file_is_refused_with_its_reading() {
     let lab = Lab::new();
     let write = |text: &str| fs::write(lab.directory().join("links"), text).unwrap();
@@ -90,7 +78,7 @@ fn misread_file_is_refused_with_its_reading() {
             "--separator space",
         ),
         (
-            "a;5;b\nb;5;c\nc;5;d\nd;7;a\na;5;c\n",
+            "1;5;2\n2;5;3\n3;6;4\n4;7;1\n1;8;3\n",
             ["semicolon-separated", "columns 1 and 2", "`5`", "--columns"],
             "--columns 1,3",
         ),
@@ -99,8 +87,9 @@ fn misread_file_is_refused_with_its_reading() {
         let error = lab.run("simulate file:links").fails_usage(text);
         let (before, _) = error.split_once("--largest-piece").expect(&error);
         assert!(reading.iter().all(|part| before.contains(part)), "{error}");
-        let wrong = lab.run("simulate file:links --largest-piece").stderr;
-        assert!(wrong.contains("warning") && wrong.contains("--separator"), "{wrong}");
+        assert_eq!(lab.run("simulate file:links --largest-piece").fails_usage(text), error);
+        let confirmation = error[before.len()..].split_whitespace().collect::<Vec<_>>().join(" ");
+        lab.ok(&format!("simulate file:links {confirmation}"));
         let right = lab.run(&format!("simulate file:links {option}"));
         assert!(right.code == Some(0) && right.stderr.contains("4 nodes, 5 links"), "{right:?}");
     }

@@ -8,9 +8,7 @@ use std::path::Path;
 
 use crate::harness::{Lab, finish};
 use gossip::picture;
-use gossip_sim::topology::file::{
-    Leave as ReadOptions, Network, Told as ReadNotice, Unread as ReadError, read,
-};
+use gossip_sim::topology::file::{ImportError, Imported, Told as ReadNotice, Unread as ReadError};
 use gossip_sim::topology::{Kind, build, neighbours};
 
 /// Copies a sample file to the lab, and returns its topology argument, which has no whitespace.
@@ -178,15 +176,19 @@ fn reads_topology_from_stdin() {
     assert_eq!((&json["node_count"], &json["coverage"]), (&3.into(), &1.0.into()));
 }
 
-/// Tests of the parser itself. In its result, `told` lists notices about what was changed or
+/// Tests of the parser itself. In its result, `changes` lists notices about what was changed or
 /// ignored.
 mod reading {
+    use super::super::imported::{import_error, read_with, try_read};
     use super::*;
 
     /// Reads a file even if it is directed or disconnected.
-    fn read_leniently(text: &str) -> Network {
-        let options = ReadOptions { undirected: true, largest_piece: true };
-        read(text, "x", options).unwrap()
+    fn read_leniently(text: &str) -> Imported {
+        let imported = read_with(text, |options| {
+            options.undirected = true;
+            options.largest_piece = true;
+        });
+        imported.unwrap()
     }
 
     #[test]
@@ -196,7 +198,7 @@ mod reading {
             let text = std::fs::read_to_string(path).unwrap();
             let (one, other) = (read_leniently(&text), read_leniently(&text.replace('\n', "\r\n")));
             assert_eq!(one.particulars, other.particulars, "{name}");
-            assert_eq!((one.told, one.format), (other.told, other.format), "{name}");
+            assert_eq!((one.changes, one.dialect), (other.changes, other.dialect), "{name}");
         }
     }
 
@@ -216,8 +218,8 @@ mod reading {
     fn duplicate_links_are_merged() {
         let network = read_leniently("1 2\n2 1\n1 2\n2 3\n");
         assert_eq!(network.graph.edge_count(), 2);
-        assert!(network.told[0].to_string().contains("2 links"), "{:?}", network.told);
-        assert!(matches!(network.told[..], [ReadNotice::Parallel(_)]));
+        assert!(network.changes[0].to_string().contains("2 links"), "{:?}", network.changes);
+        assert!(matches!(network.changes[..], [ReadNotice::Parallel(_)]));
     }
 
     #[test]
@@ -225,8 +227,10 @@ mod reading {
         // Twenty separate pairs of nodes. The link `0 2` below joins two of them, which leaves 19
         // components.
         let text: String = (0..20).map(|pair| format!("{} {}\n", 2 * pair, 2 * pair + 1)).collect();
-        let refused = read(&(text + "0 2\n"), "x", ReadOptions::default()).unwrap_err();
-        assert!(matches!(&refused, ReadError::Pieces(sizes) if sizes.len() == 19));
+        let refused = import_error(text + "0 2\n");
+        assert!(
+            matches!(&refused, ImportError::Graph(ReadError::Pieces(sizes)) if sizes.len() == 19)
+        );
         let message = refused.to_string();
         assert!(
             message.contains("19 components") && message.contains("4, 2, 2, 2, 2 "),
@@ -241,7 +245,7 @@ mod reading {
             let (graph, _) = build(kind, 30, 1).unwrap();
             let dot = picture::dot::to_dot(&picture::topology(&graph, &kind.into(), "a \"b\" {"));
             let again = read_leniently(&dot);
-            assert!(again.told.is_empty() && again.particulars.labels.0.is_empty(), "{name}");
+            assert!(again.changes.is_empty() && again.particulars.labels.0.is_empty(), "{name}");
             for node in 1..=30 {
                 assert_eq!(neighbours(&again.graph, node), neighbours(&graph, node), "{name}");
             }
@@ -256,26 +260,18 @@ mod reading {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/topologies").join(name);
             let text = std::fs::read_to_string(path).unwrap();
             for offset in (0..text.len()).filter(|offset| text.is_char_boundary(*offset)) {
-                let _ = read(&text[..offset], "x", ReadOptions::default());
-                let _ = read(&text[offset..], "x", ReadOptions::default());
+                let _ = try_read(&text[..offset]);
+                let _ = try_read(&text[offset..]);
                 for symbol in ["\"", "[", "}", "<", "\\", "&", "-"] {
-                    let _ = read(
-                        &[&text[..offset], symbol, &text[offset..]].concat(),
-                        "x",
-                        ReadOptions::default(),
-                    );
+                    let _ = try_read([&text[..offset], symbol, &text[offset..]].concat());
                 }
             }
         }
         let dot = "graph { a [label=\"x\"]; subgraph s { b c } -- a -> {d:e:f; /* x */ g} // y\n }";
         for offset in 0..dot.len() {
             for symbol in ["", "\"", "[", "}", "<", "\\", "=", "--"] {
-                let _ = read(
-                    &[&dot[..offset], symbol, &dot[offset..]].concat(),
-                    "x",
-                    ReadOptions::default(),
-                );
-                let _ = read(&[&dot[..offset], symbol].concat(), "x", ReadOptions::default());
+                let _ = try_read([&dot[..offset], symbol, &dot[offset..]].concat());
+                let _ = try_read([&dot[..offset], symbol].concat());
             }
         }
     }

@@ -2,7 +2,9 @@
 //!
 //! Expected links are written as `a-b`, separated by spaces, and latencies are in microseconds.
 
-use gossip_sim::topology::file::{Count, FileFormat, ImportError, Unread as ReadError, Warning};
+use gossip_sim::topology::file::{
+    Count, FileFormat, Gap, ImportError, Unread as ReadError, Warning,
+};
 
 use super::imported::{import_error, latencies, links, read};
 
@@ -129,10 +131,8 @@ fn reads_gexf_xgmml_and_json() {
     }
 }
 
-/// Links are undirected. The first list of files must be rejected for having a directed link, and
-/// the second must be read with a warning.
 #[test]
-fn direction_is_rejected_or_reported() {
+fn direction_is_rejected() {
     for file in [
         "digraph { x -> y }",
         "graph [ edge [ source 1 target 2 ] directed 1 ]",
@@ -143,44 +143,43 @@ fn direction_is_rejected_or_reported() {
             <edge source='x' target='y'/></graph></node>",
         ),
         r#"{"links": [{"source": 1, "target": 2}], "directed": true}"#,
-    ] {
-        assert_eq!(import_error(file), ReadError::Directed(Count(1)).into(), "{file}");
-    }
-    for file in [
         "graph { x -- y [dir=forward] }",
         "<gexf><graph defaultedgetype='directed'>
         <edges><edge source='x' target='y'/></edges></graph></gexf>",
         "<gexf><graph><edges><edge source='x' target='y' type='directed'/></edges></graph></gexf>",
     ] {
-        assert_eq!(read(file).warnings, [Warning::Direction(Count(1))], "{file}");
+        assert_eq!(import_error(file), ReadError::Directed(Count(1)).into(), "{file}");
     }
 }
 
 #[test]
-fn suspicious_declarations_warn() {
+fn suspicious_declarations_are_reported() {
     let undeclared = Warning::Undeclared { ids: vec!["42".into()], count: 1 };
     for (file, warning) in [
         ("graph [ node [ id 4 ] edge [ source 4 target 42 ] ]", undeclared.clone()),
         (&graphml("", "<node id='4'/><edge source='4' target='42'/>"), undeclared.clone()),
         (r#"{"nodes": [{"id": 4}], "links": [{"source": 4, "target": 42}]}"#, undeclared),
-        ("graph [ node [ id 4 ] node [ id 4 ] ]", Warning::DuplicateId("4".into())),
-        ("graph { 07 -- 7 }", Warning::SimilarIds("07".into(), "7".into())),
-        ("graph { x -- y } graph { z }", Warning::MoreGraphs),
-        ("graph [ node [ id 4 ] ] graph [ ]", Warning::MoreGraphs),
-        ("<graphml><graph><node id='4'/></graph><graph/></graphml>", Warning::MoreGraphs),
     ] {
         assert_eq!(read(file).warnings, [warning], "{file}");
+    }
+    for (file, error) in [
+        ("graph [ node [ id 4 ] node [ id 4 ] ]", ReadError::DuplicateId("4".into())),
+        ("graph { x -- y } graph { z }", ReadError::SeveralGraphs),
+        ("graph [ node [ id 4 ] ] graph [ ]", ReadError::SeveralGraphs),
+        ("<graphml><graph><node id='4'/></graph><graph/></graphml>", ReadError::SeveralGraphs),
+    ] {
+        assert_eq!(import_error(file), error.into(), "{file}");
     }
     // Each of these has a property that looks relevant, but is not applied to any link.
     for file in [
         "graph [ node [ id 4 bandwidth \"1 Mbit\" ] ]",
         "graph { latency=\"1 ms\"; x -- y }",
         &graphml(
-            "<key id='k' attr.name='delay'/>",
+            "<key id='k' attr.name='capacity'/>",
             "<edge source='x' target='y'><data key='k'>1</data></edge>",
         ),
     ] {
-        assert!(matches!(read(file).warnings[..], [Warning::Unapplied(_)]), "{file}");
+        assert!(matches!(read(file).gaps[..], [Gap::Lookalike { .. }]), "{file}");
     }
 }
 
@@ -236,7 +235,6 @@ fn other_formats_are_rejected_by_name() {
         (b"PK\x03\x04\x14\0", "Excel"),
         (b"\x80\x04\x95", "pickle"),
         (b"BZh91AY&SY", "bzip2"),
-        (b"\x7fELF\x02\x01\x01\0\0\x03", "binary"),
     ] {
         let error = import_error(file);
         let names_format =

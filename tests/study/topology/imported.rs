@@ -11,6 +11,16 @@ pub(super) fn try_read(file: impl AsRef<[u8]>) -> Result<Imported, ImportError> 
     import(file.as_ref(), "file", &ImportOptions::default())
 }
 
+/// Imports a file's contents with the options that `set` changes.
+pub(super) fn read_with(
+    file: impl AsRef<[u8]>,
+    set: impl FnOnce(&mut ImportOptions),
+) -> Result<Imported, ImportError> {
+    let mut options = ImportOptions::default();
+    set(&mut options);
+    import(file.as_ref(), "file", &options)
+}
+
 /// Imports a file that must be valid.
 #[track_caller]
 pub(super) fn read(file: impl AsRef<[u8]>) -> Imported {

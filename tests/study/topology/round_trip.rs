@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use gossip_sim::topology::file::{ImportError, ImportOptions, Imported, Warning, import};
+use gossip_sim::topology::file::{ImportError, ImportOptions, Imported, import};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
@@ -37,10 +37,7 @@ fn random_graphs_survive_random_dialects() {
         }
         let imported = result.unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
         assert_eq!(links(&imported), writer.expected(), "seed {seed}\n{text}");
-        // Only one warning is allowed: by chance, the first link of a list may look like a row that
-        // states the numbers of nodes and links.
-        let is_coincidence = |it: &Warning| matches!(it, Warning::CountsRow(_));
-        assert!(imported.warnings.iter().all(is_coincidence), "seed {seed}\n{text}");
+        assert_eq!(imported.warnings, [], "seed {seed}\n{text}");
     }
     assert!(ambiguous_count < SEEDS / 100, "{ambiguous_count} files were refused as ambiguous");
 }
@@ -117,12 +114,12 @@ impl Writer {
 
     /// Encodes `text` with a random byte order mark, line ending, encoding and compression.
     fn encode(&mut self, text: &str) -> Vec<u8> {
-        let text = self.pick(&["", "\u{feff}"]).to_owned()
-            + &text.replace('\n', self.pick(&["\n", "\r\n", "\r"]));
+        let mark = self.pick(&["", "\u{feff}"]);
+        let text = text.replace('\n', self.pick(&["\n", "\r\n", "\r"]));
         let bytes = match self.rng.random_range(0..6) {
-            0 => utf16(&text, u16::to_le_bytes),
-            1 => utf16(&text, u16::to_be_bytes),
-            _ => text.into_bytes(),
+            0 => utf16(&format!("\u{feff}{text}"), u16::to_le_bytes),
+            1 => utf16(&format!("\u{feff}{text}"), u16::to_be_bytes),
+            _ => format!("{mark}{text}").into_bytes(),
         };
         if self.rng.random_bool(0.1) { gzip(&bytes) } else { bytes }
     }

@@ -9,90 +9,111 @@ use super::link_traits::{Properties, Property};
 /// Attributes with longer names are not recognised.
 const NAME_BYTES_MAX: usize = 64;
 
-/// Substrings of a name that suggest a link property, in lower case and without punctuation.
-const RELATED_SUBSTRINGS: [&str; 8] =
-    ["latency", "jitter", "packetloss", "bandwidth", "delay", "linkspeed", "throughput", "bitrate"];
-/// Words that suggest a link property at the start of a name.
-const RELATED_FIRST_WORDS: [&str; 7] =
-    ["rtt", "ping", "bw", "loss", "capacity", "speed", "datarate"];
-/// Units that suggest a link property at the end of a name.
-const RELATED_UNITS: [&str; 11] =
-    ["ms", "msec", "millis", "milliseconds", "bps", "kbps", "mbps", "gbps", "kbit", "mbit", "gbit"];
+/// What suggests each property in a name: substrings of it, in lower case and without punctuation;
+/// its first word; and its last word. Earlier properties take precedence, as in `jitter_avg_ms`.
+const HINTS: [(Property, [&[&str]; 3]); 4] = [
+    (Property::Jitter, [&["jitter"], &[], &[]]),
+    (Property::Loss, [&["packetloss"], &["loss"], &[]]),
+    (
+        Property::Latency,
+        [&["latency", "delay"], &["rtt", "ping"], &["ms", "msec", "millis", "milliseconds"]],
+    ),
+    (
+        Property::Bandwidth,
+        [
+            &["bandwidth", "linkspeed", "throughput", "bitrate"],
+            &["bw", "capacity", "speed", "datarate"],
+            &["bps", "kbps", "mbps", "gbps", "kbit", "mbit", "gbit"],
+        ],
+    ),
+];
 
-/// How a file gives the direction of a link.
+/// The direction of a link in a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Direction {
     #[default]
     Undirected,
-    /// The file declares the link to be directed, as `->` does in DOT. The file is rejected unless
-    /// the `undirected` option is set.
-    Declared,
-    /// An attribute or comment marks the link as directed, often just by a program's default. The
-    /// file is read with a warning.
-    Marked,
+    /// From its source to its target.
+    Forward,
+    /// One-way, but backwards or in a direction that is not understood.
+    Other,
 }
 
 /// The meaning of an attribute's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Meaning {
+pub(super) struct Meaning {
+    /// The name, shortened if it is very long.
+    pub(super) name: String,
+    pub(super) role: Role,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Role {
     /// A link property, with the unit in its name if any, as in `latency_ms` or `Latency (ms)`.
     Property(Property, String),
     /// `directed`, `direction` or `dir`.
     Direction,
     /// `type`, which holds the direction in Gephi's files but may hold anything in others.
     Type,
-    /// A name that resembles a link property but is not supported, such as `delay`.
-    Related(String),
-    /// Any other name, shortened if it is very long.
-    Other(String),
+    /// A name that only resembles that of a property, such as `capacity` or `delay`.
+    Related(Property),
+    Other,
 }
 
 impl Meaning {
     pub(super) fn of(name: &str) -> Self {
-        if name.len() > NAME_BYTES_MAX {
-            return Self::Other(excerpt(name));
-        }
-
-        let letters = name.chars().filter(char::is_ascii_alphanumeric);
-        let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
-        let property = |property: Property| {
-            let unit = strip_name(name, property.name())?;
-            (unit.is_empty() || property.has_unit(unit))
-                .then(|| Self::Property(property, unit.into()))
-        };
-
-        let first_word = name.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
-        let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
-        // Skip the `s` in units such as `Mbit/s`.
-        let last_word = words.rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
-        // `avgrtt` and `minRttUs`, but not `starttime`.
-        let is_rtt = |word: &str| {
-            word.starts_with("rtt")
-                || word.ends_with("rtt")
-                || word.contains("Rtt")
-                || word.ends_with("RTT")
-        };
-        let is_related = || {
-            RELATED_SUBSTRINGS.iter().any(|part| normalised.contains(part))
-                || RELATED_FIRST_WORDS.iter().any(|word| first_word.eq_ignore_ascii_case(word))
-                || name.split(|c: char| !c.is_ascii_alphabetic()).any(is_rtt)
-                || RELATED_UNITS.iter().any(|unit| last_word.eq_ignore_ascii_case(unit))
-        };
-
-        match normalised.as_str() {
-            "directed" | "isdirected" | "direction" | "dir" => Self::Direction,
-            "type" | "edgetype" => Self::Type,
-            _ if is_related() => {
-                Property::ALL.into_iter().find_map(property).unwrap_or(Self::Related(name.into()))
-            }
-            _ => Self::Other(name.into()),
+        match name.len() > NAME_BYTES_MAX {
+            true => Self { name: excerpt(name), role: Role::Other },
+            false => Self { name: name.into(), role: Role::of(name) },
         }
     }
 
     /// Whether the attribute is or resembles a link property.
     pub(super) fn is_property_like(&self) -> bool {
-        matches!(self, Self::Property(..) | Self::Related(_))
+        matches!(self.role, Role::Property(..) | Role::Related(_))
     }
+}
+
+impl Role {
+    fn of(name: &str) -> Self {
+        let letters = name.chars().filter(char::is_ascii_alphanumeric);
+        let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
+        match normalised.as_str() {
+            "directed" | "isdirected" | "direction" | "dir" => return Self::Direction,
+            "type" | "edgetype" => return Self::Type,
+            _ => {}
+        }
+
+        let Some(related) = resembled(name, &normalised) else { return Self::Other };
+        let exact = |property: Property| {
+            let unit = strip_name(name, property.name())?;
+            (unit.is_empty() || property.has_unit(unit))
+                .then(|| Self::Property(property, unit.into()))
+        };
+        Property::ALL.into_iter().find_map(exact).unwrap_or(Self::Related(related))
+    }
+}
+
+/// The property that `name` suggests. `normalised` is the name in lower case and without punctuation.
+fn resembled(name: &str, normalised: &str) -> Option<Property> {
+    let words = || name.split(|c: char| !c.is_ascii_alphabetic());
+    let first_word = words().next().unwrap_or_default();
+    // Skip the `s` in units such as `Mbit/s`.
+    let last_word = words().rfind(|word| !matches!(*word, "" | "s")).unwrap_or_default();
+    let hinted = HINTS.iter().find(|(_, [substrings, first_words, last_words])| {
+        substrings.iter().any(|part| normalised.contains(part))
+            || first_words.iter().any(|word| first_word.eq_ignore_ascii_case(word))
+            || last_words.iter().any(|word| last_word.eq_ignore_ascii_case(word))
+    });
+
+    // `avgrtt` and `minRttUs`, but not `starttime`.
+    let is_rtt = |word: &str| {
+        word.starts_with("rtt")
+            || word.ends_with("rtt")
+            || word.contains("Rtt")
+            || word.ends_with("RTT")
+    };
+    hinted.map(|hint| hint.0).or_else(|| words().any(is_rtt).then_some(Property::Latency))
 }
 
 /// Strips the property name `prefix` from `name`, and returns the rest without brackets: `ms` for
@@ -128,32 +149,21 @@ impl LinkAttributes {
         Self { direction, ..Self::default() }
     }
 
-    /// Applies an attribute if it is a property or a direction.
-    pub(super) fn set(&mut self, meaning: &Meaning, value: &str) {
+    /// Makes the link directed if an attribute with this role says so.
+    pub(super) fn set_direction(&mut self, role: &Role, value: &str) {
+        const TWO_WAY: [&str; 8] =
+            ["0", "false", "no", "none", "both", "undirected", "mutual", "bidirectional"];
         let is_any = |words: &[&str]| words.iter().any(|word| value.eq_ignore_ascii_case(word));
-        let is_directed = match meaning {
-            _ if is_missing(value) => false,
-            Meaning::Property(property, unit) => {
-                self.properties.set(*property, value, unit);
-                false
-            }
-            Meaning::Direction => !is_any(&[
-                "0",
-                "false",
-                "no",
-                "none",
-                "both",
-                "undirected",
-                "mutual",
-                "bidirectional",
-            ]),
-            Meaning::Type => is_any(&["directed"]),
-            Meaning::Related(_) | Meaning::Other(_) => false,
-        };
-
-        if is_directed && self.direction == Direction::Undirected {
-            self.direction = Direction::Marked;
+        if self.direction != Direction::Undirected || is_missing(value) {
+            return;
         }
+
+        self.direction = match role {
+            Role::Type | Role::Direction if is_any(&["directed"]) => Direction::Forward,
+            Role::Direction if is_any(&["1", "true", "yes", "forward"]) => Direction::Forward,
+            Role::Direction if !is_any(&TWO_WAY) => Direction::Other,
+            _ => Direction::Undirected,
+        };
     }
 }
 
@@ -171,7 +181,7 @@ mod tests {
             ("Packet loss [%]", Property::Loss, "%"),
             ("bandwidthMbps", Property::Bandwidth, "Mbps"),
         ] {
-            assert_eq!(Meaning::of(name), Meaning::Property(property, unit.into()), "{name}");
+            assert_eq!(Role::of(name), Role::Property(property, unit.into()), "{name}");
         }
     }
 
@@ -187,10 +197,10 @@ mod tests {
             "latency_p99",
             "LinkSpeedRaw",
         ] {
-            assert_eq!(Meaning::of(name), Meaning::Related(name.into()));
+            assert!(matches!(Role::of(name), Role::Related(_)), "{name}");
         }
         for name in ["weight", "glossary", "mapping", "startTime", "Latitude"] {
-            assert_eq!(Meaning::of(name), Meaning::Other(name.into()));
+            assert_eq!(Role::of(name), Role::Other);
         }
     }
 }

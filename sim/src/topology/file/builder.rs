@@ -14,30 +14,29 @@
 //!
 //! An *attribute* is any named value in the file. A *property* is a link attribute that the network
 //! applies: latency, jitter, packet loss or bandwidth.
-//!
-//! The result comes with two lists for the user. *Changes* ([`Notice`]) say what the import did,
-//! such as merging duplicates. *Warnings* point out what may be a mistake or was ignored.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 
 use petgraph::unionfind::UnionFind;
 
-use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
-use super::error::{ImportError, Unread as GraphError};
+use super::attribute::{Direction, LinkAttributes};
+use super::decode::line_at;
+use super::error::{ImportError, PropertyError, Unread as GraphError};
+use super::format::{Dialect, FileFormat};
 use super::ids::Ids;
+use super::interpreter::Interpreter;
 use super::label::{Labels, excerpt, label};
-use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit};
-use super::link_traits::{self, HostBandwidth, LinkTraits, Properties};
-use super::notice::{Count, Told as Notice, Warning};
+use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit, NODES_MAX};
+use super::link_traits::{self, HostBandwidth, LinkTraits, Properties, Property};
+use super::notice::{Count, Gap, LinkPlace, Told as Notice, Warning};
 use super::options::ImportOptions;
-use super::spelling;
-use crate::topology::{Graph, LINKS_MAX, Link, graph, ordered};
+use super::{Imported, Particulars, spelling};
+use crate::topology::{LINKS_MAX, Link, graph, ordered};
 
 /// The maximum number of names in a warning.
 const EXAMPLES_MAX: usize = 5;
-/// The maximum number of ignored link attributes that are named.
-const IGNORED_MAX: usize = 32;
 /// The value of [`RawLink::properties_index`] for a link that has none. It is out of range, so
 /// looking it up gives `None`, and it sorts after every real index.
 const NO_PROPERTIES: u32 = u32::MAX;
@@ -45,27 +44,27 @@ const NO_PROPERTIES: u32 = u32::MAX;
 /// A graph under construction. Its nodes are referred to by index.
 #[derive(Debug, Default)]
 pub(super) struct Builder {
+    pub(super) attributes: Interpreter,
     ids: Ids,
     labels: BTreeMap<u32, String>,
     hosts: BTreeMap<u32, HostBandwidth>,
-    invalid_host_bandwidths: usize,
+    /// The nodes whose host has an invalid bandwidth, and whether that is the one for sending.
+    invalid_hosts: BTreeSet<(u32, bool)>,
     /// Nodes that contain other nodes.
     groups: BTreeSet<u32>,
     /// The number of declared nodes. They have the lowest indices.
     declared_nodes: usize,
-    /// The first node that was declared more than once.
-    first_redeclared: Option<u32>,
+    /// The number of nodes that the file counts, but neither declares nor links.
+    pub(super) unlinked_nodes: usize,
     links: Vec<RawLink>,
     /// Stored separately from `links` because properties are large, and most links have none.
     properties: Vec<Properties>,
-    /// The number of links with [`Direction::Declared`]: the format's syntax makes them directed.
-    directed_by_syntax: usize,
-    /// The number of links with [`Direction::Marked`]: an attribute or comment calls them directed.
-    directed_by_mark: usize,
-    /// Descriptions of ignored attributes that resemble link properties, for a warning.
-    unapplied: BTreeSet<String>,
-    /// The names of the other link attributes that have no effect.
-    ignored: BTreeSet<String>,
+    /// The ends of the links with [`Direction::Forward`].
+    forward: Vec<Link>,
+    /// The number of links with [`Direction::Other`].
+    otherwise_directed: usize,
+    /// The first reason to refuse the file that a [legacy](ImportOptions::is_legacy) import ignores.
+    objection: Option<ImportError>,
     changes: Vec<Notice>,
     warnings: Vec<Warning>,
 }
@@ -76,21 +75,15 @@ struct RawLink {
     ends: Link,
     /// An index into [`Builder::properties`], or [`NO_PROPERTIES`].
     properties_index: u32,
-}
-
-/// A finished network.
-pub(super) struct Built {
-    pub(super) graph: Graph,
-    pub(super) labels: Labels,
-    /// The links that have properties, by the numbers of their ends.
-    pub(super) links: Vec<((u32, u32), LinkTraits)>,
-    /// The hosts that have a bandwidth, by node number.
-    pub(super) hosts: Vec<(u32, HostBandwidth)>,
-    pub(super) changes: Vec<Notice>,
-    pub(super) warnings: Vec<Warning>,
+    /// Where the link is in the text.
+    offset: u32,
 }
 
 impl Builder {
+    pub(super) fn new(attributes: Interpreter) -> Self {
+        Self { attributes, ..Self::default() }
+    }
+
     /// Returns the index of a node, and adds it if it is new.
     pub(super) fn node(&mut self, id: &str) -> Result<u32, Limit> {
         self.ids.insert(id)
@@ -102,7 +95,7 @@ impl Builder {
         // Only declared nodes exist so far, so an unchanged count means that the id is not new.
         let was_known = self.ids.len() == self.declared_nodes;
         if was_known {
-            self.first_redeclared.get_or_insert(index);
+            self.object(GraphError::DuplicateId(excerpt(id)));
         }
         self.declared_nodes = self.ids.len();
         Ok(index)
@@ -116,11 +109,11 @@ impl Builder {
         }
     }
 
-    /// Sets the bandwidths of a node's host, and counts those that are invalid.
+    /// Sets the bandwidths of a node's host, and records those that are invalid.
     pub(super) fn host(&mut self, node: u32, up: Option<&str>, down: Option<&str>) {
-        let [up, down] = [up, down].map(|text| {
+        let [up, down] = [(up, true), (down, false)].map(|(text, is_up)| {
             let bandwidth = link_traits::parse_bandwidth(text?);
-            self.invalid_host_bandwidths += usize::from(bandwidth.is_none());
+            self.invalid_hosts.extend(bandwidth.is_none().then_some((node, is_up)));
             bandwidth
         });
         if up.or(down).is_some() {
@@ -133,59 +126,9 @@ impl Builder {
         self.groups.insert(node);
     }
 
-    /// Applies an attribute to `link`, or records that it cannot be applied.
-    pub(super) fn attribute(&mut self, link: &mut LinkAttributes, meaning: &Meaning, value: &str) {
-        let value = value.trim();
-        link.set(meaning, value);
-
-        if matches!(meaning, Meaning::Property(it, unit) if it.is_bare_time(value, unit)) {
-            self.warn(Warning::BareTimes);
-        }
-        if matches!(meaning, Meaning::Property(it, unit) if it.is_ambiguous_time(value, unit)) {
-            self.warn(Warning::AmbiguousUnit);
-        }
-
-        if let Meaning::Related(name) = meaning
-            && !is_missing(value)
-        {
-            self.unapplied(|| format!("`{}`", excerpt(name)));
-        }
-        if let Meaning::Other(name) = meaning
-            && self.ignored.len() < IGNORED_MAX
-            && !self.ignored.contains(name)
-        {
-            self.ignored.insert(name.clone());
-        }
-    }
-
-    /// Lists the link attributes that were ignored without a warning, if there are any.
-    pub(super) fn ignored(&self) -> Option<String> {
-        let names: Vec<_> =
-            self.ignored.iter().map(|name| format!("`{}`", excerpt(name))).collect();
-        (!names.is_empty()).then(|| names.join(", "))
-    }
-
-    /// Records an attribute of something other than a link, if its name looks like a link property.
-    /// Properties are applied only on links, so the user gets a warning. `owner` is the word for
-    /// what has the attribute, such as `node` or `graph`.
-    pub(super) fn foreign_attribute(&mut self, owner: &str, name: &str) {
-        if Meaning::of(name).is_property_like() {
-            self.unapplied(|| format!("`{}` of a {owner}", excerpt(name)));
-        }
-    }
-
-    /// Records for a warning that a value looks like a link property but is not applied.
-    pub(super) fn unapplied(&mut self, description: impl FnOnce() -> String) {
-        if self.unapplied.len() < EXAMPLES_MAX {
-            self.unapplied.insert(description());
-        }
-    }
-
-    /// Adds a warning, unless it is already there.
-    pub(super) fn warn(&mut self, warning: Warning) {
-        if !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
-        }
+    /// Records a reason to refuse the file, although it can be read to the end.
+    pub(super) fn object(&mut self, error: impl Into<ImportError>) {
+        self.objection.get_or_insert_with(|| error.into());
     }
 
     /// Checks that `more` links would be within the limit.
@@ -197,8 +140,14 @@ impl Builder {
         }
     }
 
-    /// Adds a link. Fails if there are too many links, or too many with properties.
-    pub(super) fn link(&mut self, ends: Link, link: &LinkAttributes) -> Result<(), ImportError> {
+    /// Adds the link at `offset` in the text. Fails if there are too many links, or too many with
+    /// properties.
+    pub(super) fn link(
+        &mut self,
+        ends: Link,
+        link: &LinkAttributes,
+        offset: usize,
+    ) -> Result<(), ImportError> {
         self.check_room(1)?;
         let mut properties_index = NO_PROPERTIES;
         if link.properties != Properties::default() {
@@ -208,9 +157,13 @@ impl Builder {
             properties_index = self.properties.len() as u32;
             self.properties.push(link.properties);
         }
-        self.directed_by_syntax += usize::from(link.direction == Direction::Declared);
-        self.directed_by_mark += usize::from(link.direction == Direction::Marked);
-        self.links.push(RawLink { ends, properties_index });
+
+        match link.direction {
+            Direction::Undirected => {}
+            Direction::Forward => self.forward.push(ends),
+            Direction::Other => self.otherwise_directed += 1,
+        }
+        self.links.push(RawLink { ends, properties_index, offset: offset as u32 });
         Ok(())
     }
 
@@ -228,56 +181,148 @@ impl Builder {
         self.links.iter().map(|link| link.ends)
     }
 
-    /// Simplifies the graph, checks that it is a usable network, and numbers its nodes.
-    pub(super) fn finish(mut self, options: &ImportOptions) -> Result<Built, GraphError> {
-        self.check_direction(options.undirected)?;
-        self.warn_of_ids_and_attributes();
+    /// Simplifies the graph, checks that it is a usable network, and numbers its nodes. `text` is
+    /// what was read from the file `name`.
+    pub(super) fn finish(
+        mut self,
+        name: &str,
+        text: &str,
+        dialect: Dialect,
+        options: &ImportOptions,
+    ) -> Result<Imported, ImportError> {
+        if options.is_legacy {
+            self.unlinked_nodes = 0;
+        } else if let Some(objection) = self.objection.take() {
+            return Err(objection);
+        }
+        self.check_direction(options.undirected || options.is_legacy)?;
+        self.warnings.extend(self.attributes.warnings().chain(self.undeclared()));
 
         let components = self.components();
-        self.simplify();
+        let conflicts = self.simplify();
         let kept = self.largest_component(&components, options.largest_piece)?;
-        // Without a list of nodes, a mistyped id silently becomes a new node.
-        if self.declared_nodes == 0 {
-            self.warnings.extend(spelling::likely_mistake(&self.ids));
+
+        let mut gaps = Vec::new();
+        if !options.is_legacy {
+            // What is wrong outside the largest component does not matter.
+            let is_kept = |node: u32| components[node as usize] == components[kept[0] as usize];
+            let text = Some(text).filter(|_| dialect.format != FileFormat::NodeLinkJson);
+            self.check_spelling(kept.len(), options)?;
+            self.check_properties(&conflicts, is_kept, text)?;
+            gaps = self.gaps(is_kept, text);
         }
 
         // The node with index `order[i]` gets the number `i + 1`.
         let order = self.numbering_order(kept);
         self.reindex_links(&order);
         let links = self.link_properties();
-        let labels = self.labels(&order);
+        let particulars = Particulars { file: name.into(), labels: self.labels(&order), links };
         let hosts = self.hosts(&order);
 
-        let graph = graph(order.len() as u32, self.links.into_iter().map(|it| it.ends).collect());
-        Ok(Built { graph, labels, links, hosts, changes: self.changes, warnings: self.warnings })
+        let Self { links, changes, warnings, .. } = self;
+        let graph = graph(order.len() as u32, links.into_iter().map(|link| link.ends).collect());
+        Ok(Imported { graph, particulars, hosts, dialect, changes, warnings, gaps })
     }
 
-    /// Reports directed links as a change if they are allowed. Otherwise they are an error, or just
-    /// a warning if all are [`Direction::Marked`], which is often only a program's default.
+    /// Refuses directed links, unless they are allowed or each has its reverse.
     fn check_direction(&mut self, is_allowed: bool) -> Result<(), GraphError> {
-        match Count(self.directed_by_syntax + self.directed_by_mark) {
-            Count(0) => {}
-            links if is_allowed => self.changes.push(Notice::Directed(links)),
-            links if self.directed_by_syntax == 0 => self.warn(Warning::Direction(links)),
-            links => return Err(GraphError::Directed(links)),
+        let mut forward = std::mem::take(&mut self.forward);
+        let links = Count(forward.len() + self.otherwise_directed);
+        if is_allowed {
+            self.changes.extend((links.0 > 0).then_some(Notice::Directed(links)));
+            return Ok(());
         }
-        Ok(())
+
+        forward.sort_unstable();
+        let has_reverse = |(a, b): &Link| forward.binary_search(&(*b, *a)).is_ok();
+        let is_mutual = self.otherwise_directed == 0 && forward.iter().all(has_reverse);
+        if is_mutual { Ok(()) } else { Err(GraphError::Directed(links)) }
     }
 
-    /// Warns of duplicate ids, undeclared nodes and attributes that were not applied.
-    fn warn_of_ids_and_attributes(&mut self) {
-        if let Some(index) = self.first_redeclared {
-            self.warn(Warning::DuplicateId(excerpt(self.ids.get(index))));
-        }
+    fn undeclared(&self) -> Option<Warning> {
         let count = self.ids.len() - self.declared_nodes;
-        if self.declared_nodes > 0 && count > 0 {
-            let ids =
-                self.ids().skip(self.declared_nodes).take(EXAMPLES_MAX).map(excerpt).collect();
-            self.warn(Warning::Undeclared { ids, count });
+        let ids = self.ids().skip(self.declared_nodes).take(EXAMPLES_MAX).map(excerpt).collect();
+        (self.declared_nodes > 0 && count > 0).then_some(Warning::Undeclared { ids, count })
+    }
+
+    /// Without a list of nodes, a mistyped id would silently become a new node.
+    fn check_spelling(&self, nodes: usize, options: &ImportOptions) -> Result<(), ImportError> {
+        if self.declared_nodes > 0 || options.is_size_known {
+            return Ok(());
         }
-        if !self.unapplied.is_empty() {
-            self.warn(Warning::Unapplied(self.unapplied.iter().cloned().collect()));
+        let is_leaf = |node| self.links().filter(|(a, b)| *a == node || *b == node).count() == 1;
+        match spelling::likely_mistake(&self.ids, is_leaf) {
+            Some(doubt) => Err(ImportError::Spelling { doubt, nodes }),
+            None => Ok(()),
         }
+    }
+
+    /// Refuses invalid and conflicting properties. `text` is `None` if links have no offsets.
+    fn check_properties(
+        &self,
+        conflicts: &[(RawLink, Property)],
+        is_kept: impl Fn(u32) -> bool,
+        text: Option<&str>,
+    ) -> Result<(), PropertyError> {
+        let first = |(link, _): &(RawLink, Property)| link.offset;
+        let invalid = self.links.iter().map(|link| (*link, self.properties_of(link).invalid()));
+        let invalid = invalid.filter_map(|(link, property)| Some((link, property?)));
+        if let Some((link, property)) = invalid.filter(|it| is_kept(it.0.ends.0)).min_by_key(first)
+        {
+            return Err(PropertyError::Invalid(property, self.place(&link, text)));
+        }
+
+        self.attributes.check_latencies()?;
+        match conflicts.iter().copied().filter(|it| is_kept(it.0.ends.0)).min_by_key(first) {
+            Some((link, property)) => {
+                Err(PropertyError::Conflict(property, self.place(&link, text)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The values that the network does not get. The arguments are as for `check_properties`.
+    fn gaps(&self, is_kept: impl Fn(u32) -> bool, text: Option<&str>) -> Vec<Gap> {
+        let links = || self.links.iter().filter(|link| is_kept(link.ends.0));
+        let is_given = |property| links().any(|link| self.properties_of(link).has(property));
+        let mut gaps = Vec::new();
+
+        let without_latency =
+            || links().filter(|it| !self.properties_of(it).has(Property::Latency));
+        if is_given(Property::Latency)
+            && let Some(first) = without_latency().min_by_key(|link| link.offset)
+        {
+            let links = Count(without_latency().count());
+            gaps.push(Gap::Latency { first: self.place(first, text), links });
+        }
+
+        let bare = links().filter(|link| self.properties_of(link).lacks_bandwidth_unit);
+        let bare = bare.min_by_key(|link| link.offset);
+        gaps.extend(bare.map(|link| Gap::BandwidthUnit(self.place(link, text))));
+
+        for property in Property::ALL {
+            let lookalike = self.attributes.lookalike(property).filter(|_| !is_given(property));
+            gaps.extend(lookalike.map(|attribute| Gap::Lookalike { property, attribute }));
+        }
+
+        for is_up in [true, false] {
+            let host = self.invalid_hosts.iter().find(|host| is_kept(host.0) && host.1 == is_up);
+            gaps.extend(host.map(|host| Gap::HostBandwidth { node: self.name(host.0), is_up }));
+        }
+        gaps
+    }
+
+    fn properties_of(&self, link: &RawLink) -> Properties {
+        self.properties.get(link.properties_index as usize).copied().unwrap_or_default()
+    }
+
+    fn place(&self, link: &RawLink, text: Option<&str>) -> LinkPlace {
+        let ends = [link.ends.0, link.ends.1].map(|node| self.name(node));
+        LinkPlace { ends, line: text.map(|text| line_at(text.as_bytes(), link.offset as usize)) }
+    }
+
+    fn name(&self, node: u32) -> String {
+        self.labels.get(&node).cloned().unwrap_or_else(|| label(self.ids.get(node)))
     }
 
     /// For each node, the index of the node that represents its connected component.
@@ -289,15 +334,16 @@ impl Builder {
         components.into_labeling()
     }
 
-    /// Drops self-loops and merges duplicates. For each property, the first value wins.
-    fn simplify(&mut self) {
+    /// Drops self-loops and merges duplicates. Returns the duplicates that have another value for a
+    /// property. The first value stays.
+    fn simplify(&mut self) -> Vec<(RawLink, Property)> {
         let if_any = |number: usize| (number > 0).then_some(Count(number));
         let before = self.links.len();
         self.links.retain(|link| link.ends.0 != link.ends.1);
         self.changes.extend(if_any(before - self.links.len()).map(Notice::Loops));
 
         let before = self.links.len();
-        let mut conflicts = 0;
+        let mut conflicts = Vec::new();
         // Sorting by the property index puts the duplicates of a link in file order, except that
         // those without properties come last. So if `later` has properties, `first` has some too.
         self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties_index));
@@ -306,14 +352,14 @@ impl Builder {
             if is_duplicate
                 && let Some(&other) = self.properties.get(later.properties_index as usize)
             {
-                let has_conflict = self.properties[first.properties_index as usize].fill(&other);
-                conflicts += usize::from(has_conflict);
+                let conflict = self.properties[first.properties_index as usize].fill(&other);
+                conflicts.extend(conflict.map(|property| (*later, property)));
             }
             is_duplicate
         });
 
         self.changes.extend(if_any(before - self.links.len()).map(Notice::Parallel));
-        self.warnings.extend(if_any(conflicts).map(Warning::ConflictingDuplicates));
+        conflicts
     }
 
     /// Returns the indices of the nodes in the largest component. Fails if there are other
@@ -337,15 +383,17 @@ impl Builder {
         }
         self.warnings.extend((dropped_groups > 0).then_some(Warning::Groups(dropped_groups)));
 
-        let nodes = components.len() - dropped_groups;
+        let unlinked = self.unlinked_nodes.min(NODES_MAX);
+        let nodes = components.len() - dropped_groups + unlinked;
         // Unlike `max_by_key`, this picks the first of several equally large components.
         let largest = (0u32..).zip(&sizes).min_by_key(|(_, size)| Reverse(**size));
-        let Some((largest, &largest_size)) = largest.filter(|_| nodes > 0) else {
+        let Some((largest, &largest_size)) = largest.filter(|(_, size)| **size > 0) else {
             return Err(GraphError::Empty);
         };
 
         if largest_size < nodes {
             sizes.retain(|size| *size > 0);
+            sizes.extend(iter::repeat_n(1, unlinked));
             sizes.sort_unstable_by_key(|size| Reverse(*size));
             if !may_drop_others {
                 return Err(GraphError::Pieces(sizes));
@@ -380,13 +428,13 @@ impl Builder {
         });
     }
 
-    /// The valid link properties, by node numbers. Reports those that are invalid. Must follow
+    /// The valid link properties, by node numbers. Must follow
     /// [`Self::reindex_links`], after which an end's number is its index plus 1.
     fn link_properties(&mut self) -> Vec<((u32, u32), LinkTraits)> {
-        let given = self.links.iter().filter_map(|RawLink { ends: (a, b), properties_index }| {
-            Some(((a + 1, b + 1), self.properties.get(*properties_index as usize)?))
-        });
-        self.changes.extend(link_traits::not_applied(given.clone().map(|link| link.1)));
+        let given =
+            self.links.iter().filter_map(|RawLink { ends: (a, b), properties_index, .. }| {
+                Some(((a + 1, b + 1), self.properties.get(*properties_index as usize)?))
+            });
         let mut links: Vec<_> =
             given.filter_map(|(ends, it)| Some((ends, it.applied()?))).collect();
         links.sort_unstable_by_key(|link| link.0);
@@ -398,8 +446,6 @@ impl Builder {
     fn hosts(&mut self, order: &[u32]) -> Vec<(u32, HostBandwidth)> {
         let host_of = |(number, node)| Some((number, *self.hosts.get(node)?));
         let hosts: Vec<_> = (1..).zip(order).filter_map(host_of).collect();
-        let invalid = self.invalid_host_bandwidths;
-        self.warnings.extend((invalid > 0).then_some(Warning::InvalidHostBandwidths(invalid)));
         self.warnings.extend((!hosts.is_empty()).then_some(Warning::HostBandwidths(hosts.len())));
         hosts
     }

@@ -1,19 +1,17 @@
-//! Turns the bytes of a file into UTF-8 text: decompression, encodings and line ends.
+//! Turns the bytes of a user's file into text: decompression, encodings and line ends.
+//!
+//! Topologies, latency tables and experiment files all pass through [`decode`].
 
 use std::borrow::Cow;
+use std::io::Read;
 
-use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
-use flate2::{Decompress, FlushDecompress, Status};
+use encoding_rs::UTF_8;
+use flate2::bufread::MultiGzDecoder;
 
-use super::error::{ImportError, line_at};
-use super::limits::{BYTES_MAX, Limit, STREAM_BYTES_MAX};
-use super::notice::Warning;
 use super::options::Encoding;
 
-/// How much of a file is examined to recognise binary data and UTF-16 without a byte order mark.
+/// How much of a text is searched for the zero bytes of binary data.
 const PREFIX_BYTES: usize = 1024;
-/// How much is decompressed or converted between checks of the size limit.
-const CHUNK_BYTES: usize = 1 << 16;
 
 /// The offset, magic bytes and description of each unsupported binary format.
 const SIGNATURES: [(usize, &[u8], &str); 20] = [
@@ -40,127 +38,116 @@ const SIGNATURES: [(usize, &[u8], &str); 20] = [
 ];
 
 /// The text of a file.
-pub(super) struct Decoded<'a> {
-    text: Cow<'a, str>,
-    pub(super) is_gzip: bool,
-    /// The name of the encoding, unless it is UTF-8.
-    pub(super) encoding: Option<&'static str>,
-    /// If the encoding was guessed, the first line that is not UTF-8.
-    guessed_at: Option<usize>,
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Decoded<'a> {
+    /// The text without a byte order mark. Its lines end in `\n` or `\r\n`.
+    pub text: Cow<'a, str>,
+    /// Whether the file was compressed with gzip.
+    pub is_gzip: bool,
+    /// The encoding that was used.
+    pub encoding: Encoding,
+    /// Whether invalid sequences were replaced with U+FFFD, which only [`decode_lossy`] does.
+    pub is_lossy: bool,
 }
 
-/// Decodes a file. Lines of the result end in `\n` or `\r\n`.
+/// Why the bytes of a file are not text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DecodeError {
+    /// The file has the signature of this binary format.
+    #[error("the file is {0}, which is not supported")]
+    Format(&'static str),
+    /// The text has zero bytes.
+    #[error("the file is binary data, or UTF-16 without a byte order mark")]
+    Binary,
+    /// The text is not in its encoding.
+    #[error("line {line} is not valid {encoding}")]
+    Encoding {
+        /// The encoding.
+        encoding: Encoding,
+        /// The line number, counted from 1.
+        line: usize,
+    },
+    /// The file cannot be decompressed, for this reason.
+    #[error("the gzip data is damaged: {0}")]
+    Gzip(String),
+    /// There are more than this many bytes to decompress or convert.
+    #[error("the text is larger than the limit of {} MiB", .0 >> 20)]
+    TooLarge(usize),
+}
+
+/// Decodes a file, which may be compressed with gzip.
 ///
-/// The encoding is the first of these that applies:
+/// A byte order mark decides the encoding, and valid UTF-8 is read as such. Any other text needs
+/// `encoding` or an XML declaration. So one option can serve several files, of which some are UTF-8.
 ///
-/// 1. that of a byte order mark;
-/// 2. the `given` one;
-/// 3. UTF-16, if the zero bytes suggest it;
-/// 4. UTF-8.
+/// # Errors
 ///
-/// If that selects UTF-8 and the text is invalid, the encoding in an XML declaration is used, or
-/// else windows-1252 as a guess. Invalid UTF-8 is an error only if UTF-8 was `given`.
-pub(super) fn decode(bytes: &[u8], given: Option<Encoding>) -> Result<Decoded<'_>, ImportError> {
-    if bytes.len() > BYTES_MAX {
-        return Err(Limit::Bytes.into());
+/// Fails if the file is not valid text, or has more than `bytes_max` bytes to decompress or convert.
+pub fn decode(
+    bytes: &[u8],
+    encoding: Option<Encoding>,
+    bytes_max: usize,
+) -> Result<Decoded<'_>, DecodeError> {
+    if !bytes.starts_with(b"\x1f\x8b") {
+        return decode_plain(bytes, encoding, bytes_max);
     }
 
-    let is_gzip = bytes.starts_with(b"\x1f\x8b");
-    let bytes = if is_gzip { Cow::Owned(decompress(bytes)?) } else { Cow::Borrowed(bytes) };
-    if let Some(format) = binary_format(&bytes) {
-        return Err(ImportError::Unsupported(format.into()));
+    let mut plain = Vec::new();
+    let read = MultiGzDecoder::new(bytes).take(bytes_max as u64 + 1).read_to_end(&mut plain);
+    if read.map_err(|error| DecodeError::Gzip(error.to_string()))? > bytes_max {
+        return Err(DecodeError::TooLarge(bytes_max));
     }
 
-    let marked = encoding_rs::Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
-    let known = marked.or(given.map(|given| given.0)).or_else(|| unmarked_utf16(&bytes));
-    let is_utf16 = known.is_some_and(|known| known == UTF_16LE || known == UTF_16BE);
+    let Decoded { text, encoding, .. } = decode_plain(&plain, encoding, bytes_max)?;
+    Ok(Decoded { text: text.into_owned().into(), is_gzip: true, encoding, is_lossy: false })
+}
 
-    // Zero bytes indicate binary data, except at the end, where some programs add them as padding.
-    let content_len =
-        bytes.iter().rposition(|byte| *byte != 0).map_or(bytes.len(), |last| last + 1);
-    if !is_utf16 && bytes[..content_len.min(PREFIX_BYTES)].contains(&0) {
-        return Err(ImportError::Unsupported("binary data".into()));
+/// Decodes uncompressed text as its byte order mark says, or else as `encoding` or UTF-8.
+#[must_use]
+pub fn decode_lossy(bytes: &[u8], encoding: Option<Encoding>) -> Decoded<'_> {
+    let (mut text, encoding, is_lossy) = encoding.map_or(UTF_8, |it| it.0).decode(bytes);
+    if text.match_indices('\r').any(|(offset, _)| !text[offset..].starts_with("\r\n")) {
+        text = text.replace("\r\n", "\n").replace('\r', "\n").into();
     }
-
-    let (text, encoding, guessed_at) = match known.filter(|known| *known != UTF_8) {
-        Some(known) => (transcode(&bytes, known)?.into(), known, None),
-        None => match utf8(bytes) {
-            Ok(text) => (text, UTF_8, None),
-            Err((bytes, offset)) => {
-                let line = line_at(&bytes, offset);
-                if given == Some(Encoding(UTF_8)) {
-                    return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
-                }
-                match declared_in_xml(&bytes) {
-                    Some(declared) => (transcode(&bytes, declared)?.into(), declared, None),
-                    None => (decode_with_fallback(&bytes)?.into(), WINDOWS_1252, Some(line)),
-                }
-            }
-        },
-    };
-
-    let encoding = (encoding != UTF_8).then(|| encoding.name());
-    Ok(Decoded { text: with_line_feeds(text)?, is_gzip, encoding, guessed_at })
+    Decoded { text, is_gzip: false, encoding: Encoding(encoding), is_lossy }
 }
 
 impl Decoded<'_> {
-    /// The text without byte order mark, padding and the end-of-file character of DOS.
-    pub(super) fn text(&self) -> &str {
+    /// The text without repeated byte order marks, padding and the end-of-file character of DOS.
+    #[must_use]
+    pub fn trimmed(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\0', '\u{1a}'])
-    }
-
-    /// Checks a guess of windows-1252 against the decoded node ids. Returns a warning if the guess
-    /// is plausible, an error if it is not, and `None` if nothing was guessed.
-    ///
-    /// Western names have isolated accented letters. Text in another script, when misread as
-    /// windows-1252, has long runs of them or no ASCII letters at all.
-    pub(super) fn check_guess<'i>(
-        &self,
-        mut ids: impl Iterator<Item = &'i str>,
-    ) -> Result<Option<Warning>, ImportError> {
-        let Some(line) = self.guessed_at else { return Ok(None) };
-        let is_garbled = |id: &str| {
-            let is_latin1_supplement = |c: char| ('\u{80}'..='\u{ff}').contains(&c);
-            let runs = id.split(|c| !is_latin1_supplement(c)).map(|run| run.chars().count());
-            let longest_run = runs.max().unwrap_or(0);
-            longest_run > 2 || (longest_run > 0 && !id.contains(|c: char| c.is_ascii_alphabetic()))
-        };
-        if ids.any(is_garbled) {
-            return Err(ImportError::Encoding { encoding: UTF_8.name(), line });
-        }
-        Ok(Some(Warning::GuessedEncoding))
     }
 }
 
-/// Decompresses all members of a gzip file.
-fn decompress(mut bytes: &[u8]) -> Result<Vec<u8>, ImportError> {
-    // The largest window of DEFLATE, 32 KiB.
-    const WINDOW_BITS: u8 = 15;
-
-    let mut plain = Vec::new();
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut member = Decompress::new_gzip(WINDOW_BITS);
-    loop {
-        let in_before = member.total_in();
-        let out_before = member.total_out();
-        let status = member.decompress(bytes, &mut chunk, FlushDecompress::None);
-        let status = status.map_err(|error| ImportError::Gzip(error.to_string()))?;
-        let read = (member.total_in() - in_before) as usize;
-        let written = (member.total_out() - out_before) as usize;
-
-        if plain.len() + written > STREAM_BYTES_MAX {
-            return Err(Limit::StreamBytes.into());
-        }
-        plain.extend_from_slice(&chunk[..written]);
-        bytes = &bytes[read..];
-
-        match status {
-            Status::StreamEnd if bytes.iter().all(|padding| *padding == 0) => return Ok(plain),
-            Status::StreamEnd => member = Decompress::new_gzip(WINDOW_BITS),
-            _ if read + written == 0 => return Err(ImportError::Gzip("it is truncated".into())),
-            _ => {}
-        }
+fn decode_plain(
+    bytes: &[u8],
+    encoding: Option<Encoding>,
+    bytes_max: usize,
+) -> Result<Decoded<'_>, DecodeError> {
+    if let Some(format) = binary_format(bytes) {
+        return Err(DecodeError::Format(format));
     }
+
+    // UTF-16 and ISO-2022-JP may pass for UTF-8, but have zero bytes or escapes.
+    let is_utf8 = || str::from_utf8(bytes).is_ok_and(|text| !text.contains(['\0', '\u{1b}']));
+    if bytes.len() > bytes_max && str::from_utf8(bytes).is_err() {
+        return Err(DecodeError::TooLarge(bytes_max));
+    }
+    let encoding = encoding.or_else(|| declared_in_xml(bytes)).filter(|_| !is_utf8());
+    let decoded = decode_lossy(bytes, encoding);
+
+    let text = decoded.trimmed();
+    if text.bytes().take(PREFIX_BYTES).any(|byte| byte == 0) {
+        return Err(DecodeError::Binary);
+    }
+    if decoded.is_lossy {
+        let line = line_at(text.as_bytes(), text.find('\u{fffd}').unwrap_or(0));
+        return Err(DecodeError::Encoding { encoding: decoded.encoding, line });
+    }
+    Ok(decoded)
 }
 
 /// Names the unsupported binary format whose signature `bytes` have, if any.
@@ -175,119 +162,16 @@ fn binary_format(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Recognises UTF-16 without a byte order mark: the zero bytes of its ASCII characters are all at
-/// even offsets or all at odd ones.
-fn unmarked_utf16(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
-    let units = || bytes[..bytes.len().min(PREFIX_BYTES)].chunks_exact(2);
-    let is_text = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
-    // `low` is the offset of the low byte in a code unit. Over an eighth of the units must be
-    // ASCII.
-    let fits = |low: usize| {
-        let ascii = units().filter(|unit| is_text(unit[low]) && unit[1 - low] == 0).count();
-        let has_controls = units().any(|unit| unit[1 - low] == 0 && unit[low] < b'\t');
-        ascii * 8 > units().count() && !has_controls
-    };
-
-    if fits(0) {
-        Some(UTF_16LE)
-    } else if fits(1) {
-        Some(UTF_16BE)
-    } else {
-        None
-    }
-}
-
-/// The encoding in `<?xml … encoding="…"?>`. Ignores UTF-8 and UTF-16, which the bytes have already
-/// ruled out.
-fn declared_in_xml(bytes: &[u8]) -> Option<&'static encoding_rs::Encoding> {
+/// The encoding in `<?xml … encoding="…"?>`. A declaration that is legible as ASCII is not UTF-16,
+/// whatever it says.
+fn declared_in_xml(bytes: &[u8]) -> Option<Encoding> {
     let declaration = bytes.strip_prefix(b"<?xml")?.utf8_chunks().next()?.valid();
     let (_, rest) = declaration.split_once("?>")?.0.split_once("encoding")?;
     let Encoding(encoding) = rest.split(['"', '\'']).nth(1)?.parse().ok()?;
-    // The output encoding of UTF-16 is UTF-8, so one comparison excludes both.
-    (encoding.output_encoding() != UTF_8).then_some(encoding)
+    Some(Encoding(encoding.output_encoding()))
 }
 
-/// Validates UTF-8 without copying. An error holds the bytes and the first invalid offset.
-fn utf8(bytes: Cow<'_, [u8]>) -> Result<Cow<'_, str>, (Cow<'_, [u8]>, usize)> {
-    match bytes {
-        Cow::Borrowed(slice) => {
-            str::from_utf8(slice).map(Cow::Borrowed).map_err(|error| (bytes, error.valid_up_to()))
-        }
-        Cow::Owned(vector) => String::from_utf8(vector).map(Cow::Owned).map_err(|error| {
-            let offset = error.utf8_error().valid_up_to();
-            (error.into_bytes().into(), offset)
-        }),
-    }
-}
-
-/// Converts `bytes` from `encoding` to UTF-8. Fails at the first invalid sequence.
-fn transcode(
-    mut bytes: &[u8],
-    encoding: &'static encoding_rs::Encoding,
-) -> Result<String, ImportError> {
-    let mut decoder = encoding.new_decoder_with_bom_removal();
-    let mut text = String::new();
-    let mut chunk = String::with_capacity(CHUNK_BYTES);
-    loop {
-        chunk.clear();
-        let is_last_input = true;
-        let (result, read) =
-            decoder.decode_to_string_without_replacement(bytes, &mut chunk, is_last_input);
-        bytes = &bytes[read..];
-        append(&mut text, &chunk)?;
-
-        match result {
-            DecoderResult::InputEmpty => return Ok(text),
-            DecoderResult::OutputFull => {}
-            DecoderResult::Malformed(..) => {
-                let line = line_at(text.as_bytes(), text.len());
-                return Err(ImportError::Encoding { encoding: encoding.name(), line });
-            }
-        }
-    }
-}
-
-/// Keeps valid UTF-8 and reads all other bytes as windows-1252. Using replacement characters
-/// instead could merge distinct node names.
-fn decode_with_fallback(bytes: &[u8]) -> Result<String, Limit> {
-    if bytes.len() > STREAM_BYTES_MAX {
-        return Err(Limit::StreamBytes);
-    }
-    let all: Vec<u8> = (0..=u8::MAX).collect();
-    let table: Vec<char> = WINDOWS_1252.decode_without_bom_handling(&all).0.chars().collect();
-    let mut text = String::new();
-    for chunk in bytes.utf8_chunks() {
-        append(&mut text, chunk.valid())?;
-        text.extend(chunk.invalid().iter().map(|byte| table[usize::from(*byte)]));
-    }
-    Ok(text)
-}
-
-fn append(text: &mut String, more: &str) -> Result<(), Limit> {
-    if text.len() + more.len() > STREAM_BYTES_MAX {
-        return Err(Limit::StreamBytes);
-    }
-    text.push_str(more);
-    Ok(())
-}
-
-/// Replaces each `\r` that is not part of `\r\n` with `\n`, except at the very end of the text.
-fn with_line_feeds(text: Cow<'_, str>) -> Result<Cow<'_, str>, Limit> {
-    // Whether the `\r` at `offset` is followed by something other than `\n`.
-    let is_alone =
-        |bytes: &[u8], offset: usize| bytes.get(offset + 1).is_some_and(|next| *next != b'\n');
-    if !text.match_indices('\r').any(|(offset, _)| is_alone(text.as_bytes(), offset)) {
-        return Ok(text);
-    }
-    if text.len() > STREAM_BYTES_MAX {
-        return Err(Limit::StreamBytes);
-    }
-
-    let mut bytes = text.into_owned().into_bytes();
-    for offset in 0..bytes.len() {
-        if bytes[offset] == b'\r' && is_alone(&bytes, offset) {
-            bytes[offset] = b'\n';
-        }
-    }
-    Ok(String::from_utf8(bytes).expect("ASCII was replaced with ASCII").into())
+/// The number of the line that contains the byte at `offset`.
+pub(super) fn line_at(bytes: &[u8], offset: usize) -> usize {
+    bytes[..offset.min(bytes.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }

@@ -11,11 +11,10 @@ use indexmap::IndexSet;
 
 use super::attribute::{Direction, LinkAttributes, Meaning};
 use super::builder::Builder;
-use super::error::ReadError;
+use super::error::{ReadError, Unread as GraphError};
 use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit, SUBGRAPH_ENTRIES_MAX, SUBGRAPHS_MAX};
 use super::link_traits::Properties;
-use super::notice::Warning;
 use crate::topology::LINKS_MAX;
 
 mod lexer;
@@ -44,7 +43,7 @@ pub(super) fn is_dot(text: &str) -> bool {
     !rest.starts_with('\'') && rest.strip_prefix('}').is_none_or(|rest| rest.trim().is_empty())
 }
 
-/// Reads the first graph in `text`.
+/// Reads the graph in `text`.
 pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     builder.check_room(count_edge_operators(text))?;
     let mut lexer = Lexer::new(text)?;
@@ -57,7 +56,7 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     }
     let is_blank = |rest| Lexer::new(rest).is_ok_and(|lexer| lexer.token == Token::End);
     if !is_blank(parser.lexer.rest().trim_start_matches(';')) {
-        builder.warn(Warning::MoreGraphs);
+        builder.object(GraphError::SeveralGraphs);
     }
     Ok(())
 }
@@ -90,15 +89,15 @@ struct Scope<'a> {
 #[derive(Clone, Copy, Default)]
 struct EdgeAttributes {
     properties: Properties,
-    /// Whether `dir` gives the edge exactly one arrowhead; `None` if `dir` is not set.
-    is_one_way: Option<bool>,
+    /// The direction that `dir` or the like sets, whatever the edge operator.
+    direction: Option<Direction>,
 }
 
 impl EdgeAttributes {
     /// Fills in unset attributes from `defaults`.
     fn or(mut self, defaults: Self) -> Self {
         self.properties.fill(&defaults.properties);
-        Self { is_one_way: self.is_one_way.or(defaults.is_one_way), ..self }
+        Self { direction: self.direction.or(defaults.direction), ..self }
     }
 }
 
@@ -155,7 +154,9 @@ impl<'a> Parser<'a, '_> {
                 ["node", "graph"].into_iter().find(|keyword| self.lexer.is_keyword(keyword))
             {
                 self.lexer.advance()?;
-                self.attributes(|builder, name, _| builder.foreign_attribute(owner, name))?;
+                self.attributes(|builder, name, _| {
+                    builder.attributes.on_foreign_attribute(owner, name)
+                })?;
             } else if !self.lexer.eat(';')? {
                 self.statement(scope, scope.defaults.or(inherited), depth)?;
             }
@@ -176,7 +177,7 @@ impl<'a> Parser<'a, '_> {
         } else {
             let id = self.lexer.expect_id("a node")?;
             if self.lexer.eat('=')? {
-                self.builder.foreign_attribute("graph", &id);
+                self.builder.attributes.on_foreign_attribute("graph", &id);
                 return self.lexer.expect_id("a value").map(drop);
             }
             self.node_list(&id, scope, depth)?
@@ -185,6 +186,7 @@ impl<'a> Parser<'a, '_> {
             return self.node_attributes(&left);
         }
 
+        let offset = self.lexer.token_at;
         let mut links = Vec::new();
         while let Token::Edge { is_directed } = self.lexer.token {
             self.lexer.advance()?;
@@ -206,17 +208,12 @@ impl<'a> Parser<'a, '_> {
             left = right;
         }
 
-        let EdgeAttributes { properties, is_one_way } = self.edge_attributes()?.or(defaults);
+        let EdgeAttributes { properties, direction } = self.edge_attributes()?.or(defaults);
         self.pending_links -= links.len() as u64;
         for (ends, is_directed) in links {
-            // `->` declares a directed link, unless `dir` is `none` or `both`. With `--`, a one-way
-            // attribute only marks the link as directed, which causes a warning, not an error.
-            let direction = match (is_directed, is_one_way) {
-                (true, None | Some(true)) => Direction::Declared,
-                (false, Some(true)) => Direction::Marked,
-                (_, Some(false)) | (false, None) => Direction::Undirected,
-            };
-            self.builder.link(ends, &LinkAttributes { properties, direction })?;
+            let of_operator = if is_directed { Direction::Forward } else { Direction::Undirected };
+            let direction = direction.unwrap_or(of_operator);
+            self.builder.link(ends, &LinkAttributes { properties, direction }, offset)?;
         }
         Ok(())
     }
@@ -322,7 +319,7 @@ impl<'a> Parser<'a, '_> {
             ("label" | "xlabel", Token::Bare(text)) => {
                 label.get_or_insert_with(|| (*text).to_owned());
             }
-            _ => builder.foreign_attribute("node", name),
+            _ => builder.attributes.on_foreign_attribute("node", name),
         })?;
 
         if let (Some(label), Operand::Node(_) | Operand::List(_)) = (label, operand) {
@@ -334,7 +331,7 @@ impl<'a> Parser<'a, '_> {
 
     fn edge_attributes(&mut self) -> Result<EdgeAttributes, ReadError> {
         let mut link = LinkAttributes::default();
-        let mut is_one_way = None;
+        let mut direction = None;
         self.attributes(|builder, name, value| {
             let value = match value {
                 Token::Bare(text) | Token::Html(text) => *text,
@@ -342,15 +339,20 @@ impl<'a> Parser<'a, '_> {
                 _ => "",
             };
             if name == "dir" {
-                is_one_way = Some(!matches!(value, "none" | "both"));
+                direction = Some(match value {
+                    "none" | "both" => Direction::Undirected,
+                    "forward" => Direction::Forward,
+                    _ => Direction::Other,
+                });
             } else {
-                builder.attribute(&mut link, &Meaning::of(name), value);
+                builder.attributes.on_attribute(&mut link, &Meaning::of(name), value);
             }
         })?;
 
         // Without `dir`, an attribute such as `directed=true` may make the edge one-way.
-        let is_one_way = is_one_way.or((link.direction == Direction::Marked).then_some(true));
-        Ok(EdgeAttributes { properties: link.properties, is_one_way })
+        let direction =
+            direction.or(Some(link.direction).filter(|it| *it != Direction::Undirected));
+        Ok(EdgeAttributes { properties: link.properties, direction })
     }
 
     /// Reads any number of attribute lists, and passes each name and value to `on_attribute`.

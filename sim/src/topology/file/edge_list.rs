@@ -13,13 +13,12 @@
 
 use std::borrow::Cow;
 
-use super::attribute::{Direction, LinkAttributes, Meaning, is_missing};
+use super::attribute::{Direction, LinkAttributes, Meaning, Role, is_missing};
 use super::builder::Builder;
-use super::error::{Ambiguity, ReadError, Unread as GraphError};
+use super::error::{Ambiguity, PropertyError, ReadError, Unread as GraphError};
 use super::format::Table;
 use super::label::excerpt;
-use super::link_traits::is_quantity;
-use super::notice::{Warning, examples};
+use super::link_traits::{Property, property_of};
 use super::options::{ImportOptions, Separator};
 use crate::topology::LINKS_MAX;
 
@@ -37,9 +36,6 @@ use layout::Layout;
 use line::is_number;
 use rows::{Row, Rows};
 use sample::{PREAMBLE_ROWS_MAX, Sample};
-
-/// The maximum number of ignored columns that are named.
-const IGNORED_COLUMNS_MAX: usize = 32;
 
 /// Reads an edge list and returns its layout, unless it has no rows.
 pub(super) fn read(
@@ -64,7 +60,7 @@ pub(super) fn read(
     }
 
     let layout = Layout::detect(&sample, separator, options)?;
-    let mut reader = Reader::new(&layout, &sample.rows[layout.skipped..], options, builder);
+    let mut reader = Reader::new(&layout, &sample.rows[layout.skipped..], options, builder)?;
     let mut rows = Rows::new(text, start, separator);
     let mut row = Row::default();
     let mut index = 0;
@@ -80,7 +76,7 @@ pub(super) fn read(
     // After the last row, `row` holds only the comments at the end of the file.
     reader.has_comments |= row.comments().next().is_some();
     reader.finish(&sample.rows)?;
-    Ok(Some(reader.table(separator, &sample.rows)))
+    Ok(Some(reader.table(separator)))
 }
 
 /// Rejects a file with too many rows, before any row is parsed. The rows are counted only if the
@@ -106,6 +102,10 @@ struct Reader<'r> {
     banner: Banner,
     /// The meaning of each named column.
     meanings: Vec<Meaning>,
+    /// The column of latencies, if the options give its number.
+    latency_column: Option<usize>,
+    /// Whether some column is or resembles a link property.
+    has_properties: bool,
     /// The maximum expected number of cells in a row. It is `usize::MAX`, for no limit, if there is
     /// no header or the options select the columns.
     width: usize,
@@ -121,17 +121,21 @@ impl<'r> Reader<'r> {
         sample: &[Row<'_>],
         options: &'r ImportOptions,
         builder: &'r mut Builder,
-    ) -> Self {
+    ) -> Result<Self, PropertyError> {
         let ids = || sample.iter().flat_map(|row| layout.ends.map(|column| row.cell(column)));
         let has_float_ids = ids().any(|id| id.parse::<u64>().is_ok())
             && ids().any(|id| float_as_integer(id).is_some())
             && ids().all(|id| id.parse::<u64>().is_ok() || float_as_integer(id).is_some());
 
         let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
+        let latency_column = latency_column(&meanings, options, builder)?;
+        let has_properties =
+            builder.attributes.source().is_some() || meanings.iter().any(Meaning::is_property_like);
+
         // Allow one unnamed last column, unless the table has a link property: the extra cell could
         // then be the fractional part of a value that was split at its decimal comma.
-        let has_unnamed_column = sample.iter().all(|row| row.width() > meanings.len())
-            && !meanings.iter().any(Meaning::is_property_like);
+        let has_unnamed_column =
+            sample.iter().all(|row| row.width() > meanings.len()) && !has_properties;
         let width = match meanings.len() {
             0 => usize::MAX,
             _ if options.columns.is_some() => usize::MAX,
@@ -139,16 +143,18 @@ impl<'r> Reader<'r> {
         };
 
         let banner = Banner::default();
-        Self {
+        Ok(Self {
             layout,
             options,
             builder,
             banner,
             meanings,
+            latency_column,
+            has_properties,
             width,
             has_float_ids,
             has_comments: false,
-        }
+        })
     }
 
     fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
@@ -177,12 +183,9 @@ impl<'r> Reader<'r> {
         }
 
         self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
-        let mut link = LinkAttributes::with_direction(self.banner.direction);
-        let has_directed_arrow =
-            arrow.is_some_and(|column| line::arrow_direction(row.cell(column)) == Some(true));
-        if has_directed_arrow {
-            link.direction = Direction::Declared;
-        }
+        let of_arrow = arrow.and_then(|column| line::arrow_direction(row.cell(column)));
+        let of_arrow = of_arrow.filter(|direction| *direction != Direction::Undirected);
+        let mut link = LinkAttributes::with_direction(of_arrow.unwrap_or(self.banner.direction));
 
         for (column, cell) in row.cells().enumerate() {
             if !ends.contains(&column) && Some(column) != *arrow {
@@ -194,7 +197,7 @@ impl<'r> Reader<'r> {
         let source = self.id(source, "left");
         let target = self.id(target, "right");
         let ends = (self.builder.node(&source)?, self.builder.node(&target)?);
-        Ok(self.builder.link(ends, &link)?)
+        Ok(self.builder.link(ends, &link, row.offset)?)
     }
 
     /// Reads a cell other than the two nodes.
@@ -209,16 +212,17 @@ impl<'r> Reader<'r> {
         // and was split. Such a cell is harmless if the row is all numbers, starts with the nodes
         // and has no link properties.
         let is_extra = || {
-            let is_harmless = self.layout.ends == [0, 1]
-                && row.cells().all(is_number)
-                && !self.meanings.iter().any(Meaning::is_property_like);
+            let is_harmless =
+                self.layout.ends == [0, 1] && row.cells().all(is_number) && !self.has_properties;
             column >= self.width && !is_harmless
         };
         let is_second_arrow = self.layout.arrow.is_some() && line::arrow_direction(cell).is_some();
 
+        let attributes = &mut self.builder.attributes;
         match self.meanings.get(column) {
-            Some(meaning) if !matches!(meaning, Meaning::Other(_)) => {
-                self.builder.attribute(link, meaning, cell)
+            _ if self.latency_column == Some(column) => attributes.on_latency(link, cell, ""),
+            Some(meaning) if meaning.role != Role::Other => {
+                attributes.on_attribute(link, meaning, cell);
             }
             _ if line::has_attributes(cell) => self.on_attributes(cell, link),
             _ if is_second_arrow => return Err(ReadError::syntax(row.offset, "expected one link")),
@@ -226,12 +230,20 @@ impl<'r> Reader<'r> {
                 let cause = Ambiguity::ExtraColumns(excerpt(row.line));
                 return Err(ReadError::Ambiguous { offset: row.offset, cause });
             }
-            // A value such as `4 ms` in a column of unknown meaning gets a warning.
-            _ if is_number_like(cell) && is_quantity(cell) => {
-                self.builder.unapplied(|| format!("column {}", self.layout.column(column)));
+            meaning => {
+                if let Some(meaning) = meaning {
+                    attributes.on_attribute(link, meaning, cell);
+                }
+                // A column of unknown meaning may still say `4 ms`, or `Directed` as in Gephi's files.
+                if let Some(property) =
+                    Some(cell).filter(|it| is_number_like(it)).and_then(property_of)
+                {
+                    attributes.on_lookalike(property, || {
+                        format!("column {}", self.layout.column(column))
+                    });
+                }
+                link.set_direction(&Role::Type, cell);
             }
-            // An unnamed column may still say `Directed`, as in Gephi's files.
-            _ => link.set(&Meaning::Type, cell),
         }
         Ok(())
     }
@@ -239,7 +251,7 @@ impl<'r> Reader<'r> {
     /// Applies a list of named attributes, such as `{'latency': '4 ms'}`, to `link`.
     fn on_attributes(&mut self, cell: &str, link: &mut LinkAttributes) {
         for (name, value) in line::attributes(cell) {
-            self.builder.attribute(link, &Meaning::of(name), value);
+            self.builder.attributes.on_attribute(link, &Meaning::of(name), value);
         }
     }
 
@@ -258,17 +270,15 @@ impl<'r> Reader<'r> {
     /// Runs the checks that need the whole file. `sample` holds its first rows.
     fn finish(&mut self, sample: &[Row<'_>]) -> Result<(), ReadError> {
         if self.has_comments && self.builder.ids().any(|id| id.starts_with(['#', '%'])) {
-            self.builder.warn(Warning::CommentLikeNames);
+            self.builder.object(GraphError::CommentLikeNames);
         }
 
         // A Matrix Market file declares its size, which reveals nodes that have no links.
         if self.banner.has_size_row {
             let size = |column| sample[0].cell(column).parse::<usize>().unwrap_or(0);
             let nodes = size(0).saturating_add(if self.banner.is_bipartite { size(1) } else { 0 });
-            let unlinked = nodes.saturating_sub(self.builder.ids().len());
-            if unlinked > 0 {
-                self.builder.warn(Warning::Unlinked(unlinked));
-            }
+            let linked = self.builder.ids().len();
+            self.builder.unlinked_nodes = nodes.saturating_sub(linked);
             return Ok(());
         }
 
@@ -280,8 +290,9 @@ impl<'r> Reader<'r> {
             let cause = Ambiguity::Header(excerpt(first.line));
             return Err(ReadError::Ambiguous { offset: first.offset, cause });
         }
-        if self.is_first_link_a_count(first) {
-            self.builder.warn(Warning::CountsRow(excerpt(first.line)));
+        if !self.options.is_legacy && self.is_first_link_a_count(first) {
+            let cause = Ambiguity::Counts(excerpt(first.line));
+            return Err(ReadError::Ambiguous { offset: first.offset, cause });
         }
         Ok(())
     }
@@ -315,7 +326,7 @@ impl<'r> Reader<'r> {
         let other_nodes = || Some(self.builder.ids().len() - self.nodes_only_in_first_link()?);
         let other_links = self.builder.links().len().saturating_sub(1);
         first.width() == 2
-            && other_links > 2
+            && other_links > 1
             && first.cell(1).parse() == Ok(other_links)
             && other_nodes().is_some_and(|nodes| first.cell(0).parse() == Ok(nodes))
     }
@@ -332,23 +343,14 @@ impl<'r> Reader<'r> {
     }
 
     /// Describes how the file was read, for the user.
-    fn table(&self, separator: Separator, sample: &[Row<'_>]) -> Table {
-        let is_ignored = |column: &usize| {
-            matches!(self.meanings[*column], Meaning::Related(_) | Meaning::Other(_))
-                && !self.layout.ends.contains(column)
-                && !self.layout.names[*column].is_empty()
-                && !sample.iter().any(|row| line::has_attributes(row.cell(*column)))
-        };
-        let ignored = || (0..self.meanings.len()).filter(is_ignored);
-        let name = |column| self.layout.column(column).to_string();
-        let first: Vec<String> = ignored().take(IGNORED_COLUMNS_MAX).map(name).collect();
-        let ignored = (!first.is_empty()).then(|| examples(&first, ignored().count()));
-
+    fn table(&self, separator: Separator) -> Table {
         /// The maximum number of property columns that are listed.
         const PROPERTIES_MAX: usize = 8;
         let layout = self.layout;
-        let property = |(column, meaning): (usize, &Meaning)| match meaning {
-            Meaning::Property(property, _) if !layout.ends.contains(&column) => {
+        let has_source = self.builder.attributes.source().is_some();
+        let property = |(column, meaning): (usize, &Meaning)| match meaning.role {
+            Role::Property(Property::Latency, _) if has_source => None,
+            Role::Property(property, _) if !layout.ends.contains(&column) => {
                 Some((property.name(), layout.column(column)))
             }
             _ => None,
@@ -364,7 +366,6 @@ impl<'r> Reader<'r> {
         Table {
             first_link: first_link.unwrap_or_default(),
             has_shared_nodes: self.builder.links().any(|(_, target)| is_source[target as usize]),
-            ignored,
             separator,
             titles: layout.titles,
             has_header: !layout.names.is_empty(),
@@ -378,6 +379,30 @@ impl<'r> Reader<'r> {
                 .collect(),
         }
     }
+}
+
+/// The index of the column of latencies, if the options give its number. Fails if they give none,
+/// and several columns are called `latency`.
+fn latency_column(
+    meanings: &[Meaning],
+    options: &ImportOptions,
+    builder: &mut Builder,
+) -> Result<Option<usize>, PropertyError> {
+    let Some(wanted) = &options.latency_column else {
+        let is_latency = |it: &&Meaning| matches!(it.role, Role::Property(Property::Latency, _));
+        let names = meanings.iter().filter(is_latency).take(2).map(|it| excerpt(&it.name));
+        let names: Vec<String> = names.collect();
+        if names.len() > 1 {
+            builder.object(PropertyError::SeveralLatencies(names));
+        }
+        return Ok(None);
+    };
+
+    let index = wanted.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+    if let Some(meaning) = index.and_then(|index| meanings.get(index)) {
+        builder.attributes.follow_name(&meaning.name, options)?;
+    }
+    Ok(index)
 }
 
 /// Whether a cell starts with a digit, as `7`, `4 ms` and `10.0.0.1` do.

@@ -1,8 +1,10 @@
 //! The errors of importing a topology file.
 
-use super::format::{FileFormat, Format};
+use super::decode::{DecodeError, line_at};
+use super::format::FileFormat;
 use super::limits::Limit;
-use super::notice::Count;
+use super::link_traits::Property;
+use super::notice::{Count, Gap, LinkPlace};
 use super::options::{Column, Separator};
 use crate::topology::LINKS_MAX;
 
@@ -45,17 +47,62 @@ pub enum ImportError {
         /// The first cells of the first row.
         found: Vec<String>,
     },
-    /// The text is not in the encoding that was given or assumed.
-    #[error("line {line} is not valid {encoding}")]
-    Encoding {
-        /// The name of the encoding.
-        encoding: &'static str,
-        /// The line number.
-        line: usize,
+    /// The file is not text.
+    #[error(transparent)]
+    Decode(DecodeError),
+    /// A link property cannot be applied.
+    #[error(transparent)]
+    Property(#[from] PropertyError),
+    /// The caller cannot fill one of the file's [gaps](super::Imported::gaps).
+    #[error(transparent)]
+    Gap(#[from] Gap),
+    /// A node id looks like a typing mistake. Set
+    /// [`is_size_known`](super::ImportOptions::is_size_known) if it is none.
+    #[error("{doubt}")]
+    Spelling {
+        /// What is suspicious.
+        doubt: String,
+        /// The number of nodes if there is no mistake.
+        nodes: usize,
     },
-    /// The file cannot be decompressed, for this reason.
-    #[error("the gzip data is damaged: {0}")]
-    Gzip(String),
+}
+
+impl From<DecodeError> for ImportError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            DecodeError::Format(format) => Self::Unsupported(format.into()),
+            DecodeError::TooLarge(_) => Limit::StreamBytes.into(),
+            error => Self::Decode(error),
+        }
+    }
+}
+
+/// Why a property of the links cannot be applied.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PropertyError {
+    /// A link has an invalid value.
+    #[error("the {} of {} is not {}", .0.name(), .1, .0.expected())]
+    Invalid(Property, LinkPlace),
+    /// A link is listed again, in either direction, with another value.
+    #[error(
+        "the {} of {} differs from that of an earlier link between these nodes, but a link has one \
+         value for both directions", .0.name(), .1
+    )]
+    Conflict(Property, LinkPlace),
+    /// These attributes fit equally well. Set [`latency_column`](super::ImportOptions::latency_column).
+    #[error("several attributes could be the latency: `{}`", .0.join("`, `"))]
+    SeveralLatencies(Vec<String>),
+    /// No link has a latency in the attribute that the options name.
+    #[error("no link has a value for `{0}`")]
+    NoLatencies(String),
+    /// Bare latencies may not be milliseconds, for this reason. Set
+    /// [`latency_unit`](super::ImportOptions::latency_unit).
+    #[error("the latencies have no unit, and {0}")]
+    Unit(&'static str),
+    /// This name suggests both. Set [`round_trip`](super::ImportOptions::round_trip).
+    #[error("`{0}` could be round-trip or one-way times")]
+    RoundTrip(String),
 }
 
 /// Why an edge list cannot be read without an option.
@@ -68,7 +115,11 @@ pub enum Ambiguity {
     /// This row could be a header or a link. Set [`header`](super::ImportOptions::header).
     #[error("`{0}` could be a header or a link")]
     Header(String),
-    /// The header does not identify the node columns. Holds the header's column names. Set
+    /// The first row could be a link, or the numbers of nodes and links. Set
+    /// [`header`](super::ImportOptions::header).
+    #[error("`{0}` could be the numbers of nodes and links, or a link")]
+    Counts(String),
+    /// The header does not identify the node columns. Holds the cells of the first row. Set
     /// [`columns`](super::ImportOptions::columns), which also resolves `RowNumbers`, `Resembles`
     /// and `ExtraColumns`.
     #[error("it is unclear which two columns hold the nodes: {}", .0.join(", "))]
@@ -95,23 +146,22 @@ impl Ambiguity {
     }
 }
 
-/// An error from [`read`](super::read), or the reason that a graph is not a usable network.
+/// The reason that a graph is not a usable network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
-    /// The file has a syntax error.
-    #[error("invalid {format} at line {line}: {what}")]
-    Syntax {
-        /// The detected format.
-        format: Format,
-        /// The line number.
-        line: usize,
-        /// What is wrong.
-        what: String,
-    },
     /// The file has no nodes.
     #[error("the file contains no nodes")]
     Empty,
-    /// The file has directed links, and the option `undirected` is not set.
+    /// The file continues after its first graph.
+    #[error("the file has several graphs, or text after the end of its graph")]
+    SeveralGraphs,
+    /// Several nodes are declared with this id.
+    #[error("the node id `{0}` is declared more than once")]
+    DuplicateId(String),
+    /// Node names start with a comment character, so rows may have been taken for comments.
+    #[error("node names start with # or %, so the comments between the links may be links too")]
+    CommentLikeNames,
+    /// Some directed link has no reverse, and the option `undirected` is not set.
     #[error("the graph is directed ({0}), but network links are bidirectional")]
     Directed(Count),
     /// The graph is disconnected. Holds the size of each component.
@@ -132,18 +182,6 @@ fn describe_components(sizes: &[usize]) -> String {
     }
     let last = shown.pop().unwrap_or_default();
     format!("{count} components of {} and {last} nodes", shown.join(", "))
-}
-
-impl From<ImportError> for Unread {
-    fn from(error: ImportError) -> Self {
-        let (format, line, what) = match error {
-            ImportError::Graph(error) => return error,
-            ImportError::Syntax { format, line, what } => (format.closest(), line, what),
-            ImportError::Ambiguous { line, cause } => (Format::EdgeList, line, cause.to_string()),
-            error => (Format::EdgeList, 1, error.to_string()),
-        };
-        Self::Syntax { format, line, what }
-    }
 }
 
 /// An error inside a reader, which knows byte offsets but not line numbers.
@@ -182,9 +220,4 @@ impl<E: Into<ImportError>> From<E> for ReadError {
     fn from(error: E) -> Self {
         Self::Other(error.into())
     }
-}
-
-/// The number of the line that contains the byte at `offset`.
-pub(super) fn line_at(bytes: &[u8], offset: usize) -> usize {
-    bytes[..offset.min(bytes.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::options::{Column, Separator};
+use super::options::{Column, Encoding, Separator};
 
 /// A supported file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,49 +24,16 @@ pub enum FileFormat {
     NodeLinkJson,
 }
 
-impl FileFormat {
-    /// The most similar of the formats that the older [`Format`] type can express.
-    pub(super) fn closest(self) -> Format {
-        match self {
-            Self::EdgeList | Self::NodeLinkJson => Format::EdgeList,
-            Self::Dot => Format::Dot,
-            Self::Gml => Format::Gml,
-            Self::GraphMl | Self::Gexf | Self::Xgmml => Format::GraphMl,
-        }
-    }
-}
-
 impl fmt::Display for FileFormat {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Gexf => f.write_str("GEXF"),
-            Self::Xgmml => f.write_str("XGMML"),
-            Self::NodeLinkJson => f.write_str("node-link JSON"),
-            _ => self.closest().fmt(f),
-        }
-    }
-}
-
-/// The formats that [`read`](super::read) distinguishes. [`FileFormat`] has all of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// A list of links, as a table or as JSON.
-    EdgeList,
-    /// The Graphviz DOT language.
-    Dot,
-    /// The Graph Modelling Language.
-    Gml,
-    /// GraphML or another XML format.
-    GraphMl,
-}
-
-impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::EdgeList => "edge list",
             Self::Dot => "DOT",
             Self::Gml => "GML",
             Self::GraphMl => "GraphML",
+            Self::Gexf => "GEXF",
+            Self::Xgmml => "XGMML",
+            Self::NodeLinkJson => "node-link JSON",
         })
     }
 }
@@ -79,11 +46,15 @@ pub struct Dialect {
     pub format: FileFormat,
     /// Whether the file was compressed with gzip.
     pub is_gzip: bool,
-    /// The name of the text encoding, unless it is UTF-8.
-    pub encoding: Option<&'static str>,
+    /// The text encoding, unless it is UTF-8.
+    pub encoding: Option<Encoding>,
     /// The layout of an edge list.
     pub table: Option<Table>,
-    /// The list of the link attributes that have no effect, apart from the columns of `table`.
+    /// The attribute that holds the latencies, unless it is called `latency`, with or without a unit.
+    pub latency_source: Option<String>,
+    /// Whether the latencies were round-trip times, and were halved.
+    pub is_round_trip: bool,
+    /// The list of the link attributes that have no effect.
     pub(super) ignored: Option<String>,
 }
 
@@ -93,7 +64,7 @@ impl Dialect {
     pub fn details(&self) -> Vec<String> {
         let mut details = Vec::new();
         details.extend(self.is_gzip.then(|| "gzip".into()));
-        details.extend(self.encoding.map(String::from));
+        details.extend(self.encoding.map(|encoding| encoding.to_string()));
 
         if let Some(Table { separator, ends: [source, target], has_header, titles, .. }) =
             &self.table
@@ -110,8 +81,9 @@ impl Dialect {
 
         let properties = self.table.iter().flat_map(|table| &table.properties);
         details.extend(properties.map(|(property, column)| format!("{property} from {column}")));
-        let ignored = self.table.iter().flat_map(|table| &table.ignored).chain(&self.ignored);
-        details.extend(ignored.map(|names| format!("ignoring {names}")));
+        details.extend(self.latency_source.iter().map(|name| format!("latency from `{name}`")));
+        details.extend(self.is_round_trip.then(|| "round trips halved".into()));
+        details.extend(self.ignored.iter().map(|names| format!("ignoring {names}")));
         details
     }
 }
@@ -130,8 +102,6 @@ pub struct Table {
     pub ends: [Column; 2],
     /// The link properties that have a column.
     pub properties: Vec<(&'static str, Column)>,
-    /// The list of the named columns that have no effect, if there are any.
-    pub(super) ignored: Option<String>,
     /// The ends of the first link, safe to print. Not a stable API.
     #[doc(hidden)]
     pub first_link: [String; 2],

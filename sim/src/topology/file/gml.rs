@@ -11,14 +11,13 @@
 //! Keys may come in any order, so the graph is scanned twice: for nodes, then for edges.
 //!
 //! A *foreign attribute* is a key that cannot set a link property, such as a node's key. The
-//! builder warns if its name resembles a link property, such as `latency`.
+//! builder takes note if its name resembles a link property, such as `latency`.
 
 use super::attribute::{Direction, LinkAttributes, Meaning};
 use super::builder::Builder;
-use super::error::ReadError;
+use super::error::{ReadError, Unread as GraphError};
 use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit};
-use super::notice::Warning;
 
 /// Detection skips at most this many keys, such as `Creator` and `Version`, before `graph`.
 const PREAMBLE_KEYS_MAX: usize = 64;
@@ -36,7 +35,7 @@ pub(super) fn is_gml(text: &str) -> bool {
     false
 }
 
-/// Reads the first graph in `text`.
+/// Reads the graph in `text`.
 pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     let mut parser = Parser { text, position: 0, depth: 0 };
     let mut has_graph = false;
@@ -48,7 +47,7 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
             continue;
         }
         if entry.is_list("graph") {
-            builder.warn(Warning::MoreGraphs);
+            builder.object(GraphError::SeveralGraphs);
         }
         parser.skip(&entry)?;
     }
@@ -65,10 +64,8 @@ fn read_nodes(parser: &mut Parser<'_>, builder: &mut Builder) -> Result<Directio
             continue;
         }
         match entry.value {
-            Some(value) if entry.is("directed") && is_true(value) => {
-                direction = Direction::Declared
-            }
-            Some(_) => builder.foreign_attribute("graph", entry.key),
+            Some(value) if entry.is("directed") && is_true(value) => direction = Direction::Forward,
+            Some(_) => builder.attributes.on_foreign_attribute("graph", entry.key),
             None => parser.skip(&entry)?,
         }
     }
@@ -98,7 +95,7 @@ fn read_node(
             value if entry.is("host_bandwidth_down") => down = down.or(value),
             // An extension of the yEd editor.
             Some(value) if entry.is("isGroup") => is_group = is_true(value),
-            Some(_) => builder.foreign_attribute("node", entry.key),
+            Some(_) => builder.attributes.on_foreign_attribute("node", entry.key),
         }
     }
 
@@ -130,9 +127,11 @@ fn read_edges(
             match entry.value {
                 value @ Some(_) if entry.is("source") => source = source.or(value),
                 value @ Some(_) if entry.is("target") => target = target.or(value),
-                Some(value) => builder.attribute(&mut link, &Meaning::of(entry.key), value),
+                Some(value) => {
+                    builder.attributes.on_attribute(&mut link, &Meaning::of(entry.key), value)
+                }
                 None => {
-                    builder.foreign_attribute("list", entry.key);
+                    builder.attributes.on_foreign_attribute("list", entry.key);
                     parser.skip(&entry)?;
                 }
             }
@@ -141,7 +140,7 @@ fn read_edges(
         let missing = |end| ReadError::syntax(edge.offset, format!("the link has no {end}"));
         let source = builder.node(source.ok_or_else(|| missing("source"))?)?;
         let target = builder.node(target.ok_or_else(|| missing("target"))?)?;
-        builder.link((source, target), &link)?;
+        builder.link((source, target), &link, edge.offset)?;
     }
     Ok(())
 }

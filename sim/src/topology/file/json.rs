@@ -14,7 +14,7 @@ use std::borrow::Cow;
 
 use serde::de::DeserializeSeed;
 
-use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::attribute::{Direction, LinkAttributes, Meaning, Role};
 use super::builder::Builder;
 use super::error::ReadError;
 use super::limits::{Limit, NODES_MAX};
@@ -32,7 +32,7 @@ const NODE_LABEL: usize = 1;
 const LINK_SOURCE: usize = 0;
 const LINK_TARGET: usize = 1;
 
-/// A placeholder for the offset of a syntax error. [`scan`] replaces it with the real offset.
+/// Events have no offsets. In a syntax error, [`scan`] replaces this with the real one.
 const UNKNOWN_OFFSET: usize = 0;
 
 /// Reads the graph in `text`. `keys` replace `source` and `target`, and are in lower case.
@@ -135,9 +135,9 @@ impl<'a> Reader<'a, '_> {
             ("elements", [], _) => self.document.other_format = Some("Cytoscape JSON"),
             ("children", [], _) => self.document.other_format = Some("tree JSON"),
             ("directed", [], Event::Value { text, .. }) if text == "true" || text == "1" => {
-                self.document.direction = Direction::Declared;
+                self.document.direction = Direction::Forward;
             }
-            ("graph", [name], _) => self.builder.foreign_attribute("graph", name),
+            ("graph", [name], _) => self.builder.attributes.on_foreign_attribute("graph", name),
             // A node may be given by its id alone, as in `"nodes": ["a", "b"]`.
             ("nodes", [list], Event::Value { text, .. }) if list == "[]" => {
                 self.item.fields[NODE_ID] = Some(text);
@@ -155,7 +155,10 @@ impl<'a> Reader<'a, '_> {
                 };
                 match field {
                     Some(field) => self.item.set(field, rest, text, is_number),
-                    None => self.builder.foreign_attribute("node", rest.last().unwrap_or(name)),
+                    None => self
+                        .builder
+                        .attributes
+                        .on_foreign_attribute("node", rest.last().unwrap_or(name)),
                 }
             }
             _ => {}
@@ -225,22 +228,22 @@ impl<'a> Reader<'a, '_> {
     fn on_link_attribute(&mut self, name: &str, rest: &[Cow<'a, str>], text: &str) {
         match (Meaning::of(name), rest.last()) {
             (meaning, None) => {
-                self.builder.attribute(&mut self.item.link, &meaning, text);
+                self.builder.attributes.on_attribute(&mut self.item.link, &meaning, text);
             }
-            (Meaning::Other(_), Some(last)) => {
-                self.builder.attribute(&mut self.item.link, &Meaning::of(last), text);
+            (Meaning { role: Role::Other, .. }, Some(last)) => {
+                self.builder.attributes.on_attribute(&mut self.item.link, &Meaning::of(last), text);
             }
-            (_, Some(_)) => self.builder.foreign_attribute("list or object", name),
+            (_, Some(_)) => self.builder.attributes.on_foreign_attribute("list or object", name),
         }
     }
 
     fn end_link(&mut self) -> Result<(), ReadError> {
         let ends = (self.endpoint(LINK_SOURCE)?, self.endpoint(LINK_TARGET)?);
         let mut link = std::mem::take(&mut self.item).link;
-        if self.document.direction == Direction::Declared {
-            link.direction = Direction::Declared;
+        if self.document.direction == Direction::Forward {
+            link.direction = Direction::Forward;
         }
-        Ok(self.builder.link(ends, &link)?)
+        Ok(self.builder.link(ends, &link, UNKNOWN_OFFSET)?)
     }
 
     /// Resolves the link's source or target to a node.

@@ -4,7 +4,7 @@
 pub const BYTES_MAX: usize = 1 << 30;
 
 /// The maximum size in bytes of input that has to be buffered or converted: a pipe, the contents of
-/// a gzip file, and text that is not UTF-8 or has carriage returns as line ends.
+/// a gzip file, and text that is not UTF-8.
 pub const STREAM_BYTES_MAX: usize = 256 << 20;
 
 pub(super) const NODES_MAX: usize = 4_000_000;
@@ -16,6 +16,8 @@ pub(super) const DEPTH_MAX: usize = 64;
 pub(super) const SUBGRAPH_ENTRIES_MAX: usize = 10_000_000;
 /// The maximum number of named DOT subgraphs.
 pub(super) const SUBGRAPHS_MAX: usize = 500_000;
+/// The maximum number of unused link attributes that are remembered by name.
+pub(super) const UNUSED_ATTRIBUTES_MAX: usize = 1024;
 /// The maximum number of attribute declarations in an XML file, for nodes and for links.
 pub(super) const KEYS_MAX: usize = 100_000;
 

@@ -9,8 +9,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::notice::{Count, Told as Notice};
-
 /// The maximum latency or jitter. On a slower link, every request would time out.
 const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 
@@ -55,17 +53,23 @@ pub fn parse_latency(text: &str, default_unit: &str) -> Option<Duration> {
 
 /// A link property that a file can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Property {
+pub enum Property {
+    /// [`LinkTraits::latency`].
     Latency,
+    /// [`LinkTraits::jitter`].
     Jitter,
+    /// [`LinkTraits::loss`].
     Loss,
+    /// [`LinkTraits::bandwidth`].
     Bandwidth,
 }
 
 impl Property {
     pub(super) const ALL: [Self; 4] = [Self::Latency, Self::Jitter, Self::Loss, Self::Bandwidth];
 
-    pub(super) fn name(self) -> &'static str {
+    /// The name of its attribute.
+    #[must_use]
+    pub fn name(self) -> &'static str {
         match self {
             Self::Latency => "latency",
             Self::Jitter => "jitter",
@@ -97,14 +101,12 @@ impl Property {
                 .is_some_and(|time| time.or_unit(default_unit).unit.eq_ignore_ascii_case("m"))
     }
 
-    /// Describes the valid values, for the notice about an invalid one.
-    fn expected(self) -> &'static str {
+    /// Describes the valid values.
+    pub(super) fn expected(self) -> &'static str {
         match self {
-            Self::Latency | Self::Jitter => {
-                "expected a duration of at most 1 minute, such as 10 ms"
-            }
-            Self::Loss => "expected a number from 0 to 1",
-            Self::Bandwidth => "expected a bandwidth of at least 10 kbit, such as 10 Mbit",
+            Self::Latency | Self::Jitter => "a duration of at most 1 minute, such as 10 ms",
+            Self::Loss => "a percentage or a number from 0 to 1",
+            Self::Bandwidth => "a rate of at least 10 kbit with its unit, such as 10 Mbit",
         }
     }
 }
@@ -143,6 +145,8 @@ pub(super) struct Properties {
     jitter: Value<Duration>,
     loss: Value<f64>,
     bandwidth: Value<NonZeroU64>,
+    /// Whether the bandwidth is invalid only because it is a bare number.
+    pub(super) lacks_bandwidth_unit: bool,
 }
 
 impl Properties {
@@ -155,17 +159,32 @@ impl Properties {
             Property::Latency => self.latency = Value::new(quantity.and_then(duration)),
             Property::Jitter => self.jitter = Value::new(quantity.and_then(duration)),
             Property::Loss => self.loss = Value::new(quantity.and_then(fraction)),
-            Property::Bandwidth => self.bandwidth = Value::new(quantity.and_then(bandwidth)),
+            Property::Bandwidth => {
+                self.bandwidth = Value::new(quantity.and_then(bandwidth));
+                self.lacks_bandwidth_unit = quantity.is_some_and(|it| it.unit.is_empty());
+            }
         }
     }
 
-    /// Copies absent properties from `other`. Returns whether any property has conflicting values.
-    pub(super) fn fill(&mut self, other: &Self) -> bool {
-        // `|` does not short-circuit, so every property is filled.
-        self.latency.fill(other.latency)
-            | self.jitter.fill(other.jitter)
-            | self.loss.fill(other.loss)
-            | self.bandwidth.fill(other.bandwidth)
+    /// Turns a round-trip time into the latency.
+    pub(super) fn halve_latency(&mut self) {
+        if let Value::Valid(latency) = &mut self.latency {
+            *latency /= 2;
+        }
+    }
+
+    /// Copies absent properties from `other`. Returns a property that has conflicting values.
+    pub(super) fn fill(&mut self, other: &Self) -> Option<Property> {
+        if self.bandwidth == Value::Absent {
+            self.lacks_bandwidth_unit = other.lacks_bandwidth_unit;
+        }
+        let conflicts = [
+            self.latency.fill(other.latency),
+            self.jitter.fill(other.jitter),
+            self.loss.fill(other.loss),
+            self.bandwidth.fill(other.bandwidth),
+        ];
+        first_of(conflicts)
     }
 
     /// The valid properties, or `None` if they have no effect.
@@ -179,30 +198,35 @@ impl Properties {
         (properties != LinkTraits::default()).then_some(properties)
     }
 
-    fn is_invalid(&self, property: Property) -> bool {
+    /// A property whose value is invalid, apart from a bandwidth that only lacks its unit.
+    pub(super) fn invalid(&self) -> Option<Property> {
+        first_of([
+            self.latency == Value::Invalid,
+            self.jitter == Value::Invalid,
+            self.loss == Value::Invalid,
+            self.bandwidth == Value::Invalid && !self.lacks_bandwidth_unit,
+        ])
+    }
+
+    pub(super) fn has(&self, property: Property) -> bool {
         match property {
-            Property::Latency => self.latency == Value::Invalid,
-            Property::Jitter => self.jitter == Value::Invalid,
-            Property::Loss => self.loss == Value::Invalid,
-            Property::Bandwidth => self.bandwidth == Value::Invalid,
+            Property::Latency => self.latency != Value::Absent,
+            Property::Jitter => self.jitter != Value::Absent,
+            Property::Loss => self.loss != Value::Absent,
+            Property::Bandwidth => self.bandwidth != Value::Absent,
         }
     }
 }
 
-/// One notice for each property that is invalid on any of the links.
-pub(super) fn not_applied<'a>(links: impl Iterator<Item = &'a Properties> + Clone) -> Vec<Notice> {
-    let notice = |property: Property| {
-        let links = Count(links.clone().filter(|link| link.is_invalid(property)).count());
-        let name = property.name();
-        let why = property.expected();
-        (links.0 > 0).then_some(Notice::NotApplied { name, links, why })
-    };
-    Property::ALL.into_iter().filter_map(notice).collect()
+/// The first property whose flag is set. The flags are in the order of [`Property::ALL`].
+fn first_of(flags: [bool; 4]) -> Option<Property> {
+    Property::ALL.into_iter().zip(flags).find_map(|(property, flag)| flag.then_some(property))
 }
 
-/// Whether `text` is a number with the unit of a link property, such as `10 ms`.
-pub(super) fn is_quantity(text: &str) -> bool {
-    quantity(text).is_some_and(|quantity| is_unit(quantity.unit))
+/// The property whose unit a number has: the latency for `10 ms`, or the bandwidth for `1 Gbit`.
+pub(super) fn property_of(text: &str) -> Option<Property> {
+    let unit = quantity(text)?.unit;
+    [Property::Latency, Property::Bandwidth].into_iter().find(|property| property.has_unit(unit))
 }
 
 /// Whether `word` is a unit of time or bandwidth.
@@ -236,9 +260,9 @@ fn quantity(text: &str) -> Option<Quantity<'_>> {
     Some(Quantity { number: number.ok()?, unit: unit.trim() })
 }
 
-/// The length of a time unit in seconds. As in release 0.1.1, `m` means milliseconds.
+/// The length of a time unit in seconds. In the inputs of stored results, `m` means milliseconds.
 fn seconds_per(unit: &str) -> Option<f64> {
-    let unit = unit.to_ascii_lowercase();
+    let unit = unit.to_lowercase();
     // A final `s` is stripped, whether it stands for seconds or a plural.
     match unit.strip_suffix('s').unwrap_or(&unit) {
         "n" | "nanosecond" => Some(1e-9),
@@ -307,23 +331,6 @@ mod tests {
         for text in ["10", "", "ms", "-1 ms", "10 km", "61 s", "1.2.3 ms", "1,500 ms"] {
             assert_eq!(parse(text), None, "{text:?}");
         }
-    }
-
-    #[test]
-    fn reports_and_skips_invalid_properties() {
-        let mut link = Properties::default();
-        assert_eq!(link.applied(), None);
-        link.set(Property::Latency, "10 km", "");
-        link.set(Property::Loss, "25", "%");
-        link.set(Property::Bandwidth, "1 GB", "");
-        assert_eq!(link.applied(), Some(LinkTraits { loss: 0.25, ..LinkTraits::default() }));
-        assert!(matches!(
-            not_applied([&link, &link].into_iter())[..],
-            [
-                Notice::NotApplied { name: "latency", links: Count(2), .. },
-                Notice::NotApplied { name: "bandwidth", links: Count(2), .. }
-            ]
-        ));
     }
 
     #[test]

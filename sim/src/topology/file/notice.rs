@@ -1,6 +1,8 @@
-//! Notices and warnings about a file that was imported successfully.
+//! What the user should know about a file that was imported successfully.
 
 use std::fmt;
+
+use super::link_traits::Property;
 
 /// A notice about something that was changed or ignored while reading a topology file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,16 +29,6 @@ pub enum Told {
     /// Some links have their own properties.
     #[error("{0} with custom latency, jitter, loss or bandwidth")]
     Traits(Count),
-    /// An invalid link property was ignored.
-    #[error("the {name} of {links} was ignored: {why}")]
-    NotApplied {
-        /// The name of the property.
-        name: &'static str,
-        /// The number of links affected.
-        links: Count,
-        /// The reason.
-        why: &'static str,
-    },
 }
 
 /// A number of links.
@@ -49,14 +41,10 @@ impl fmt::Display for Count {
     }
 }
 
-/// A sign that the graph may differ from what the file's author meant.
+/// A remark on how a file was understood.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Warning {
-    /// Links that are marked as directed were treated as undirected, although
-    /// [`undirected`](super::ImportOptions::undirected) is not set.
-    #[error("the direction of {0} was ignored: network links are bidirectional")]
-    Direction(Count),
     /// Links name nodes that the file does not declare. They were added.
     #[error("links name undeclared nodes, which were added: {}", examples(.ids, *.count))]
     Undeclared {
@@ -65,57 +53,77 @@ pub enum Warning {
         /// The number of such nodes.
         count: usize,
     },
-    /// Several nodes are declared with this id. They were merged.
-    #[error("node id `{0}` is declared more than once; the nodes were merged")]
-    DuplicateId(String),
-    /// Two node ids differ only in spelling, as `07` and `7` or `Bern` and `bern` do.
-    #[error("`{0}` and `{1}` were read as different nodes")]
-    SimilarIds(String, String),
-    /// Nearly all node ids are integers, but this one is not.
-    #[error("`{0}` was read as a node, although the other nodes are numbers")]
-    OddId(String),
-    /// The first row was read as a link, but also fits as the numbers of nodes and links.
-    #[error("`{0}` was read as a link, but could be the numbers of nodes and links")]
-    CountsRow(String),
-    /// Duplicates of a link disagree about a property.
-    #[error("the properties of {0} were ignored: an earlier link joins the same nodes")]
-    ConflictingDuplicates(Count),
-    /// Attributes or columns that resemble link properties were not applied.
-    #[error(
-        "not applied: {}; the link properties are latency, jitter, packet_loss and bandwidth",
-        .0.join(", ")
-    )]
-    Unapplied(Vec<String>),
     /// This many nodes have [host bandwidths](super::Imported::hosts), which need simulated hosts.
     #[error("nodes with host bandwidths, which only simulated broadcasts apply: {0}")]
     HostBandwidths(usize),
-    /// This many host bandwidths were ignored.
-    #[error("host bandwidths that were ignored: {0}; expected at least 10 kbit, such as 10 Mbit")]
-    InvalidHostBandwidths(usize),
     /// This many nodes only group other nodes, and were left out.
     #[error("groups without links of their own were left out: {0}")]
     Groups(usize),
-    /// The header of a Matrix Market file counts this many nodes that have no link.
-    #[error("nodes without links were left out: {0}")]
-    Unlinked(usize),
-    /// The file continues after its first graph.
-    #[error("everything after the first graph was ignored")]
-    MoreGraphs,
-    /// Node names start with a comment character, so rows may have been taken for comments.
-    #[error("rows that start with # or % were skipped as comments; quote such node names")]
-    CommentLikeNames,
-    /// The file is not valid UTF-8, and no encoding was given.
-    #[error("the file is not valid UTF-8, so names were read as windows-1252")]
-    GuessedEncoding,
     /// A separator or header was specified for a file that is not an edge list.
     #[error("the separator and header options apply only to edge lists")]
     TableOptionsUnused,
     /// A latency or jitter has no unit, neither in its value nor in its name.
-    #[error("times without a unit were read as one-way milliseconds")]
+    #[error("times without a unit were read as milliseconds")]
     BareTimes,
-    /// A latency or jitter has the unit `m`, which could also mean minutes or metres.
-    #[error("the unit `m` was read as milliseconds; write `ms`")]
+    /// A latency or jitter has the unit `m`, which only a
+    /// [legacy](super::ImportOptions::is_legacy) import accepts.
+    #[error("the unit `m` was read as milliseconds")]
     AmbiguousUnit,
+}
+
+/// A value that the file seems to give or to need, but that the network does not get from it.
+///
+/// A measurement on such a network is wrong, unless it has the value from elsewhere or does not
+/// depend on it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Gap {
+    /// Only some links have a latency.
+    #[error("{first} has no latency, although other links have one (in all, {links} without)")]
+    Latency {
+        /// The first link without a latency.
+        first: LinkPlace,
+        /// The number of such links.
+        links: Count,
+    },
+    /// The bandwidth of this link is a bare number.
+    #[error("the bandwidth of {0} has no unit, so it is not applied")]
+    BandwidthUnit(LinkPlace),
+    /// No link has this property, but an attribute resembles it.
+    #[error("{attribute} may be the {} of links, but is not applied", property.name())]
+    Lookalike {
+        /// The property.
+        property: Property,
+        /// A description of the attribute.
+        attribute: String,
+    },
+    /// A node's host has an invalid bandwidth.
+    #[error(
+        "the host_bandwidth_{} of node `{node}` is not {}",
+        if *is_up { "up" } else { "down" },
+        Property::Bandwidth.expected()
+    )]
+    HostBandwidth {
+        /// The node's label.
+        node: String,
+        /// Whether it is the rate of sending.
+        is_up: bool,
+    },
+}
+
+/// A link of a file, as its author would look for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkPlace {
+    /// The labels of its nodes.
+    pub ends: [String; 2],
+    /// Its line, except in JSON.
+    pub line: Option<usize>,
+}
+
+impl fmt::Display for LinkPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the link from `{}` to `{}`", self.ends[0], self.ends[1])?;
+        self.line.map_or(Ok(()), |line| write!(f, " on line {line}"))
+    }
 }
 
 /// Formats the `first` few of `count` items as `a, b, c and 7 more`.

@@ -1,5 +1,6 @@
 //! Options that override what would be detected, or accept a graph that would be rejected.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -19,23 +20,19 @@ pub struct ImportOptions {
     pub columns: Option<Columns>,
     /// Whether an edge list has a header row.
     pub header: Option<bool>,
-    /// The text encoding. A byte order mark takes precedence.
+    /// The encoding of text that is not UTF-8 and has no byte order mark.
     pub encoding: Option<Encoding>,
-}
-
-/// Options that let [`read`](super::read) accept a directed or disconnected graph.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Leave {
-    /// Treat directed links as undirected.
-    pub undirected: bool,
-    /// Keep only the largest connected component.
-    pub largest_piece: bool,
-}
-
-impl From<Leave> for ImportOptions {
-    fn from(Leave { undirected, largest_piece }: Leave) -> Self {
-        Self { undirected, largest_piece, ..Self::default() }
-    }
+    /// The attribute that holds the latency. In an edge list, it may be a column's number from 1.
+    pub latency_column: Option<String>,
+    /// The unit of bare latencies, such as `s`.
+    pub latency_unit: Option<&'static str>,
+    /// Whether latencies are round-trip times, to be halved.
+    pub round_trip: Option<bool>,
+    /// The caller checks the number of nodes, so ids that look like typing mistakes are accepted.
+    pub is_size_known: bool,
+    /// Read the file as releases 0.1.x did, to describe the results that they stored. They knew only
+    /// the name `latency`, and ignored what is invalid, conflicting or ambiguous.
+    pub is_legacy: bool,
 }
 
 /// An invalid value for an option.
@@ -191,6 +188,18 @@ impl FromStr for Columns {
 /// A text encoding. Parsed from a label of the WHATWG Encoding Standard, such as `windows-1251`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encoding(pub(super) &'static encoding_rs::Encoding);
+
+impl PartialOrd for Encoding {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Encoding {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.name().cmp(other.0.name())
+    }
+}
 
 impl fmt::Display for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

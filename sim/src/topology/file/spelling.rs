@@ -6,7 +6,6 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::ids::Ids;
 use super::label::excerpt;
-use super::notice::Warning;
 
 /// Longer ids are assumed to be generated rather than typed, and are not compared.
 const TYPED_BYTES_MAX: usize = 256;
@@ -15,8 +14,9 @@ const IDS_PER_NON_NUMERIC: usize = 5;
 /// With more non-numeric ids than this, they are assumed to be intentional.
 const NON_NUMERIC_IDS_MAX: usize = 2;
 
-/// Returns the first likely typo. If a file does not declare its nodes, a typo creates a new node.
-pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
+/// Describes the first likely typo. If a file does not declare its nodes, a typo creates a new node.
+/// `is_leaf` is whether the node with an index has only one link.
+pub(super) fn likely_mistake(ids: &Ids, is_leaf: impl Fn(u32) -> bool) -> Option<String> {
     let mut by_canonical: HashMap<String, &str> = HashMap::new();
     for id in ids.iter().filter(|id| id.len() <= TYPED_BYTES_MAX) {
         let Some(canonical) = canonical(id) else { continue };
@@ -27,7 +27,8 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
             .map(|other| ids.get(other))
             .or_else(|| by_canonical.insert(canonical, id));
         if let Some(other) = similar {
-            return Some(Warning::SimilarIds(excerpt(id), excerpt(other)));
+            let [id, other] = [id, other].map(excerpt);
+            return Some(format!("`{id}` and `{other}` could be one node or two"));
         }
     }
 
@@ -36,7 +37,10 @@ pub(super) fn likely_mistake(ids: &Ids) -> Option<Warning> {
     let non_numeric: Vec<_> = non_numeric.take(NON_NUMERIC_IDS_MAX + 1).collect();
     let stands_out = non_numeric.len() <= NON_NUMERIC_IDS_MAX
         && ids.len() > non_numeric.len() * IDS_PER_NON_NUMERIC;
-    non_numeric.first().filter(|_| stands_out).map(|id| Warning::OddId(excerpt(id)))
+    // A name with several links, such as `hub`, is no accident.
+    let odd =
+        non_numeric.into_iter().find(|id| stands_out && ids.find(id).is_some_and(&is_leaf))?;
+    Some(format!("`{}` occurs once, and the other nodes are numbers", excerpt(odd)))
 }
 
 /// Normalises an id's case, character width, spacing, leading zeros and final full stop. Returns

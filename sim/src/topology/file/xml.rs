@@ -15,13 +15,12 @@
 
 use std::collections::BTreeMap;
 
-use super::attribute::{Direction, LinkAttributes, Meaning};
+use super::attribute::{Direction, LinkAttributes, Meaning, Role};
 use super::builder::Builder;
-use super::error::{ImportError, ReadError};
+use super::error::{ImportError, ReadError, Unread as GraphError};
 use super::format::FileFormat;
 use super::label::{excerpt, label};
 use super::limits::{KEYS_MAX, Limit};
-use super::notice::Warning;
 
 mod parser;
 
@@ -48,11 +47,10 @@ pub(super) fn format(text: &str) -> Result<FileFormat, ImportError> {
     Err(ImportError::Unsupported(name))
 }
 
-/// Reads the first graph in `text`, with the graphs nested in it.
-pub(super) fn read(text: &str, format: FileFormat, builder: &mut Builder) -> Result<(), ReadError> {
+/// Reads the graph in `text`, with the graphs nested in it.
+pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
     let mut reader = Reader {
         parser: Parser::new(text),
-        format,
         pass: Pass::Nodes,
         node_keys: BTreeMap::new(),
         edge_keys: BTreeMap::new(),
@@ -75,7 +73,6 @@ enum Pass {
 
 struct Reader<'a, 'b> {
     parser: Parser<'a>,
-    format: FileFormat,
     pass: Pass,
     /// The names of the attributes of nodes and graphs, by id.
     node_keys: BTreeMap<String, String>,
@@ -92,7 +89,7 @@ type NodeLabels = [Option<String>; 3];
 const CAPTION: usize = 2;
 
 impl Reader<'_, '_> {
-    /// Makes one pass over the document. Only its first top-level graph is read.
+    /// Makes one pass over the document.
     fn document(&mut self) -> Result<(), ReadError> {
         let missing = || ReadError::syntax(0, "missing `graph` element");
         let root = self.parser.child()?.ok_or_else(missing)?;
@@ -115,7 +112,7 @@ impl Reader<'_, '_> {
         }
 
         if graphs > 1 || self.parser.child()?.is_some() {
-            self.builder.warn(Warning::MoreGraphs);
+            self.builder.object(GraphError::SeveralGraphs);
         }
         if graphs == 0 { Err(missing()) } else { Ok(()) }
     }
@@ -136,9 +133,11 @@ impl Reader<'_, '_> {
             let value = self.parser.text()?;
             match (child.name(), &meaning) {
                 ("default", Some(meaning)) => {
-                    self.builder.attribute(&mut self.edge_defaults, meaning, &value);
+                    self.builder.attributes.on_attribute(&mut self.edge_defaults, meaning, &value);
                 }
-                ("default", None) => self.builder.foreign_attribute(&label(domain), name),
+                ("default", None) => {
+                    self.builder.attributes.on_foreign_attribute(&label(domain), name)
+                }
                 _ => {}
             }
         }
@@ -151,32 +150,8 @@ impl Reader<'_, '_> {
     }
 
     fn graph(&mut self, graph: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
-        let direction = self.direction(graph, ["edgedefault", "defaultedgetype", "directed"])?;
+        let direction = direction_of(graph, ["edgedefault", "defaultedgetype", "directed"])?;
         self.contents(direction.unwrap_or(inherited))
-    }
-
-    /// The direction in the first of these XML attributes that `element` has. A directed link is
-    /// `Declared` in GraphML, which by default rejects the file. In the other formats it is only
-    /// `Marked`, which causes a warning. See [`Direction`].
-    fn direction<const N: usize>(
-        &self,
-        element: &Element<'_>,
-        names: [&str; N],
-    ) -> Result<Option<Direction>, ReadError> {
-        let is_graphml = self.format == FileFormat::GraphMl;
-        for name in names {
-            match element.attribute(name)?.as_deref().map(str::trim) {
-                Some("directed" | "true" | "1") if is_graphml => {
-                    return Ok(Some(Direction::Declared));
-                }
-                Some("directed" | "true" | "1") => return Ok(Some(Direction::Marked)),
-                Some("undirected" | "mutual" | "false" | "0") => {
-                    return Ok(Some(Direction::Undirected));
-                }
-                _ => {}
-            }
-        }
-        Ok(None)
     }
 
     /// Reads the children of a graph, or of a wrapper such as GEXF's `nodes`.
@@ -196,7 +171,7 @@ impl Reader<'_, '_> {
                 }
                 "data" => {
                     let name = self.node_attribute_name(&child)?;
-                    self.builder.foreign_attribute("graph", &name);
+                    self.builder.attributes.on_foreign_attribute("graph", &name);
                     self.parser.skip()?;
                 }
                 _ => self.contents(direction)?,
@@ -245,7 +220,7 @@ impl Reader<'_, '_> {
                     if let Some(rank) = ["label", "name"].iter().position(is_name) {
                         labels[rank] = labels[rank].take().or(Some(self.value(&child)?));
                     } else {
-                        self.builder.foreign_attribute("node", &name);
+                        self.builder.attributes.on_foreign_attribute("node", &name);
                         has_graph |= self.node_contents(labels, direction)?;
                     }
                 }
@@ -256,7 +231,7 @@ impl Reader<'_, '_> {
     }
 
     fn edge(&mut self, edge: &Element<'_>, inherited: Direction) -> Result<(), ReadError> {
-        let direction = self.direction(edge, ["directed", "type"])?.unwrap_or(inherited);
+        let direction = direction_of(edge, ["directed", "type"])?.unwrap_or(inherited);
         let mut link = LinkAttributes { direction, ..self.edge_defaults };
         // An edge has two sources of direction: XML attributes, as above, and a declared attribute
         // such as `directed`. The default of the latter applies last, unless the edge has a value
@@ -272,7 +247,7 @@ impl Reader<'_, '_> {
         for attribute in edge.attributes() {
             let (name, value) = attribute?;
             if !matches!(name, "source" | "target" | "id") {
-                self.builder.attribute(&mut link, &Meaning::of(name), &value);
+                self.builder.attributes.on_attribute(&mut link, &Meaning::of(name), &value);
             }
         }
 
@@ -280,7 +255,7 @@ impl Reader<'_, '_> {
         if link.direction == Direction::Undirected {
             link.direction = default_direction;
         }
-        Ok(self.builder.link((source, target), &link)?)
+        Ok(self.builder.link((source, target), &link, edge.offset)?)
     }
 
     /// Reads the children of an edge. `default_direction` comes from the attribute declarations,
@@ -301,10 +276,10 @@ impl Reader<'_, '_> {
                     let value = self.value(&child)?;
                     let meaning = self.edge_keys.get(&id).cloned();
                     let meaning = meaning.unwrap_or_else(|| Meaning::of(&id));
-                    if matches!(meaning, Meaning::Direction | Meaning::Type) {
+                    if matches!(meaning.role, Role::Direction | Role::Type) {
                         *default_direction = Direction::Undirected;
                     }
-                    self.builder.attribute(link, &meaning, &value);
+                    self.builder.attributes.on_attribute(link, &meaning, &value);
                 }
                 _ => self.parser.skip()?,
             }
@@ -323,6 +298,23 @@ impl Reader<'_, '_> {
         let text = self.parser.text()?;
         Ok(data.attribute("value")?.map_or(text, String::from))
     }
+}
+
+/// The direction in the first of these XML attributes that `element` has.
+fn direction_of<const N: usize>(
+    element: &Element<'_>,
+    names: [&str; N],
+) -> Result<Option<Direction>, ReadError> {
+    for name in names {
+        match element.attribute(name)?.as_deref().map(str::trim) {
+            Some("directed" | "true" | "1") => return Ok(Some(Direction::Forward)),
+            Some("undirected" | "mutual" | "false" | "0") => {
+                return Ok(Some(Direction::Undirected));
+            }
+            _ => {}
+        }
+    }
+    Ok(None)
 }
 
 /// The id of the attribute that `data` sets. An id without a declaration serves as the name.

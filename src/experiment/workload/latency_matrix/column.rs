@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
+use gossip_sim::topology::file::latency_name::{Evidence, has_word, is_time_unit};
 use gossip_sim::topology::file::link_traits::parse_latency;
 
 use super::TableOptions;
 use super::error::{MatrixError, listed, quoted};
-use super::heading::{Evidence, has_word, is_time_unit, is_typical};
+use super::heading::{evidence_in, is_typical};
 use super::pair_rows::Pairs;
 use super::rows::{Row, is_quantity};
 use crate::experiment::release::Release;
@@ -22,8 +23,6 @@ pub(crate) struct LatencyColumn {
     pub(crate) label: String,
     /// The list of the columns that are not used, if there are any.
     pub(crate) ignored: Option<String>,
-    /// Whether it is named like something else.
-    pub(crate) is_misnamed: bool,
     /// Whether the next column has the unit of each number, as in `eu us 40 ms`.
     has_unit_column: bool,
 }
@@ -52,7 +51,7 @@ impl LatencyColumn {
         let evidence = |column: usize| match table.name(column) {
             // pandas and R number the rows in a first column without a name.
             "" if column == 0 && table.header.is_some() => Evidence::Against,
-            name => Evidence::in_release(name, options.release),
+            name => evidence_in(options.release, name),
         };
 
         // A column of remarks may have a number further down, but not in the first pair.
@@ -99,9 +98,12 @@ impl LatencyColumn {
             (None, [.., last]) => *last,
         };
 
-        let is_misnamed = evidence(index) < Evidence::None;
-        if evidence(index) == Evidence::Against && options.column.is_none() && !options.is_stored {
-            return Err(refuse(format!("the column {} is not a latency", list(&[index]))));
+        let is_guessed = options.column.is_none() && options.release == Release::Current;
+        if is_guessed && evidence(index) < Evidence::None {
+            return Err(refuse(format!(
+                "the column {} is not named like a latency",
+                list(&[index])
+            )));
         }
 
         let has_unit_column = options.release > Release::V0_1_2
@@ -113,7 +115,7 @@ impl LatencyColumn {
         let is_ignored = |it: &usize| !used.contains(it) && has(*it, |cell| !cell.is_empty());
         let ignored: Vec<usize> = others().filter(is_ignored).collect();
         let ignored = (!ignored.is_empty()).then(|| list(&ignored));
-        Ok(Self { index, label: list(&[index]), ignored, is_misnamed, has_unit_column })
+        Ok(Self { index, label: list(&[index]), ignored, has_unit_column })
     }
 
     /// The latency in a row.

@@ -1,5 +1,7 @@
 //! Why a text is not a latency table.
 
+use gossip_sim::topology::file::decode::DecodeError;
+
 use super::rows::{CELLS_MAX, LINES_MAX};
 use super::{NAME_BYTES_MAX, REGIONS_MAX};
 
@@ -9,8 +11,10 @@ const QUOTED_CHARS_MAX: usize = 40;
 const LISTED_MAX: usize = 32;
 
 /// A mistake in a latency table. Lines are counted from 1.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MatrixError {
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
     #[error(
         "expected a matrix with region names above and to the left, a square of numbers, or rows \
          of from,to,latency"
@@ -54,6 +58,14 @@ pub(crate) enum MatrixError {
     MissingLatency { line: usize, from: String, to: String, layout: String },
     #[error("line {line}: the numbers have no unit and most are below 1, so they may be seconds")]
     Unit { line: usize },
+    /// `caption` is a line that mentions round trips, if there is one.
+    #[error("{}", match caption {
+        Some(line) => format!("line {line} mentions round trips, but the times may be halved already"),
+        None => "the table does not say whether its times are round trips or one-way".into(),
+    })]
+    Direction { caption: Option<usize> },
+    #[error("line {line}: the 0 from '{from}' to '{to}' could mean no delay, or no measurement")]
+    Zero { line: usize, from: String, to: String },
 }
 
 /// The start of a cell, safe to print.

@@ -6,13 +6,14 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use gossip_sim::topology::file::latency_name::{has_word, is_blank, words};
 use gossip_sim::topology::file::link_traits::parse_latency;
 
 use super::REGIONS_MAX;
 use super::column::LatencyColumn;
 use super::error::{MatrixError, quoted};
 use super::heading::named_ends;
-use super::rows::{Row, is_blank, is_numeric};
+use super::rows::{Row, is_numeric};
 
 /// The most rows above the header.
 pub(super) const TITLE_ROWS_MAX: usize = 20;
@@ -37,6 +38,9 @@ pub(super) struct Layout<'r> {
     pub(super) entries: Vec<Entry<'r>>,
     /// Each with its line: the header first, then the titles upwards, then the notes.
     pub(super) captions: Vec<(usize, String)>,
+    /// The line of the header, if it calls the numbers `latency` or `delay`. As on the links of a
+    /// topology, these are one-way times.
+    pub(super) latency_line: Option<usize>,
     /// Present in a table with a row per pair.
     pub(super) column: Option<LatencyColumn>,
 }
@@ -66,6 +70,7 @@ impl<'r> Layout<'r> {
             names,
             entries: Vec::new(),
             captions: Vec::new(),
+            latency_line: None,
             column: None,
         }
     }
@@ -85,6 +90,9 @@ impl<'r> Layout<'r> {
     /// Adds a cell of the header as a caption. It may be just a unit.
     pub(super) fn add_heading(&mut self, header: &Row, column: usize) {
         self.captions.push((header.line, format!("in {}", header.cell(column))));
+        if has_word(&words(header.cell(column)), &["latency", "delay"]) {
+            self.latency_line = Some(header.line);
+        }
     }
 
     /// Adds the row of a matrix.

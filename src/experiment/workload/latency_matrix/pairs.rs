@@ -6,12 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use gossip_sim::topology::file::latency_name::{Evidence, has_word, is_blank, unit, words};
+
 use super::column::LatencyColumn;
 use super::error::{MatrixError, listed};
-use super::heading::{Evidence, FROM_WORDS, TO_WORDS, has_word, named_ends, unit, words};
+use super::heading::{FROM_WORDS, TO_WORDS, named_ends};
 use super::layout::{Entry, Form, Found, Layout, TITLE_ROWS_MAX, find_matrix, find_square};
 use super::pair_rows::{Pairs, SAMPLE_ROWS, has_quantity};
-use super::rows::{Row, is_blank, is_numeric, is_quantity};
+use super::rows::{Row, is_numeric, is_quantity};
 use super::{REGIONS_MAX, TableOptions};
 use crate::experiment::release::Release;
 

@@ -94,10 +94,3 @@ pub(super) fn is_quantity(cell: &str) -> bool {
     };
     is_numeric(cell) && number().replace([',', ' ', '\u{a0}'], "").parse::<f64>().is_ok()
 }
-
-/// Whether a cell stands for no value.
-pub(super) fn is_blank(cell: &str) -> bool {
-    ["", "-", "–", "—", "na", "n/a", "#n/a", "<na>", "nan", "none", "null"]
-        .iter()
-        .any(|it| cell.eq_ignore_ascii_case(it))
-}

@@ -4,8 +4,18 @@ use proptest::prelude::*;
 
 use super::*;
 
+/// Parses a table, as one-way times unless it says otherwise.
 fn parse(text: &str) -> Result<LatencyMatrix, MatrixError> {
-    LatencyMatrix::decode(text.as_bytes(), &TableOptions::default())
+    let decode = |round_trip| {
+        LatencyMatrix::decode(
+            text.as_bytes(),
+            &TableOptions { round_trip, ..TableOptions::default() },
+        )
+    };
+    match decode(None) {
+        Err(MatrixError::Direction { .. }) => decode(Some(false)),
+        result => result,
+    }
 }
 
 #[track_caller]
@@ -26,6 +36,7 @@ fn reads_common_dialects() {
         "\t\teu\tus\n\teu\t1,5 ms\t45 ms\n\tus\t\t20 ms\n",
         "  , \"eu\", \"us\"\n  eu,\"1,5\"\n  us, 45, 20\n",
         "latency (µs),eu,us\neu,1500,45000\nus,-,0.02 s\n",
+        "LATENCY (ΜS),eu,us\neu,1500,45000\nus,-,20000\n",
         "Latency in seconds\n,eu,us\neu,0.0015,0.045\nus,0.045,0.02\n",
         "Region,eu,Checked,us,Notes\nEU,1.5,yes,45\nUs,45,no,20,estimated\n",
         "Europe and the US\n,eu,us\neu,1.5,45\nus,45,20\n",
@@ -139,9 +150,43 @@ fn options_override_captions() {
 
 #[test]
 fn ambiguities_report_their_line() {
-    let reading = read(",a,b\na,0,0.2\nb,0.2,0\nRTT; halve it for one-way times").reading;
-    assert_eq!((reading.seconds_line, reading.round_trip_line), (Some(2), Some(4)));
-    assert!(reading.assumes_one_way() && !reading.follows_note);
+    let decode = |text: &str| LatencyMatrix::decode(text.as_bytes(), &TableOptions::default());
+    for (text, error) in [
+        (",a,b\na,0,20\nb,20,0", MatrixError::Direction { caption: None }),
+        ("Cloud latency\nfrom,to,time\na,b,20ms", MatrixError::Direction { caption: None }),
+        (
+            ",a,b\na,0,20\nb,20,0\nRTT; halve it for one-way times",
+            MatrixError::Direction { caption: Some(4) },
+        ),
+        ("RTT,a,b\na,0,0.2\nb,0.2,0", MatrixError::Unit { line: 2 }),
+    ] {
+        assert_eq!(decode(text), Err(error), "{text}");
+    }
+}
+
+#[test]
+fn latency_and_delay_are_one_way_unless_a_caption_objects() {
+    for (text, expected) in [
+        ("latency (ms),a,b\na,1,20\nb,20,1", 20_000),
+        ("from,to,avgDelay\na,b,20", 20_000),
+        ("Measured with ping\nfrom,to,latency\na,b,20", 10_000),
+    ] {
+        let matrix = LatencyMatrix::decode(text.as_bytes(), &TableOptions::default()).unwrap();
+        assert_eq!(micros(&matrix)[0][1], expected, "{text}");
+    }
+}
+
+#[test]
+fn zeros_of_a_triangle_are_empty_cells() {
+    for text in [
+        ",a,b,c\na,0,45,110\nb,0,0,75\nc,0,0,0",
+        ",a,b,c\nc,110,75,0\na,0,0,\nb,45,0,0.0",
+        "0ms 45ms 110ms\n0ms 0ms 75ms\n0ms 0ms 0ms",
+    ] {
+        let expected = [[0, 45_000, 110_000], [45_000, 0, 75_000], [110_000, 75_000, 0]];
+        assert_eq!(micros(&read(text)), expected, "{text}");
+    }
+    assert_eq!(micros(&read(",a,b\na,1,0ms\nb,0ms,1")), [[1_000, 0], [0, 1_000]]);
 }
 
 #[test]
@@ -159,6 +204,10 @@ fn errors_name_their_line() {
         (",eu,us\neu,1,5,2\nus,2,1", "line 2 has more cells"),
         (";eu\neu;1,500", "line 2: '1,500'"),
         (",eu\neu,61s", "line 2: '61s'"),
+        (",eu\neu,20m", "line 2: '20m'"),
+        (",a,b,c\na,1,5,6\nb,0,1,7\nc,6,7,1", "line 3: the 0 from 'b' to 'a'"),
+        (",a,b,c\na,0,0,6\nb,0,0,7\nc,0,0,0", "line 2: the 0 from 'a' to 'b'"),
+        ("from,to,rtt_stddev\na,b,3", "line 1: the column 'rtt_stddev'"),
         (",eu\neu,-1", "line 2: '-1'"),
         (",eu,us\neu,1\nus,,1", "line 2: the latency from 'eu' to 'us'"),
         ("| | a |\n|-|-|\n| a | soon |", "line 3: 'soon'"),

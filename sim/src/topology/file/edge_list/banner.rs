@@ -28,7 +28,7 @@ impl Banner {
 
             match first_word {
                 // KONECT starts with `% asym` for a directed graph and `% bip` for a bipartite one.
-                "asym" if is_banner_line => self.direction = Direction::Marked,
+                "asym" if is_banner_line => self.direction = Direction::Forward,
                 "bip" if is_banner_line => self.is_bipartite = true,
                 // The first row holds the numbers of rows and columns. If they differ, the graph is
                 // bipartite. A square matrix that is `general`, rather than symmetric, is directed.
@@ -36,18 +36,12 @@ impl Banner {
                     self.has_size_row = true;
                     self.is_bipartite = row.cell(0) != row.cell(1);
                     if !self.is_bipartite && words.any(|it| it.eq_ignore_ascii_case("general")) {
-                        self.direction = Direction::Marked;
+                        self.direction = Direction::Forward;
                     }
                 }
-                // SNAP writes `# Directed graph`. Any other comment that starts with `directed` is
-                // only a hint: `Marked` causes a warning, whereas `Declared` causes an error.
+                // SNAP writes `# Directed graph`.
                 _ if first_word.eq_ignore_ascii_case("directed") => {
-                    let noun = words.next().and_then(|word| word.get(.."graph".len()));
-                    if noun.is_some_and(|noun| noun.eq_ignore_ascii_case("graph")) {
-                        self.direction = Direction::Declared;
-                    } else if self.direction == Direction::Undirected {
-                        self.direction = Direction::Marked;
-                    }
+                    self.direction = Direction::Forward;
                 }
                 _ => {}
             }

@@ -96,7 +96,7 @@ impl Layout {
                 if let Some(format) = lookalike::format(sample, skipped) {
                     return Err(ambiguous(0, Ambiguity::Resembles(format)));
                 }
-                unnamed_ends(&names, body, separator).map_err(|(row, cause)| {
+                unnamed_ends(&names, body, separator, options).map_err(|(row, cause)| {
                     // Point at the offending row, or else at the first row below the titles.
                     ambiguous(row.map_or(titles, |it| skipped + it), cause)
                 })?
@@ -321,6 +321,7 @@ fn unnamed_ends(
     names: &[String],
     body: &[Row<'_>],
     separator: Separator,
+    options: &ImportOptions,
 ) -> Result<[usize; 2], (Option<usize>, Ambiguity)> {
     let mut columns = used_columns(body);
     if names.is_empty() {
@@ -332,6 +333,10 @@ fn unnamed_ends(
         return match columns[..] {
             [a, b, c, ..] if lookalike::has_row_numbers(body, [a, b, c]) => {
                 Err((None, Ambiguity::RowNumbers))
+            }
+            // In `host port host port`, the names of the first column recur only in the third.
+            [a, b, c, ..] if !options.is_legacy && skips_a_column(body, [a, b, c]) => {
+                Err((None, Ambiguity::Columns(quoted_names(body[0].cells()))))
             }
             [source, target, ..] => Ok([source, target]),
             _ => Ok([0, 1]),
@@ -361,4 +366,10 @@ fn unnamed_ends(
             && !others.iter().any(could_be_nodes));
     let unclear = || (None, Ambiguity::Columns(quoted_names(names.iter().map(String::as_str))));
     if is_clear { Ok([source, target]) } else { Err(unclear()) }
+}
+
+/// Whether the columns `a` and `c` have names in common, whereas `b` has none of them.
+fn skips_a_column(body: &[Row<'_>], [a, b, c]: [usize; 3]) -> bool {
+    !share_values(body, a, b)
+        && (&values(body, a) & &values(body, c)).iter().any(|it| !is_number(it))
 }

@@ -1,5 +1,6 @@
 //! Splits one line of an edge list into words, arrows and attributes. CSV is parsed elsewhere.
 
+use crate::topology::file::attribute::Direction;
 use crate::topology::file::link_traits::is_unit;
 
 /// The characters that separate columns in CSV dialects.
@@ -127,11 +128,15 @@ pub(super) fn unquote(text: &str) -> &str {
     text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text)
 }
 
-/// Returns `Some(true)` for a directed arrow such as `->`, `Some(false)` for an undirected one such
-/// as `--` or `<->`, and `None` if the cell is not an arrow.
-pub(super) fn arrow_direction(cell: &str) -> Option<bool> {
-    let is_directed = || cell.contains(['<', '←', '⟵']) != cell.contains(['>', '→', '⟶']);
-    (leading_arrow(cell) == Some(cell)).then(is_directed)
+/// The direction of an arrow such as `->`, `--` or `<->`, or `None` if the cell is not an arrow.
+pub(super) fn arrow_direction(cell: &str) -> Option<Direction> {
+    let direction = || match (cell.contains(['<', '←', '⟵']), cell.contains(['>', '→', '⟶']))
+    {
+        (false, true) => Direction::Forward,
+        (true, false) => Direction::Other,
+        _ => Direction::Undirected,
+    };
+    (leading_arrow(cell) == Some(cell)).then(direction)
 }
 
 /// The arrow that `text` starts with. Its shaft may have any length, as in `<---->` or `==>`.

@@ -5,7 +5,7 @@
 //! Names are compared by their *stem*: the name in lower case, without punctuation and without
 //! words such as `node` or `id`.
 
-use crate::topology::file::attribute::Meaning;
+use crate::topology::file::attribute::{Meaning, Role};
 
 /// Pairs of names for the source and the target, most specific first. They match in any column.
 const STRONG_ENDS: [(&[&str], &[&str]); 4] = [
@@ -142,8 +142,7 @@ pub(super) fn is_row_number(name: &str) -> bool {
 pub(super) fn is_attribute(name: &str) -> bool {
     let is_value = name.contains(['=', '{']);
     !is_value
-        && (ATTRIBUTES.contains(&normalise(name).as_str())
-            || !matches!(Meaning::of(name), Meaning::Other(_)))
+        && (ATTRIBUTES.contains(&normalise(name).as_str()) || Meaning::of(name).role != Role::Other)
 }
 
 /// A name in lower case and without punctuation.

@@ -16,7 +16,7 @@ const MESSAGE_CHARS_MAX: usize = 200;
 
 /// The start tag of an element.
 pub(super) struct Element<'a> {
-    offset: usize,
+    pub(super) offset: usize,
     tag: BytesStart<'a>,
 }
 

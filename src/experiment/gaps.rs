@@ -1,0 +1,40 @@
+//! Refuses a run that needs a value which its topology file seems to give, but does not.
+
+use gossip_sim::topology::file::Gap;
+use gossip_sim::topology::file::link_traits::Property;
+
+use super::error::TopologyError;
+use super::timeline::{Entry, Timeline};
+use super::topology::{BuiltTopology, Note};
+use super::workload::WorkloadSpec;
+
+/// Checks that an option fills each gap of the file, unless the run does not depend on it.
+pub(crate) fn check(
+    topology: &BuiltTopology,
+    timeline: &Timeline,
+    workload: &WorkloadSpec,
+) -> Result<(), TopologyError> {
+    let is_settled = |property| match property {
+        Property::Latency => timeline.has_delay() || workload.regions.is_some(),
+        Property::Jitter => timeline.0.iter().any(|entry| matches!(entry, Entry::Jitter(_))),
+        Property::Loss => timeline.0.iter().any(|entry| matches!(entry, Entry::Loss(_))),
+        // Without a size, a message is a few dozen bytes.
+        Property::Bandwidth => workload.size.is_none() || workload.uplink.is_some(),
+    };
+    let is_filled = |gap: &Gap| match gap {
+        Gap::Latency { .. } => is_settled(Property::Latency),
+        Gap::BandwidthUnit(_) => is_settled(Property::Bandwidth),
+        Gap::Lookalike { property, .. } => is_settled(*property),
+        Gap::HostBandwidth { is_up: true, .. } => workload.uplink.is_some(),
+        Gap::HostBandwidth { is_up: false, .. } => workload.downlink.is_some(),
+    };
+
+    topology.notes.iter().try_for_each(|note| match note {
+        Note::Gap { file, gap } if !is_filled(gap) => Err(TopologyError::Parse {
+            file: file.clone(),
+            error: gap.clone().into(),
+            reading: None,
+        }),
+        _ => Ok(()),
+    })
+}

@@ -1,0 +1,217 @@
+//! A study on a topology file or a latency table gives the right figure, or is refused with the
+//! option that settles it. Each case runs through `simulate` and through an experiment file.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::imported::{gzip, utf16};
+use crate::harness::{Lab, Run};
+
+/// Options, as keys and values.
+type Options<'a> = &'a [(&'a str, &'a str)];
+
+/// A study that sends one message from node 1, and reads the file `input`.
+struct Study {
+    lab: Lab,
+    topology: &'static str,
+    options: Options<'static>,
+}
+
+impl Study {
+    fn of_links(file: impl AsRef<[u8]>) -> Self {
+        Self::new(file, "file:input", &[])
+    }
+
+    /// Three nodes, of which the first is in the table's last region.
+    fn of_regions(file: impl AsRef<[u8]>) -> Self {
+        let options = &[("num-nodes", "3"), ("regions", "input"), ("placement", "ap:1,eu")];
+        Self::new(file, "full", options)
+    }
+
+    fn new(file: impl AsRef<[u8]>, topology: &'static str, options: Options<'static>) -> Self {
+        let lab = Lab::new();
+        fs::write(lab.directory().join("input"), file).unwrap();
+        Self { lab, topology, options }
+    }
+
+    /// Runs `simulate` and `run-experiment`.
+    fn run(&self, more: Options<'_>) -> [Run; 2] {
+        let mut line = format!("simulate {} --from 1 --seed 1 --json", self.topology);
+        let mut keys = format!("topology = '{}'\nfrom = 1\nseeds = 1\n", self.topology);
+        for (key, value) in self.options.iter().chain(more) {
+            line +=
+                &if *value == "true" { format!(" --{key}") } else { format!(" --{key}={value}") };
+            keys += &format!("{key} = '{value}'\n");
+        }
+
+        fs::write(self.lab.directory().join("study.toml"), keys).unwrap();
+        let _ = fs::remove_dir_all(self.lab.directory().join("out"));
+        [self.lab.run(&line), self.lab.run("run-experiment study.toml --out out --json")]
+    }
+
+    #[track_caller]
+    fn is_refused(&self, options: Options<'_>, parts: &[&str]) -> &Self {
+        for run in self.run(options) {
+            let error = run.fails_usage(parts[0]);
+            let error = error.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(parts.iter().all(|part| error.contains(part)), "{parts:?}: {error}");
+        }
+        self
+    }
+
+    /// Asserts when the last node has the message, in whole milliseconds.
+    #[track_caller]
+    fn takes(&self, options: Options<'_>, millis: u64) -> &Self {
+        let [single, experiment] = self.run(options).map(|run| {
+            assert!(!run.stderr.contains("warning"), "{run:?}");
+            serde_json::from_str::<Value>(&run.ok("a study")).unwrap()
+        });
+        let mean = &experiment["cases"][0]["figures"]["last_delivery_us"]["mean"];
+        let times = [&single["everywhere_after_us"], mean];
+        assert_eq!(times.map(|it| it.as_f64().unwrap() as u64 / 1_000), [millis; 2], "{options:?}");
+        self
+    }
+}
+
+#[test]
+fn delay_and_rtt_are_applied() {
+    Study::of_links("Node1,Node2,Delay(ms)\na,b,20\nb,c,30\n").takes(&[], 50);
+    Study::of_links("from,to,avg_rtt\na,b,20\nb,c,30\n")
+        .takes(&[], 25)
+        .takes(&[("round-trip", "no")], 50);
+}
+
+#[test]
+fn missing_latency_needs_a_delay() {
+    let study = Study::of_links("from,to,latency_ms\na,b,20\nb,c,30\na,c,n/a\n");
+    study.is_refused(&[], &["line 4", "--delay"]).takes(&[("delay", "40ms")], 40);
+    study.lab.run("aggregate-network sum --simulated file:input").fails_usage("aggregation");
+}
+
+#[test]
+fn invalid_or_conflicting_latency_is_refused() {
+    for rows in ["a,b,20\nb,c,timeout\n", "a,b,20\nb,a,80\n"] {
+        Study::of_links(format!("from,to,latency_ms\n{rows}"))
+            .is_refused(&[("delay", "1ms")], &["latency", "line 3"]);
+    }
+}
+
+#[test]
+fn unclear_latency_column_needs_its_option() {
+    Study::of_links("from,to,min_rtt,max_rtt\na,b,20,60\n")
+        .is_refused(&[], &["min_rtt", "max_rtt", "--latency-column"])
+        .is_refused(&[("latency-column", "rtt")], &["`rtt`", "--latency-column"])
+        .takes(&[("latency-column", "max_rtt")], 30)
+        .takes(&[("latency-column", "3")], 10);
+    Study::of_links("a,b,20 ms\n")
+        .is_refused(&[], &["column 3", "--latency-column", "--delay"])
+        .takes(&[("latency-column", "3")], 20)
+        .takes(&[("delay", "5ms")], 5);
+    Study::of_links("from,to,half_rtt\na,b,20\n")
+        .is_refused(&[], &["half_rtt", "--round-trip=no"])
+        .takes(&[("round-trip", "no")], 20);
+}
+
+#[test]
+fn numbers_that_may_be_seconds_need_a_unit() {
+    for study in [
+        Study::of_links("from,to,delay\na,b,0.25\n"),
+        Study::of_links("from,to,latency,unit\na,b,0.25,s\nb,c,0,s\n"),
+        Study::of_regions("one-way,eu,ap\neu,0,0.25\nap,0.25,0\n"),
+    ] {
+        study.is_refused(&[], &["--latency-unit s"]).takes(&[("latency-unit", "s")], 250);
+    }
+    Study::of_links("from,to,latency,unit\na,b,2000,us\n").is_refused(&[], &["--latency-unit"]);
+}
+
+#[test]
+fn unclear_bandwidth_is_refused_if_messages_have_a_size() {
+    for column in ["bandwidth", "capacity_mbps"] {
+        Study::of_links(format!("from,to,latency_ms,{column}\na,b,20,10\n"))
+            .is_refused(&[("size", "1MB")], &["bandwidth_mbps", "--uplink unlimited"])
+            .takes(&[("size", "100"), ("uplink", "unlimited")], 20)
+            .takes(&[], 20);
+    }
+    Study::of_links(
+        "graph [ node [ id 1 host_bandwidth_up 10 ] node [ id 2 ] edge [ source 1 target 2 ] ]",
+    )
+    .is_refused(&[], &["host_bandwidth_up", "--uplink"])
+    .takes(&[("uplink", "1Gbit")], 1);
+}
+
+#[test]
+fn unapplied_loss_needs_the_option() {
+    Study::of_links("from,to,loss\na,b,0.5\n")
+        .is_refused(&[], &["`loss`", "--loss 0%"])
+        .takes(&[("loss", "0%")], 1);
+}
+
+#[test]
+fn first_row_that_may_be_counts_needs_header() {
+    Study::of_links("5 4\n0 1\n1 2\n2 3\n3 4\n")
+        .is_refused(&[], &["`5 4`", "--header"])
+        .takes(&[("header", "yes")], 4)
+        .takes(&[("header", "no")], 5);
+}
+
+#[test]
+fn directions_need_undirected() {
+    for file in [
+        "Source,Target,Type\na,b,Directed\nc,b,Directed\n",
+        "% asym unweighted\n1 2\n3 2\n",
+        "<gexf><graph defaultedgetype='directed'><edges>\
+         <edge source='a' target='b'/><edge source='c' target='b'/></edges></graph></gexf>",
+    ] {
+        Study::of_links(file)
+            .is_refused(&[], &["--undirected"])
+            .takes(&[("undirected", "true")], 2);
+    }
+    Study::of_links("digraph { a -> b; b -> a; b -> c; c -> b }").takes(&[], 2);
+}
+
+#[test]
+fn similar_names_need_the_number_of_nodes() {
+    Study::of_links("Bern,Zug\nZug,bern\n")
+        .is_refused(&[], &["`Bern`", "`bern`", "--num-nodes 3"])
+        .takes(&[("num-nodes", "3")], 2);
+}
+
+#[test]
+fn addresses_with_ports_need_columns() {
+    Study::of_links(
+        "10.0.0.1 7001 10.0.0.1 7002\n10.0.0.1 7002 10.0.0.1 7003\n10.0.0.1 7003 10.0.0.1 7004\n",
+    )
+    .is_refused(&[], &["--columns"])
+    .takes(&[("columns", "2,4")], 3);
+}
+
+#[test]
+fn uncaptioned_table_needs_round_trip() {
+    Study::of_regions(",eu,ap\neu,2,90\nap,90,2\n")
+        .is_refused(&[], &["--round-trip ", "--round-trip=no"])
+        .takes(&[("round-trip", "yes")], 45)
+        .takes(&[("round-trip", "no")], 90);
+}
+
+#[test]
+fn zeros_are_empty_cells_only_in_a_triangle() {
+    Study::of_regions("one-way ms,eu,us,ap\neu,0,45,110\nus,0,0,75\nap,0,0,0\n").takes(&[], 110);
+    Study::of_regions("one-way ms,eu,us,ap\neu,0,45,110\nus,45,0,75\nap,0,75,0\n")
+        .is_refused(&[], &["line 4", "0ms"]);
+}
+
+#[test]
+fn links_and_tables_are_decoded_alike() {
+    for (study, text) in [
+        (Study::of_links as fn(Vec<u8>) -> Study, "from,to,latency (µs)\r\neu,ap,45000\r\n"),
+        (Study::of_regions, "one-way (µs),eu,ap\reu,500,45000\rap,45000,500\r"),
+    ] {
+        study(gzip(text.as_bytes())).takes(&[], 45);
+        study(utf16(&format!("\u{feff}{text}"), u16::to_le_bytes)).takes(&[], 45);
+        study(text.chars().map(|latin| latin as u8).collect())
+            .is_refused(&[], &["line 1", "UTF-8", "--encoding"])
+            .takes(&[("encoding", "windows-1252")], 45);
+        study(b"PK\x03\x04\x14\0".into()).is_refused(&[], &["workbook"]);
+    }
+}
