@@ -17,6 +17,7 @@ pub(crate) mod error;
 pub(crate) mod expectation;
 mod file;
 pub(crate) mod folder;
+pub(crate) mod gaps;
 mod inputs;
 pub(crate) mod labels;
 mod limits;

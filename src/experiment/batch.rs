@@ -25,7 +25,8 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// Opens or creates the results folder `out`, and reads the runs that it already holds.
-    pub(crate) fn open(file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+    pub(crate) fn open(mut file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+        file.inputs.check_new_folder(out)?;
         Self::open_for(file, out, false)
     }
 

@@ -11,9 +11,9 @@ use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Incident, Plan, Workload};
 
 use super::error::{Error, WorkloadError};
-use super::memory;
 use super::scenario::Scenario;
 use super::topology::BuiltTopology;
+use super::{gaps, memory};
 
 /// The number of runs of each case that also measure the rate of idle traffic. That can take longer
 /// than the run itself, and the rate hardly varies with the seed.
@@ -130,9 +130,11 @@ impl Case {
         backend: Backend,
         seed: u64,
     ) -> Result<Self, Error> {
+        scenario.workload.table_options.encoding = scenario.topology.encoding;
         scenario.workload.read_regions()?;
         memory::check_early(&scenario)?;
         let topology = Arc::new(scenario.build_topology(seed)?);
+        gaps::check(&topology, &scenario.timeline, &scenario.workload)?;
         if backend == Backend::Simulator {
             memory::check_flood(&scenario, &topology)?;
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use gossip_protocol::ConfigError;
 use gossip_sim::simulator::Violation;
 use gossip_sim::simulator::experiment::script::ScriptError;
+use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::{Dialect, ImportError};
 use gossip_sim::topology::{self, kind::KindError};
 
@@ -174,8 +175,8 @@ pub(crate) enum Unsupported {
 pub(crate) enum FileError {
     /// The file has more than `max` bytes.
     TooLarge { max: u64 },
-    /// The file is neither UTF-8 nor UTF-16.
-    Encoding,
+    /// The file is not text in UTF-8 or UTF-16.
+    Decode(DecodeError),
     /// The TOML parser rejected the text, with this message.
     Toml(String),
     /// The key is none of the `known` ones.

@@ -17,7 +17,7 @@ use super::inputs::{self, Inputs};
 use super::notice::Notice;
 use super::shard::Shard;
 use super::sweep::{Parameter, Sweep};
-use super::text::{Text, line_at};
+use super::text::{self, line_at};
 use super::workload::{self, OVERRIDE_KEYS};
 use super::{memory, processes, scenario, value};
 
@@ -110,14 +110,12 @@ impl ExperimentFile {
         };
         inputs.is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
 
-        let Text { content: text, is_lossy, .. } =
-            Text::read(path, bytes_max).map_err(|error| match error.kind() {
-                ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
-                _ => Error::io("read the experiment", path, error),
-            })?;
-        if let Some(offset) = text.find(['\0', '\u{fffd}']).filter(|_| is_lossy) {
-            return Err(invalid(Some(line_at(&text, offset)), FileError::Encoding));
-        }
+        let bytes = text::read_bytes(path, bytes_max).map_err(|error| match error.kind() {
+            ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
+            _ => Error::io("read the experiment", path, error),
+        })?;
+        let text = text::decode(&bytes, None, bytes_max)
+            .map_err(|error| invalid(None, FileError::Decode(error)))?;
         if DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
             inputs.notices.push(Notice::EmptyExperiment { path: path.into() });
         }
@@ -427,7 +425,9 @@ fn check_unused(cases: &[Case]) -> Result<(), FileError> {
         ("latency-unit", workloads().any(|it| it.table_options.unit.is_some())),
         ("latency-column", workloads().any(|it| it.table_options.column.is_some())),
     ] {
-        if is_set && workloads().all(|it| it.regions.is_none()) {
+        let is_for_links =
+            key != "placement" && cases.iter().any(|it| it.scenario.topology.is_file());
+        if is_set && !is_for_links && workloads().all(|it| it.regions.is_none()) {
             return Err(FileError::Unused { key, needed: "regions" });
         }
     }

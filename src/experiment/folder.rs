@@ -24,6 +24,7 @@ use super::error::{Error, FolderError};
 use super::file::{self, EXPERIMENT, ExperimentFile};
 use super::notice::Notice;
 use super::text::Text;
+use crate::platform::atomic_file::AtomicFile;
 
 const LOCK: &str = ".lock";
 
@@ -163,13 +164,7 @@ impl ResultsFolder {
 
 /// Writes to a temporary file and renames it, so that a failure leaves the old file intact.
 fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> Result<(), Error> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let unfinished = path.with_file_name(format!(".{name}.new"));
-    let written = File::create(&unfinished).and_then(|mut out| write(&mut out));
-    written.and_then(|()| fs::rename(&unfinished, path)).map_err(|error| {
-        let _ = fs::remove_file(&unfinished);
-        Error::io("write", path, error)
-    })
+    AtomicFile::new(path).locked().write(write).map_err(|error| Error::io("write", path, error))
 }
 
 /// Copies a table to the first unused name of the form `runs.edited-1.csv`.

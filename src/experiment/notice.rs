@@ -9,6 +9,8 @@ pub(crate) enum Notice {
     EmptyExperiment { path: PathBuf },
     /// This release rejects an input of stored runs, so they are merged without it.
     RejectedInput { file: String, reason: String },
+    /// This release would refuse an input of stored runs, so it is read as their release did.
+    OldReading { file: String, reason: String },
     /// A relative path names one file in the working directory, which is `used`, and a different
     /// one beside the experiment file.
     Shadowed { used: PathBuf, ignored: PathBuf },

@@ -10,11 +10,12 @@ use serde::Deserialize;
 
 use super::error::{Error, ScenarioError};
 use super::inputs::Input;
+use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
 use super::value::{self, deserializers, integer, keyword};
-use super::workload::{self, WorkloadSpec};
+use super::workload::{self, TableOptions, WorkloadSpec};
 
 /// The number of nodes unless the scenario or a topology file says otherwise.
 pub(crate) const NODES_DEFAULT: u32 = 1_000;
@@ -159,21 +160,40 @@ impl Scenario {
         }
     }
 
-    /// Builds or reads the topology of the run with this seed.
-    pub(super) fn build_topology(&self, seed: u64) -> Result<BuiltTopology, Error> {
-        self.build_topology_from(None, seed)
+    /// How to read the latencies of a topology file. With regions, these options are the table's.
+    pub(super) fn link_options(&self) -> TableOptions {
+        match self.topology.is_file() && self.workload.regions.is_none() {
+            true => self.workload.table_options.clone(),
+            false => TableOptions::default(),
+        }
     }
 
-    /// Like [`Self::build_topology`], with the topology file if it has already been read.
+    /// Builds or reads the topology of the run with this seed.
+    pub(super) fn build_topology(&self, seed: u64) -> Result<BuiltTopology, Error> {
+        self.build_topology_from(None, Release::Current, seed)
+    }
+
+    /// Like [`Self::build_topology`], with the topology file if it has already been read, and the
+    /// rules of `release` for it.
     pub(super) fn build_topology_from(
         &self,
         file: Option<&Input>,
+        release: Release,
         seed: u64,
     ) -> Result<BuiltTopology, Error> {
         let Self { topology, num_nodes, spreading, .. } = self;
+        let latencies = &TableOptions { release, ..self.link_options() };
         let topology = match file {
-            Some(Input { path, bytes, .. }) => topology.parse(path, bytes, *num_nodes, spreading),
-            None => topology.build(*num_nodes, NODES_DEFAULT, spreading, self.seeds(seed).graph),
+            Some(Input { path, bytes, .. }) => {
+                topology.parse(path, bytes, *num_nodes, spreading, latencies)
+            }
+            None => topology.build(
+                *num_nodes,
+                NODES_DEFAULT,
+                spreading,
+                latencies,
+                self.seeds(seed).graph,
+            ),
         }?;
         let nodes = topology.nodes();
         match self.from {

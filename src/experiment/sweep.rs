@@ -12,11 +12,11 @@ use serde::de::value::{Error as DeError, MapDeserializer};
 use super::case::{Backend, Case};
 use super::error::{Error, FileError, InputKind, Limit};
 use super::inputs::{self, Input, Inputs};
-use super::memory;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::timeline::Entry;
 use super::topology::BuiltTopology;
 use super::workload::{RegionSource, TableOptions};
+use super::{gaps, memory};
 
 /// The keys that [`Scenario::build_topology`] depends on.
 const TOPOLOGY_KEYS: [&str; 12] = [
@@ -185,9 +185,10 @@ impl Sweep {
 
         let mut cases = Vec::new();
         // Thousands of cases may share one topology.
-        let mut topologies: BTreeMap<Vec<&str>, Arc<BuiltTopology>> = BTreeMap::new();
+        let mut topologies: BTreeMap<_, Arc<BuiltTopology>> = BTreeMap::new();
         let mut matrices = BTreeMap::new();
         for Combination { mut scenario, values, topology_key } in combinations {
+            let topology_key = (topology_key, scenario.link_options());
             let topology = match topologies.get(&topology_key) {
                 Some(topology) => Arc::clone(topology),
                 None => Arc::new(load_topology(&scenario, inputs, seed)?),
@@ -195,6 +196,8 @@ impl Sweep {
             topologies.insert(topology_key, Arc::clone(&topology));
 
             load_regions(&mut scenario, inputs, &mut matrices)?;
+            gaps::check(&topology, &scenario.timeline, &scenario.workload)
+                .or_else(|error| inputs.excuse(error.into()))?;
 
             for backend in &self.backends {
                 let mut values = values.clone();
@@ -271,10 +274,11 @@ fn load_topology(
     inputs: &mut Inputs,
     seed: u64,
 ) -> Result<BuiltTopology, Error> {
-    let input = scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
-    let built = scenario.build_topology_from(input.transpose()?, seed);
-    let unknown = || BuiltTopology::unknown(&scenario.spreading);
-    Ok(inputs.tolerate(built)?.unwrap_or_else(unknown))
+    let built = inputs.parse(|inputs, release| {
+        let input = scenario.topology.file().map(|name| inputs.load(InputKind::Topology, name));
+        scenario.build_topology_from(input.transpose()?, release, seed)
+    })?;
+    Ok(built.unwrap_or_else(|| BuiltTopology::unknown(&scenario.spreading)))
 }
 
 /// Reads the scenario's latency table. `matrices` caches the tables by file name and options.
@@ -283,18 +287,22 @@ fn load_regions(
     inputs: &mut Inputs,
     matrices: &mut BTreeMap<(String, TableOptions), RegionSource>,
 ) -> Result<(), Error> {
-    scenario.workload.table_options.is_stored = inputs.is_stored;
+    scenario.workload.table_options.encoding = scenario.topology.encoding;
     if let Some(name) = scenario.workload.regions_file() {
         let key = (name.to_owned(), scenario.workload.table_options.clone());
         if !matrices.contains_key(&key) {
-            let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
-            let parsed = RegionSource::parse(path, bytes, &key.1);
-            let unread = || RegionSource::File(name.into());
-            matrices.insert(key.clone(), inputs.tolerate(parsed)?.unwrap_or_else(unread));
+            let parsed = inputs.parse(|inputs, release| {
+                let Input { path, bytes, .. } = inputs.load(InputKind::Regions, name)?;
+                RegionSource::parse(path, bytes, &TableOptions { release, ..key.1.clone() })
+            })?;
+            matrices.insert(key.clone(), parsed.unwrap_or_else(|| RegionSource::File(name.into())));
         }
         scenario.workload.regions = Some(matrices[&key].clone());
     } else {
-        inputs.tolerate(scenario.workload.read_regions())?;
+        inputs.parse(|_, release| {
+            scenario.workload.table_options.release = release;
+            scenario.workload.read_regions()
+        })?;
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ fn warned(lab: &Lab, line: &str, subjects: &[&str]) -> Value {
 fn folder_with_latencies_in_m_merges_and_resumes() {
     let lab = lab_with("regions-dc9e2ea");
     let merged = lab.json("merge-results part-1 part-2 --out merged");
-    let resumed = warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &["`m`"]);
+    let resumed = warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &["'1m'"]);
     for results in [merged, resumed] {
         assert_eq!(results["run_count"], 4);
         assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], 20_000);
@@ -137,24 +137,20 @@ fn conditions_follow_the_version_of_the_runs() {
     ] {
         let lab = Lab::new();
         let path = |name| lab.directory().join(name);
-        fs::write(path("input"), input).unwrap();
+        // This release refuses the unit `m`, so the stored copy gets it afterwards.
+        let accepted = input.replace("7m", "7ms");
+        fs::write(path("input"), &accepted).unwrap();
         fs::write(path("a.toml"), format!("num-nodes = 2\nseeds = 1\n{key}")).unwrap();
         lab.ok("run-experiment a.toml --out old");
+
+        let [from, to] = [&accepted, input].map(|it| blake3::hash(it.as_bytes()).to_string());
+        let manifest = fs::read_to_string(path("old/inputs.json")).unwrap();
+        fs::write(path("old/inputs.json"), manifest.replace(&from, &to)).unwrap();
+        fs::write(path("old/inputs/1/input"), input).unwrap();
         let runs = fs::read_to_string(path("old/runs.csv")).unwrap();
         fs::write(path("old/runs.csv"), runs.replace(env!("CARGO_PKG_VERSION"), version)).unwrap();
         let description = lab.json("merge-results old --out new")["description"].to_string();
         assert!(description.contains(stated), "{version}: {description}");
-    }
-}
-
-#[test]
-fn link_latency_in_m_is_milliseconds() {
-    let lab = Lab::new();
-    for text in ["a b latency=7m", "from,to,latency_m\na,b,7", "graph { a -- b [latency=\"7 M\"] }"]
-    {
-        fs::write(lab.directory().join("links"), text).unwrap();
-        let run = warned(&lab, "simulate file:links --seed 1", &["`m`"]);
-        assert_eq!(run["everywhere_after_us"], 7_000, "{text}");
     }
 }
 

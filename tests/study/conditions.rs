@@ -14,7 +14,7 @@ use crate::harness::Lab;
 const EVENTS: &str = "topology = \"random 6\"\nnum-nodes = 50\nstrategy = [\"flood\", \"tree\"]\n\
                       seeds = 2\n[[events]]\nat = \"1ms\"\nkill = \"20%\"\n";
 /// A latency matrix of three regions, in milliseconds.
-const REGIONS: &str = ",a,b,c\na,1,20,30\nb,,2,40\nc,,,3\n";
+const REGIONS: &str = "one-way,a,b,c\na,1,20,30\nb,,2,40\nc,,,3\n";
 
 fn write(lab: &Lab, name: &str, text: &str) {
     fs::write(lab.directory().join(name), text).unwrap();
@@ -114,7 +114,7 @@ fn output_describes_link_properties() {
     assert!(lines.contains("40.0 ms per hop") && !lines.contains("1.0 ms"), "{lines}");
     // Here, one link has no latency of its own and uses the default.
     write(&lab, "some.csv", "source,target,latency_ms,packet_loss\n1,2,40,0.05\n2,3,60,\n3,4,,\n");
-    let json = lab.json("simulate file:some.csv --largest-piece --seed 1");
+    let json = lab.json("simulate file:some.csv --delay 1ms --largest-piece --seed 1");
     let parts = ["40.0 ms to 60.0 ms", "2 of 3 links", "1.0 ms", "5% lost", "largest-piece"];
     assert_described(&json, &parts, &[]);
 }

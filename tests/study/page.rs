@@ -325,7 +325,7 @@ fn controls_respond() {
 /// whether they relay after the grouping is changed.
 fn marks_classes_of_nodes(browser: &Browser) {
     let lab = Lab::new();
-    fs::write(lab.directory().join("regions.csv"), ",eu,us\neu,5,40\nus,40,5\n").unwrap();
+    fs::write(lab.directory().join("regions.csv"), "one-way,eu,us\neu,5,40\nus,40,5\n").unwrap();
     lab.ok("simulate line -n 5 --from 1 --repair off --regions regions.csv --placement eu:1-2,us \
             --non-relaying 4 --html classes.html");
     let file = lab.directory().join("classes.html");

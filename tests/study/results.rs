@@ -100,7 +100,7 @@ fn repair_off_waits_for_a_distant_peer() {
     // After its restart, node 2 has measured only its RTT to node 1. The RTT to node 3 is 150 times
     // as long. The second message must still reach every node.
     let lab = Lab::new();
-    std::fs::write(lab.directory().join("r.csv"), ",a,b\na,1,150\nb,150,1\n").unwrap();
+    std::fs::write(lab.directory().join("r.csv"), "one-way,a,b\na,1,150\nb,150,1\n").unwrap();
     let line = "simulate line -n 4 --from 1 --regions r.csv --placement a:1-2,b -m 2 --seed 1 \
                 --interval 50ms --repair off";
     for restarted in ["2", "2,3"] {
@@ -243,7 +243,7 @@ fn reports_list_causes_only_if_nodes_were_missed() {
 #[test]
 fn nodes_have_classes_and_delivery_times() {
     let lab = Lab::new();
-    fs::write(lab.directory().join("regions.csv"), ",eu,us\neu,5,40\nus,40,5\n").unwrap();
+    fs::write(lab.directory().join("regions.csv"), "one-way,eu,us\neu,5,40\nus,40,5\n").unwrap();
     let line = "simulate line -n 4 --from 1 -m 2 --interval 1s --repair off --seed 1 \
                 --regions regions.csv --placement eu:1-2,us --non-relaying 3 --downlink 100Gbit:3";
     let json = lab.json(&format!("{line} --csv nodes.csv"));

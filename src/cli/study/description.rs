@@ -167,7 +167,7 @@ mod tests {
         ("size", &["100", "1200", "1201"]),
         ("uplink", &["1Mbit", "1Mbit:25%,9Mbit", "1Mbit:50%,9Mbit", "9Mbit:25%,1Mbit"]),
         ("downlink", &["1Mbit:1,9Mbit", "1Mbit:2,9Mbit"]),
-        ("regions", &[",a,b\na,1,5\nb,5,2", ",a,b\na,1,6\nb,6,2"]),
+        ("regions", &["one-way,a,b\na,1,5\nb,5,2", "one-way,a,b\na,1,6\nb,6,2"]),
         ("round-trip", &["yes", "no"]),
         ("latency-unit", &["us"]),
         ("latency-column", &["3"]),

@@ -172,9 +172,9 @@ fn file_error(error: FileError) -> (String, &'static str) {
             next = "check that it is the right file, or split the experiment";
             format!("it is larger than the limit of {} MiB", max >> 20)
         }
-        FileError::Encoding => {
+        FileError::Decode(error) => {
             next = "save the file as UTF-8";
-            "the text is not valid UTF-8 or UTF-16".into()
+            error.to_string()
         }
         FileError::Toml(message) => message,
         FileError::UnknownKey { key, known } => {

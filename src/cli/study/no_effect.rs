@@ -121,14 +121,23 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
         "there is no churn",
     );
 
+    let is_file: fn(&Case) -> bool = |case| case.scenario.topology.is_file();
+    let has_input: fn(&Case) -> bool =
+        |case| case.scenario.topology.is_file() || case.scenario.workload.regions.is_some();
     let mut options: Vec<&str> =
         cases.iter().flat_map(|it| it.scenario.topology.file_options()).map(|it| it.0).collect();
     options.sort_unstable();
     options.dedup();
     for option in options {
         let is_set = |it: &Scenario| it.topology.file_options().iter().any(|it| it.0 == option);
-        check(option, &is_set, |case| case.scenario.topology.is_file(), "it applies to files only");
+        let applies = if option == "encoding" { has_input } else { is_file };
+        check(option, &is_set, applies, "it applies to files only");
     }
+
+    let why = "there is neither a table of regions nor a topology file";
+    check("round-trip", &|it| it.workload.table_options.round_trip.is_some(), has_input, why);
+    check("latency-unit", &|it| it.workload.table_options.unit.is_some(), has_input, why);
+    check("latency-column", &|it| it.workload.table_options.column.is_some(), has_input, why);
 
     let lacks_latency = |case: &Case| !case.topology.has_all_latencies();
     let why = "it gives each link a latency";

@@ -25,6 +25,10 @@ fn text(notice: &Notice) -> String {
             "this release cannot read {file} ({reason}); the runs that used it are merged without \
              their conditions and theory"
         ),
+        Notice::OldReading { file, reason } => format!(
+            "a new study would refuse {file} ({reason}); this folder keeps the reading of the \
+             release that made it"
+        ),
         Notice::Shadowed { used, ignored } => format!(
             "using {} from the working directory, not the different file {}",
             used.display(),

@@ -36,6 +36,14 @@ impl Error {
                 "add --latency-unit s or --latency-unit ms, and --round-trip if they are \
                  round-trip times (in an experiment: latency-unit = \"s\", round-trip = true)"
             }
+            MatrixError::Direction { .. } => {
+                "add --round-trip for round-trip times, as from ping, or --round-trip=no for one-way \
+                 times (in an experiment: round-trip = true or false)"
+            }
+            MatrixError::Zero { .. } => {
+                "write 0ms for no delay, or leave the cell empty to use the opposite direction"
+            }
+            MatrixError::Decode(error) => &Self::decoding_advice(error),
             MatrixError::TooManyRegions { .. } => "remove or merge regions",
             MatrixError::MissingLatency { .. } => {
                 "give each pair a latency in at least one direction"
@@ -47,8 +55,8 @@ impl Error {
                 "correct that cell; if the numbers are microseconds, add --latency-unit us"
             }
             _ => {
-                "write a table with the lines `,eu,us`, `eu,10ms,45ms` and `us,45ms,20ms`, or \
-                 `from,to,latency` and `eu,us,45ms`"
+                "write a table with the lines `one-way,eu,us`, `eu,10ms,45ms` and `us,45ms,20ms`, or \
+                 `from,to,rtt` and `eu,us,90ms`"
             }
         };
         Self::usage(format!("cannot read regions from {}", path.display()), error.to_string(), next)

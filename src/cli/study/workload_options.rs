@@ -27,18 +27,18 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "regions" => ("FILE.csv", "Table of latencies between regions, instead of --delay"),
         "round-trip" => (
             "yes|no",
-            "The table of --regions has round-trip times, so halve them [default: as its caption \
-             says, or else one-way]",
+            "The table of --regions, or else the topology file, has round-trip times, so halve \
+             them [default: as its caption says]",
         ),
         "latency-unit" => (
             "UNIT",
-            "Unit of the bare numbers in the table of --regions: s, ms or us [default: as its \
-             caption says, or else ms]",
+            "Unit of the bare latencies in the table of --regions, or else in the topology file: \
+             s, ms or us [default: as its caption says, or else ms]",
         ),
         "latency-column" => (
             "COLUMN",
-            "Column of latencies, by name or by number from 1, if the table of --regions has a \
-             row per pair [default: detected]",
+            "Column of latencies in the table of --regions, or else in the topology file, by name \
+             or by number from 1 [default: detected]",
         ),
         "placement" => {
             ("REGIONS", "Nodes of each region, such as eu:50%,us:1-8,asia [default: equal shares]")
@@ -69,16 +69,14 @@ impl clap::Args for WorkloadOptions {
 
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
             let arg = match key {
-                "placement" | "latency-column" => arg.requires("regions"),
+                "placement" => arg.requires("regions"),
                 // Released abbreviations that `--latency-column` would make ambiguous.
-                "latency-unit" => arg
-                    .requires("regions")
-                    .aliases(["lat", "late", "laten", "latenc", "latency", "latency-"]),
-                "round-trip" => arg
-                    .requires("regions")
-                    .num_args(0..=1)
-                    .require_equals(true)
-                    .default_missing_value("yes"),
+                "latency-unit" => {
+                    arg.aliases(["lat", "late", "laten", "latenc", "latency", "latency-"])
+                }
+                "round-trip" => {
+                    arg.num_args(0..=1).require_equals(true).default_missing_value("yes")
+                }
                 "downtime" => arg.requires("churn"),
                 _ => arg,
             };

@@ -47,8 +47,8 @@ fn different_topologies_are_never_combined() {
 #[test]
 fn results_folder_is_self_contained() {
     let lab = lab_with_triangle();
-    // The copy must preserve these bytes exactly: Latin-1, CRLF and no final newline.
-    let bytes = b"# caf\xe9\r\n1 2\r\n2 3\r\n3 1";
+    // The copy must preserve these bytes exactly: a byte order mark, CRLF and no final newline.
+    let bytes = b"\xef\xbb\xbf1 2\r\n2 3\r\n3 1";
     write(&lab, "net.txt", bytes);
     for options in ["--out whole", "--shard 1/2 --out one", "--shard 2/2 --out two"] {
         lab.ok(&format!("run-experiment net.toml {options}"));

@@ -13,7 +13,7 @@ use super::{assert_mentions, column, read, results, write};
 use crate::harness::Lab;
 
 /// A latency matrix in which the two directions between the regions differ.
-const REGIONS: &str = "region,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
+const REGIONS: &str = "one-way,near,far\nnear,2ms,30ms\nfar,50ms,4ms\n";
 /// Simulates two linked nodes.
 const PAIR: &str = "simulate line -n 2 --seed 1";
 
@@ -62,11 +62,11 @@ fn run_waits_for_queued_copies() {
 }
 
 /// Ids are numbered in ascending order, so id 4 is node 1, with an uplink of 20 Mbit/s. Id 9 is
-/// node 2, with a downlink of 10 Mbit/s and an invalid uplink, which is ignored with a warning.
+/// node 2, with a downlink of 10 Mbit/s.
 #[test]
 fn options_override_gml_host_bandwidths() {
     let lab = Lab::new();
-    let gml = "graph [ node [ id 9 host_bandwidth_down \"10 Mbit\" host_bandwidth_up \"fast\" ]
+    let gml = "graph [ node [ id 9 host_bandwidth_down \"10 Mbit\" ]
                node [ id 4 host_bandwidth_up \"20 Mbit\" ] edge [ source 4 target 9 ] ]";
     write(&lab, "net.gml", gml);
     // Each case starts with the sending node. 500 kB take 400 ms at node 2's downlink rate, and 200
@@ -80,7 +80,6 @@ fn options_override_gml_host_bandwidths() {
     }
     let run = lab.run(&format!("{args} 1"));
     assert_mentions(&run.stdout, &["uplink 20 Mbit/s from the file"]);
-    assert_mentions(&run.stderr, &["warning", "ignored: 1"]);
     let error = lab.run("compare-strategies file:net.gml --world both").fails_usage("on processes");
     assert_mentions(&error, &["host_bandwidth_up"]);
 }
@@ -222,7 +221,7 @@ fn every_key_can_be_swept() {
         ("size", r#"["100", "3kB"]"#, ""),
         ("uplink", r#"[false, "1Mbit:50%,2Mbit"]"#, ""),
         ("downlink", r#"["1Mbit", "2Mbit"]"#, ""),
-        ("regions", r#"[",a\na,5ms", ",a\na,9ms"]"#, ""),
+        ("regions", r#"["rtt,a\na,10ms", "rtt,a\na,18ms"]"#, ""),
         ("placement", r#"["near", "far"]"#, &regions),
         ("churn", r#"[0, "50%/s"]"#, "interval = \"200ms\""),
         ("downtime", r#"["1s", "2s"]"#, "interval = \"200ms\"\nchurn = \"50%/s\""),
@@ -241,7 +240,7 @@ fn every_key_can_be_swept() {
         // No theoretical model applies to a run with a workload.
         assert_eq!(second["figures"]["copies"]["theory"], Value::Null, "{key}");
     }
-    assert_eq!(column(&lab, "regions/runs.csv", "regions"), [",a / a,5ms", ",a / a,9ms"]);
+    assert_eq!(column(&lab, "regions/runs.csv", "regions"), ["rtt,a / a,10ms", "rtt,a / a,18ms"]);
 }
 
 #[test]
@@ -277,7 +276,7 @@ fn on_both_backends(lab: &Lab, options: &str) -> Value {
 #[ignore = "slow"]
 fn processes_apply_size_regions_and_relaying() {
     let lab = Lab::new();
-    write(&lab, "r.csv", ",near,far\nnear,1ms,100ms\nfar,1ms,1ms\n");
+    write(&lab, "r.csv", "one-way,near,far\nnear,1ms,100ms\nfar,1ms,1ms\n");
     let json = on_both_backends(
         &lab,
         "line -n 4 --from 1 --overlay fixed --repair off --size 100kB --non-relaying 3 \
@@ -338,7 +337,7 @@ fn processes_reject_unsupported_options() {
     let lab = Lab::new();
     write(&lab, "r.csv", REGIONS);
     let rows = (1..=8).map(|region| format!("r{region}{}\n", ",1ms".repeat(8)));
-    write(&lab, "many.csv", &format!(",r1,r2,r3,r4,r5,r6,r7,r8\n{}", rows.collect::<String>()));
+    write(&lab, "many.csv", &format!("rtt,r1,r2,r3,r4,r5,r6,r7,r8\n{}", rows.collect::<String>()));
     for (options, name) in [
         ("--uplink 50Mbit", "uplink"),
         ("--downlink 50Mbit:1", "downlink"),

@@ -15,16 +15,18 @@ use rand::{RngExt, SeedableRng};
 use super::nodes::{Nodes, Setup};
 use crate::api;
 use crate::cli::Error;
+use crate::cli::args;
 use crate::cli::args::strategy_options::Switches;
-use crate::cli::args::{self, topology_choice::TopologyWords};
+use crate::cli::args::topology_choice::{TopologyWords, topology_error};
 use crate::cli::render::faults::effect_text;
 use crate::cli::render::{count, time};
 use crate::cli::study::error::invariant_violated;
 use crate::cli::study::fault_options::FaultOptions;
-use crate::experiment::memory;
 use crate::experiment::scenario::NODES_DEFAULT;
 use crate::experiment::timeline::Schedule;
 use crate::experiment::topology::BuiltTopology;
+use crate::experiment::workload::WorkloadSpec;
+use crate::experiment::{gaps, memory};
 
 /// The upper bound of random values.
 const RANDOM_VALUE_MAX: f64 = 100.0;
@@ -55,6 +57,8 @@ impl SimulationOptions {
 
         let built =
             self.topology.chosen("simulate", self.num_nodes, NODES_DEFAULT, switches, seed)?;
+        gaps::check(&built, &self.faults.timeline, &WorkloadSpec::default())
+            .map_err(|error| topology_error("simulate", error))?;
         memory::check_network(built.nodes(), built.graph.edge_count() as u64)?;
         Ok(built)
     }

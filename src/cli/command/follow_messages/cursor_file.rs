@@ -2,7 +2,6 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use rustix::io::Errno;
 use crate::cli::Error;
 use crate::cli::args::topics::Topics;
 use crate::cli::follow::cursor_format::{self, BYTES_MAX, FormatError, Since};
+use crate::platform::atomic_file::AtomicFile;
 use crate::platform::{self, boot_id};
 
 /// How often positions that only skip other topics are saved.
@@ -178,22 +178,7 @@ fn lock(cursor: &Path, path: &Path) -> Result<File, Error> {
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let new = beside(path, ".gossip-new");
-    // A crash may have left it. Creating it anew also never follows a symbolic link.
-    let _ = fs::remove_file(&new);
-
-    let old = fs::metadata(path).ok();
-    let mode = if old.is_some() { 0o600 } else { 0o666 };
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(&new)?;
-    if let Some(old) = old {
-        // Both are best effort: only root may give a file away, and some file systems have no modes.
-        let _ = fchown(&file, Some(old.uid()), Some(old.gid()))
-            .or_else(|_| fchown(&file, None, Some(old.gid())));
-        let _ = file.set_permissions(old.permissions());
-    }
-
-    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
-    written.and_then(|()| fs::rename(&new, path)).inspect_err(|_| drop(fs::remove_file(&new)))?;
+    AtomicFile::new(path).locked().synced().write(|file| file.write_all(text.as_bytes()))?;
     File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
@@ -205,7 +190,7 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     use gossip_protocol::{MessageId, Position};
 
