@@ -19,11 +19,14 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 
 use super::{Pipe, Process, State, signal_probe};
 
+mod cgroups;
 mod fields;
+mod memory;
 mod ports;
 mod task_limits;
 
 use fields::Fields;
+pub(crate) use memory::available_memory_bytes;
 pub(crate) use ports::{tcp_port_holder, udp_port_holder};
 pub(crate) use task_limits::task_limits;
 
@@ -104,13 +107,6 @@ pub(crate) fn pid_namespace() -> String {
 
 pub(crate) fn host_name() -> Option<String> {
     Some(fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned())
-}
-
-/// Available memory plus free swap.
-pub(crate) fn available_memory_bytes() -> Option<u64> {
-    let memory = Fields::read("/proc/meminfo");
-    let kibibytes = memory.number("MemAvailable")? + memory.number("SwapFree").unwrap_or(0);
-    Some(kibibytes * 1_024)
 }
 
 /// Returns how full a pipe is, or `None` for any other descriptor.

@@ -1,13 +1,13 @@
 //! Reads the limits on processes and threads.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use procfs::process::all_processes;
 use procfs::{Current, LoadAverage};
 use rustix::process::{Resource, getrlimit, getuid};
 
 use super::Fields;
+use super::cgroups::{self, number_in};
 use crate::platform::TaskLimit;
 
 /// The limits that apply to this process and can be read.
@@ -43,45 +43,20 @@ fn kernel_limits() -> Vec<TaskLimit> {
 
 /// The limits of the control group that this process is in, and of its ancestors.
 fn cgroup_limits() -> Vec<TaskLimit> {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let directories = groups.lines().filter_map(cgroup_directory);
-    directories.flat_map(|(root, directory)| limits_up_to(&root, &directory)).collect()
+    cgroups::directories("pids").iter().filter_map(|group| limit_of(group)).collect()
 }
 
-/// Returns the hierarchy's root and the control group's directory for a line of
-/// `/proc/self/cgroup`, such as `0::/user.slice`, or `8:pids:/` in version 1.
-fn cgroup_directory(line: &str) -> Option<(PathBuf, PathBuf)> {
-    let mut fields = line.splitn(3, ':');
-    let _hierarchy = fields.next()?;
-    let controllers = fields.next()?;
-    let path = fields.next()?;
-    let root = match controllers {
-        "" => PathBuf::from("/sys/fs/cgroup"),
-        "pids" => PathBuf::from("/sys/fs/cgroup/pids"),
-        _ => return None,
-    };
-    let directory = root.join(path.trim_start_matches('/'));
-    Some((root, directory))
-}
-
-fn limits_up_to(root: &Path, directory: &Path) -> Vec<TaskLimit> {
-    let within = directory.ancestors().take_while(|path| path.starts_with(root));
-    let limits = within.filter_map(|path| {
-        let file = path.join("pids.max");
-        // Without a limit, the file contains `max` or is missing.
-        let max = number_in(&file)?;
-        let used = number_in(&path.join("pids.current")).unwrap_or(0);
-        Some(TaskLimit { name: file.display().to_string(), max, used })
-    });
-    limits.collect()
-}
-
-fn number_in(path: &Path) -> Option<u64> {
-    fs::read_to_string(path).ok()?.trim().parse().ok()
+fn limit_of(group: &Path) -> Option<TaskLimit> {
+    let file = group.join("pids.max");
+    let max = number_in(&file)?;
+    let used = number_in(&group.join("pids.current")).unwrap_or(0);
+    Some(TaskLimit { name: file.display().to_string(), max, used })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::network::test_support::TempDir;
 
@@ -98,19 +73,14 @@ mod tests {
     }
 
     #[test]
-    fn reads_cgroup_limits_up_to_the_root() {
-        assert_eq!(cgroup_directory("4:memory:/a"), None);
-        let (root, directory) = cgroup_directory("0::/user.slice/me").unwrap();
-        assert_eq!(directory, root.join("user.slice/me"));
+    fn reads_the_limit_of_a_group() {
+        let group = TempDir::new();
+        fs::write(group.path().join("pids.max"), "max\n").unwrap();
+        assert!(limit_of(group.path()).is_none());
 
-        let temp = TempDir::new();
-        let inner = temp.path().join("outer/inner");
-        fs::create_dir_all(&inner).unwrap();
-        fs::write(inner.join("pids.max"), "max\n").unwrap();
-        fs::write(temp.path().join("outer/pids.max"), "100\n").unwrap();
-        fs::write(temp.path().join("outer/pids.current"), "7\n").unwrap();
-        let limits = limits_up_to(temp.path(), &inner);
-        assert_eq!(limits.len(), 1);
-        assert_eq!((limits[0].max, limits[0].used), (100, 7));
+        fs::write(group.path().join("pids.max"), "100\n").unwrap();
+        fs::write(group.path().join("pids.current"), "7\n").unwrap();
+        let limit = limit_of(group.path()).unwrap();
+        assert_eq!((limit.max, limit.used), (100, 7));
     }
 }
