@@ -58,7 +58,7 @@ pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
         && (effect.duplicate, effect.corrupt) == (0.0, 0.0);
-    if !is_modelled {
+    if !is_modelled || experiment.has_short_rounds() {
         return Vec::new();
     }
 

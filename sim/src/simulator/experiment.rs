@@ -32,7 +32,7 @@ mod workload;
 
 pub use crate::analysis::metrics::STEPS;
 pub use idle_window::IdleWindow;
-pub use incidents::{Chosen, Incident, Plan};
+pub use incidents::{Chosen, Incident, LeadIn, Plan};
 pub use outcome::{Course, Outcome, REACHED};
 pub use running::{Ending, Running};
 pub(super) use workload::sized;
@@ -69,7 +69,7 @@ pub struct Experiment {
     pub incidents: Vec<(Duration, Incident)>,
     /// The stop condition.
     pub until: Until,
-    /// The time limit, in virtual time.
+    /// The time limit, in virtual time. Messages that are due then or later are not sent.
     pub within: Duration,
 }
 
@@ -142,6 +142,23 @@ impl Experiment {
         let has_sender_trees =
             strategy.name() == "tree" && !format!("{strategy:#}").contains("roots=shared");
         has_sender_trees && self.warm_up > 0 && self.from.is_none()
+    }
+
+    /// The number of messages that are due before the time limit. The first always is.
+    #[must_use]
+    pub fn messages_within_limit(&self) -> u32 {
+        if self.interval.is_zero() {
+            return self.messages;
+        }
+        let room = self.within.as_nanos().div_ceil(self.interval.as_nanos()).max(1);
+        room.min(self.messages.into()) as u32
+    }
+
+    /// Whether the strategy has rounds that are no longer than the RTT of a link, so that an answer
+    /// may arrive in a later round than its question.
+    pub(crate) fn has_short_rounds(&self) -> bool {
+        let rtt = 2 * (self.latency + self.effect.delay + self.effect.jitter);
+        self.spreading.strategy.round().is_some_and(|round| round <= rtt)
     }
 
     /// Runs the experiment to completion.
@@ -244,7 +261,7 @@ impl Experiment {
         simulation: &Simulation,
         is_scripted: bool,
     ) -> Duration {
-        let Spreading { strategy, rounds, .. } = self.spreading;
+        let strategy = self.spreading.strategy;
         let mut time = workload.settle;
 
         // The timers of a periodic strategy all fire at the start, which they never do again. Wait
@@ -260,7 +277,12 @@ impl Experiment {
             time = time.max(TABLES_FILL_TIME);
         }
 
-        // Aligned rounds are counted from the first message.
+        self.whole_rounds(time)
+    }
+
+    /// Rounds a part of the warm-up up to whole aligned rounds, which count from the first message.
+    fn whole_rounds(&self, time: Duration) -> Duration {
+        let Spreading { strategy, rounds, .. } = self.spreading;
         let round = strategy.round().filter(|_| rounds == RoundPhase::Aligned).map_or(1, nanos);
         Duration::from_nanos(nanos(time).next_multiple_of(round))
     }

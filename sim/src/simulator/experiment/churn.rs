@@ -1,4 +1,4 @@
-//! Draws the crashes and restarts of [`Churn`].
+//! Draws the crashes and restarts of [`Churn`]. Times count from the start of its lead-in.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -25,9 +25,9 @@ pub(super) enum Step {
 #[derive(Debug)]
 pub(super) struct ChurnSchedule {
     churn: Churn,
-    /// How long nodes keep crashing, from the end of the warm-up.
-    period: Duration,
-    /// The time of the next crash; `None` after the period.
+    /// When nodes stop crashing.
+    end: Duration,
+    /// The time of the next crash; `None` after the end.
     crash_at: Option<Duration>,
     /// The pending restarts. Appending keeps them in order of time, because the downtime is fixed.
     restarts: VecDeque<(Duration, u32)>,
@@ -38,10 +38,15 @@ pub(super) struct ChurnSchedule {
 }
 
 impl ChurnSchedule {
-    pub(super) fn new(churn: Churn, experiment: &Experiment, nodes: u32) -> Self {
+    pub(super) fn new(
+        churn: Churn,
+        lead_in: Duration,
+        experiment: &Experiment,
+        nodes: u32,
+    ) -> Self {
         let mut schedule = Self {
             churn,
-            period: Churn::period(experiment),
+            end: lead_in + Churn::period(experiment),
             crash_at: None,
             restarts: VecDeque::new(),
             down: BTreeMap::new(),
@@ -49,6 +54,22 @@ impl ChurnSchedule {
         };
         schedule.draw_crash(Duration::ZERO, nodes);
         schedule
+    }
+
+    /// Draws which of the `candidates` are down at a moment of the steady state, and schedules
+    /// their restarts. Each is at a random point of its downtime. Call it before any other method.
+    pub(super) fn draw_down(&mut self, candidates: impl Iterator<Item = u32>) -> Vec<u32> {
+        let downtime_us = (self.churn.downtime.as_micros() as u64).max(1);
+        for node in candidates {
+            if self.rng.random::<f64>() < self.churn.down_fraction() {
+                let restart_at = Duration::from_micros(self.rng.random_range(1..=downtime_us));
+                self.restarts.push_back((restart_at, node));
+                self.down.insert(node, restart_at);
+            }
+        }
+
+        self.restarts.make_contiguous().sort_unstable();
+        self.down.keys().copied().collect()
     }
 
     /// Returns the next step and its time, if it is due by `until`. A crash may hit any node from 1
@@ -87,6 +108,6 @@ impl ChurnSchedule {
         let seconds = -(1.0 - self.rng.random::<f64>()).ln() / rate;
         // Whole microseconds hide the last digits of `ln`, which differ between platforms.
         let wait = Duration::from_micros(((seconds * 1e6).round() as u64).max(1));
-        self.crash_at = Some(after + wait).filter(|at| rate > 0.0 && *at < self.period);
+        self.crash_at = Some(after + wait).filter(|at| rate > 0.0 && *at < self.end);
     }
 }

@@ -111,7 +111,10 @@ pub struct Plan {
     pub incidents: Vec<(Duration, Incident)>,
     /// The origins of the warm-up messages.
     pub warm_up: Vec<u32>,
-    /// The number of messages that will be sent. None is sent while a fixed origin is down.
+    /// The churn between those messages and the measurement.
+    pub lead_in: LeadIn,
+    /// The number of messages that will be sent. None is sent while a fixed origin is down, or once
+    /// the time limit is reached.
     pub messages: u32,
     /// The state of each node at the point that planning has reached.
     node_states: Vec<Life>,
@@ -120,6 +123,18 @@ pub struct Plan {
     /// Chooses nodes; derived from the noise seed.
     rng: Xoshiro256PlusPlus,
     churn: Option<ChurnSchedule>,
+}
+
+/// The unmeasured churn at the end of the warm-up: see [`Churn::lead_in`](super::Churn::lead_in).
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct LeadIn {
+    /// How long it lasts.
+    pub length: Duration,
+    /// The crashes and restarts, each with its time since the lead-in began.
+    pub actions: Vec<(Duration, Action)>,
+    /// The nodes that are down at its end, in ascending order.
+    pub down: Vec<u32>,
 }
 
 impl Plan {
@@ -136,15 +151,18 @@ impl Plan {
         // Invert the seed, so that this stream differs from the simulation's, which uses it as is.
         let rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.noise);
         let node_states = vec![Life::Up; nodes as usize];
+        let length =
+            workload.churn.map_or(Duration::ZERO, |it| experiment.whole_rounds(it.lead_in));
         let mut plan = Self {
             actions: Vec::new(),
             incidents: Vec::new(),
             warm_up: Vec::new(),
+            lead_in: LeadIn { length, ..LeadIn::default() },
             messages: 0,
             node_states,
             fixed_origin: experiment.from,
             rng,
-            churn: workload.churn.map(|churn| ChurnSchedule::new(churn, experiment, nodes)),
+            churn: workload.churn.map(|churn| ChurnSchedule::new(churn, length, experiment, nodes)),
         };
 
         if !workload.script.is_empty() {
@@ -160,7 +178,9 @@ impl Plan {
             plan.warm_up.extend(plan.origin(experiment.from, &mut origin_rng));
         }
 
-        for number in 0..experiment.messages {
+        plan.plan_lead_in();
+
+        for number in 0..experiment.messages_within_limit() {
             let after = experiment.interval * number;
             while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= after) {
                 plan.plan_incident(at, incident);
@@ -220,9 +240,26 @@ impl Plan {
         }
     }
 
+    /// Plans the churn before the measurement, starting from a state of the long run.
+    fn plan_lead_in(&mut self) {
+        let has_lead_in = !self.lead_in.length.is_zero();
+        let Some(churn) = self.churn.as_mut().filter(|_| has_lead_in) else { return };
+        let nodes = 1..=self.node_states.len() as u32;
+
+        for node in churn.draw_down(nodes.clone().filter(|node| Some(*node) != self.fixed_origin)) {
+            self.node_states[node as usize - 1] = Life::Crashed;
+            self.lead_in.actions.push((Duration::ZERO, Action::Crash(node)));
+        }
+        self.churn_until(Duration::ZERO);
+
+        let is_down = |node: &u32| self.node_states[*node as usize - 1] == Life::Crashed;
+        self.lead_in.down = nodes.filter(is_down).collect();
+    }
+
     /// Plans the crashes and restarts that churn causes up to this time.
     fn churn_until(&mut self, until: Duration) {
         let Some(churn) = &mut self.churn else { return };
+        let until = until.saturating_add(self.lead_in.length);
         while let Some((at, step)) = churn.next(until, self.node_states.len() as u32) {
             let only = |node| Chosen::Nodes(vec![(node, node)]);
             let (node, life, action, incident) = match step {
@@ -241,8 +278,12 @@ impl Plan {
             };
 
             self.node_states[node as usize - 1] = life;
-            self.actions.push((at, action));
-            self.incidents.push((at, incident));
+            if at <= self.lead_in.length {
+                self.lead_in.actions.push((at, action));
+            } else {
+                self.actions.push((at - self.lead_in.length, action));
+                self.incidents.push((at - self.lead_in.length, incident));
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Incremental execution of an experiment, with progress reporting and cancellation.
 //!
-//! A run has three phases: starting the nodes, an optional unmeasured *warm-up* of idle time and
-//! messages, and the measurement.
+//! A run has three phases: starting the nodes, an optional unmeasured *warm-up* of idle time,
+//! messages and churn, and the measurement.
 //!
 //! Times of type `u64` are virtual nanoseconds since the start of the simulation.
 
@@ -12,7 +12,8 @@ use gossip_protocol::Volume;
 use super::deliveries::DeliveryReport;
 use super::incidents::Plan;
 use super::outcome::Baseline;
-use super::{Experiment, Outcome, Until, Workload};
+use super::script::ranges;
+use super::{Chosen, Experiment, Incident, Outcome, Until, Workload};
 use crate::analysis::accounting::Accounting;
 use crate::analysis::metrics::Delivery;
 use crate::analysis::misses::Cause;
@@ -54,8 +55,10 @@ pub struct Running {
     repair: bool,
     /// How many messages the warm-up sends.
     warm_up_messages: u64,
-    /// When the idle part of the warm-up ends.
-    idle_until: u64,
+    /// When the current wait of the warm-up ends: its idle time, or the lead-in of churn.
+    waits_until: u64,
+    /// Whether the actions of `plan` have been scheduled.
+    is_scheduled: bool,
     /// The maximum number of copies of a warm-up message that a node may send on each link.
     relays: u8,
     /// The virtual time at which the run times out. The warm-up and the measurement each get the
@@ -79,6 +82,10 @@ impl Running {
         if !workload.sends_warm_up(experiment) {
             plan.warm_up.clear();
         }
+        if !plan.lead_in.down.is_empty() {
+            let down = Incident::Kill(Chosen::Nodes(ranges(&plan.lead_in.down)));
+            plan.incidents.insert(0, (Duration::ZERO, down));
+        }
 
         // A warm-up that was extended to all senders gets more time in proportion.
         let time_limits = (plan.warm_up.len() as u32).div_ceil(experiment.warm_up.max(1)).max(1);
@@ -90,19 +97,20 @@ impl Running {
             baseline: None,
             until: experiment.until,
             repair: experiment.spreading.repair,
-            idle_until: nanos(idle_time),
+            waits_until: nanos(idle_time),
+            is_scheduled: false,
             relays: experiment.relays,
             timeout_at: nanos(idle_time + experiment.within.saturating_mul(time_limits)),
             time_limit: nanos(experiment.within),
-            // What happens at the very end of the idle time is already measured.
-            check_at: nanos(idle_time).saturating_sub(1),
+            check_at: 0,
             started: 0,
         };
 
         if running.warm_up_messages == 0 {
             running.schedule_plan(idle_time);
-            running.baseline = idle_time.is_zero().then(Baseline::default);
+            running.baseline = (running.waits_until == 0).then(Baseline::default);
         }
+        running.check_at = running.last_waiting_at();
         running
     }
 
@@ -124,7 +132,7 @@ impl Running {
         let ending = match self.baseline {
             Some(_) => self.ending(),
             None => {
-                self.check_at = self.check_at.max(self.idle_until);
+                self.check_at = self.check_at.max(self.waits_until);
                 self.simulation.at = self.check_at;
                 self.warm_up();
                 None
@@ -133,39 +141,62 @@ impl Running {
 
         // Check no later than the timeout, but always let time advance.
         let latest_check_at = self.timeout_at.max(self.simulation.at + 1);
-        self.check_at = (self.check_at + CHECK_INTERVAL).min(latest_check_at);
+        let next_check_at = (self.check_at + CHECK_INTERVAL).min(latest_check_at);
+        self.check_at = next_check_at.max(self.last_waiting_at());
         Ok(ending)
     }
 
-    /// Sends the next warm-up message once the previous one has settled, and starts measuring after
-    /// the last.
-    fn warm_up(&mut self) {
-        let simulation = &mut self.simulation;
-        // Without repair, a message may never reach every node, so do not wait for that.
-        let is_done = simulation.is_fully_delivered() || !self.repair;
-        // If the warm-up times out, start measuring anyway.
-        let has_timed_out = simulation.at >= self.timeout_at;
-        let has_settled = || is_done && simulation.is_quiet();
-        if simulation.sent() > 0 && !has_settled() && !has_timed_out {
-            return;
-        }
-
-        if let Some(node) = self.plan.warm_up.pop().filter(|_| !has_timed_out) {
-            simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
-            return;
-        }
-
-        self.baseline = Some(Baseline::of(simulation));
-        simulation.detections = Default::default();
-        self.timeout_at = simulation.at + self.time_limit;
-        self.schedule_plan(Duration::ZERO);
+    /// The last instant of the current wait. What happens at its very end is already measured.
+    fn last_waiting_at(&self) -> u64 {
+        self.waits_until.saturating_sub(1)
     }
 
-    /// Schedules the measured messages and the incidents, unless that has been done.
+    /// Advances the warm-up, and starts measuring at its end.
+    fn warm_up(&mut self) {
+        if !self.is_scheduled && self.send_warm_up() {
+            self.schedule_plan(Duration::ZERO);
+        }
+
+        if self.is_scheduled && self.simulation.at >= self.waits_until {
+            self.baseline = Some(Baseline::of(&self.simulation));
+            self.simulation.detections = Default::default();
+            self.timeout_at = self.simulation.at + self.time_limit;
+        }
+    }
+
+    /// Sends the next warm-up message once the previous one has settled. Returns whether the last
+    /// one has.
+    fn send_warm_up(&mut self) -> bool {
+        let simulation = &mut self.simulation;
+        // If the warm-up times out, start measuring anyway.
+        if simulation.at >= self.timeout_at {
+            return true;
+        }
+
+        // Without repair, a message may never reach every node, so do not wait for that.
+        let is_done = simulation.is_fully_delivered() || !self.repair;
+        if simulation.sent() > 0 && !(is_done && simulation.is_quiet()) {
+            return false;
+        }
+
+        let Some(node) = self.plan.warm_up.pop() else { return true };
+        simulation.act(&Action::Send { node, text: "warm-up".into(), relays: self.relays });
+        false
+    }
+
+    /// Schedules the lead-in of churn after `delay`, and then the measured messages and incidents.
     fn schedule_plan(&mut self, delay: Duration) {
-        for (after, action) in std::mem::take(&mut self.plan.actions) {
+        for (after, action) in std::mem::take(&mut self.plan.lead_in.actions) {
             self.simulation.schedule(delay + after, action);
         }
+
+        let start = delay + self.plan.lead_in.length;
+        for (after, action) in std::mem::take(&mut self.plan.actions) {
+            self.simulation.schedule(start + after, action);
+        }
+
+        self.waits_until = self.simulation.at + nanos(start);
+        self.is_scheduled = true;
     }
 
     /// Starts the next batch of nodes.

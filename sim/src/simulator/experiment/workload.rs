@@ -63,7 +63,7 @@ pub struct Workload {
 /// Nodes crash at random, and restart with an empty store after a fixed time.
 ///
 /// Each running node except a fixed origin crashes independently, as a Poisson process, during
-/// [`Churn::period`]. The times and nodes derive from the noise seed. They are reported as
+/// [`Churn::lead_in`] and [`Churn::period`]. The times and nodes derive from the noise seed. They are reported as
 /// [`Incident::Kill`](super::Incident::Kill) and [`Incident::Start`](super::Incident::Start).
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
@@ -72,13 +72,27 @@ pub struct Churn {
     pub rate_per_second: f64,
     /// The time from a crash to the restart.
     pub downtime: Duration,
+    /// How long churn runs before the first measured message, as part of the warm-up. It begins
+    /// with as many nodes down as in the long run. With zero, all nodes are up at that message.
+    pub lead_in: Duration,
 }
 
 impl Churn {
-    /// Returns churn with this rate and downtime.
+    /// The default lead-in: enough to detect the first crashes and replace their links, three
+    /// times over.
+    pub const LEAD_IN: Duration = Duration::from_secs(10);
+
+    /// Returns churn with this rate and downtime, in its steady state.
     #[must_use]
     pub const fn new(rate_per_second: f64, downtime: Duration) -> Self {
-        Self { rate_per_second, downtime }
+        Self { rate_per_second, downtime, lead_in: Self::LEAD_IN }
+    }
+
+    /// The fraction of the nodes that are down in the steady state.
+    #[must_use]
+    pub fn down_fraction(&self) -> f64 {
+        let down_per_up = self.rate_per_second * self.downtime.as_secs_f64();
+        down_per_up / (1.0 + down_per_up)
     }
 
     /// How long nodes keep crashing after the warm-up: one interval for each message.
