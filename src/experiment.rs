@@ -13,6 +13,7 @@
 pub(crate) mod batch;
 mod case;
 pub(crate) mod comparison;
+mod earlier_meaning;
 pub(crate) mod error;
 pub(crate) mod expectation;
 mod file;
@@ -44,7 +45,7 @@ pub(crate) mod trace;
 pub(crate) mod value;
 pub(crate) mod workload;
 
-pub(crate) use case::{Backend, Case, PlannedRun, Run, Shortfall, check_seeds};
+pub(crate) use case::{Backend, Case, PlannedRun, Run, Shortfall, check_seeds, refusal};
 pub(crate) use comparison::Comparison;
 pub(crate) use error::Error;
 pub(crate) use file::{EXPERIMENT, ExperimentFile, SEEDS_MAX};

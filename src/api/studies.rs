@@ -52,6 +52,8 @@ pub(crate) struct Conditions {
 pub(crate) struct Workload {
     /// The size of each payload; null for short texts.
     pub(crate) payload_bytes: Option<usize>,
+    /// `separate` if each node has a host of its own, or `shared` if all are on loopback.
+    pub(crate) hosts: &'static str,
     /// The classes of `--uplink`; empty without it.
     pub(crate) uplink: Vec<BandwidthClass>,
     /// The classes of `--downlink`; empty without it.
@@ -124,6 +126,8 @@ pub(crate) struct Churn {
     pub(crate) downtime_us: u64,
     /// How long nodes keep crashing, from the start of measuring.
     pub(crate) period_us: u64,
+    /// How long they did so before that; 0 if all were up at the first message.
+    pub(crate) lead_in_us: u64,
 }
 
 /// One simulated run.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::case::{Backend, Case, PlannedRun, Run};
+use super::earlier_meaning::{self, is_current};
 use super::error::{Error, FolderError};
 use super::file::{EXPERIMENT, ExperimentFile};
 use super::folder::{self, ResultsFolder, Stored};
@@ -10,7 +11,6 @@ use super::inputs::{self, Inputs};
 use super::notice::Notice;
 use super::runner::Runner;
 use super::shard::Shard;
-use super::stored_conditions;
 
 /// An experiment with its results folder and the runs completed so far.
 #[derive(Debug)]
@@ -24,19 +24,31 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Opens or creates the results folder `out`, and reads the runs that it already holds.
-    pub(crate) fn open(mut file: ExperimentFile, out: &Path) -> Result<Self, Error> {
+    /// Opens or creates the results folder `out`, and reads the runs that it already holds. Fails
+    /// if the rest of `runs` cannot be made, or would mean something else than those.
+    pub(crate) fn open(
+        mut file: ExperimentFile,
+        out: &Path,
+        runs: &[PlannedRun],
+    ) -> Result<Self, Error> {
         file.inputs.check_new_folder(out)?;
-        Self::open_for(file, out, false)
+        Self::open_for(file, out, false, |file, stored| {
+            let pending = pending(runs, stored);
+            if !pending.is_empty() {
+                changed_meaning(file, out, stored)?.map_or(Ok(()), Err)?;
+            }
+            file.check_runnable(&pending)
+        })
     }
 
     fn open_for(
         mut file: ExperimentFile,
         out: &Path,
         gets_unverified_runs: bool,
+        admit: impl FnOnce(&ExperimentFile, &[Run]) -> Result<(), Error>,
     ) -> Result<Self, Error> {
         let (folder, Stored { runs, notices, .. }) =
-            ResultsFolder::open(out, &mut file, gets_unverified_runs)?;
+            ResultsFolder::open(out, &mut file, gets_unverified_runs, admit)?;
         Ok(Self { file, folder, runs, notices })
     }
 
@@ -80,14 +92,23 @@ impl Batch {
         };
 
         let mut has_unverified_runs = false;
+        let mut has_current_runs = false;
+        let mut changed = None;
         for shard in shards {
             let stored = Stored::read(shard, &file)?;
+            has_current_runs |= stored.runs.iter().any(is_current);
+            changed = changed.or(changed_meaning(&file, shard, &stored.runs)?);
             has_unverified_runs |= stored.has_unverified_runs;
             notices.extend(add(shard, stored.runs));
             notices.extend(stored.notices);
         }
 
-        let mut batch = Self::open_for(file, out, has_unverified_runs)?;
+        let mut batch = Self::open_for(file, out, has_unverified_runs, |file, stored| {
+            if !has_current_runs && !stored.iter().any(is_current) {
+                return Ok(());
+            }
+            changed.or(changed_meaning(file, out, stored)?).map_or(Ok(()), Err)
+        })?;
         if let Some(conflict) = add(out, std::mem::take(&mut batch.runs)) {
             notices.push(conflict);
             notices.extend(batch.folder.preserve_tables()?);
@@ -95,7 +116,7 @@ impl Batch {
 
         runs.sort_unstable_by_key(|run| run.planned.number);
         batch.folder.write_hop_times(&batch.file, &runs, shards)?;
-        stored_conditions::restore(&mut batch.file.cases, &runs);
+        earlier_meaning::restore(&mut batch.file.cases, &runs);
         batch.runs = runs;
         batch.notices.extend(notices);
         Ok(batch)
@@ -116,10 +137,7 @@ impl Batch {
     /// completes. Call [`Self::save`] first, so that the files have headers and end in a whole
     /// row. Completed runs are kept after an error or a cancellation. Call it only once.
     pub(crate) fn execute(&mut self, runs: &[PlannedRun], runner: Runner) -> Result<(), Error> {
-        let is_pending = |planned: &&PlannedRun| {
-            self.runs.binary_search_by_key(&planned.number, |run| run.planned.number).is_err()
-        };
-        let pending: Vec<PlannedRun> = runs.iter().filter(is_pending).copied().collect();
+        let pending = pending(runs, &self.runs);
         if pending.len() < runs.len() {
             runner.observer.on_resume(self.folder.path(), runs.len() - pending.len());
         }
@@ -128,7 +146,7 @@ impl Batch {
             false => self.record(&pending, runner),
         };
         self.runs.sort_unstable_by_key(|run| run.planned.number);
-        stored_conditions::restore(&mut self.file.cases, &self.runs);
+        earlier_meaning::restore(&mut self.file.cases, &self.runs);
         result
     }
 
@@ -172,6 +190,26 @@ impl Batch {
 
         self.record(&simulated, runner)
     }
+}
+
+/// Those of `runs` that are not among the sorted runs that are `done`.
+fn pending(runs: &[PlannedRun], done: &[Run]) -> Vec<PlannedRun> {
+    let is_pending = |planned: &&PlannedRun| {
+        done.binary_search_by_key(&planned.number, |run| run.planned.number).is_err()
+    };
+    runs.iter().filter(is_pending).copied().collect()
+}
+
+/// The reason, if there is one, why the `runs` in `folder` cannot be combined with new ones.
+fn changed_meaning(
+    file: &ExperimentFile,
+    folder: &Path,
+    runs: &[Run],
+) -> Result<Option<Error>, Error> {
+    Ok(earlier_meaning::find_change(&file.cases, runs)?.map(|(run, change)| {
+        let version = run.version.as_deref().unwrap_or_default().into();
+        Error::folder(folder, FolderError::ChangedMeaning { version, change })
+    }))
 }
 
 /// Whether two results of one run differ in a metric that both have.

@@ -6,14 +6,19 @@ use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, Timing};
+use gossip_protocol::{MessageId, PartnerChoice, Timing};
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Incident, Plan, Workload};
+use gossip_sim::topology::Kind;
 
 use super::error::{Error, WorkloadError};
+use super::gaps;
+use super::memory::{self, Extent};
 use super::scenario::Scenario;
 use super::topology::BuiltTopology;
-use super::{gaps, memory};
+use super::workload::Hosting;
+
+pub(crate) mod refusal;
 
 /// The number of runs of each case that also measure the rate of idle traffic. That can take longer
 /// than the run itself, and the rate hardly varies with the seed.
@@ -26,7 +31,7 @@ const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
 const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
 
 /// A scenario that is ready to run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Case {
     /// Its value on each axis of the sweep.
     pub(crate) values: Vec<String>,
@@ -56,6 +61,8 @@ pub(crate) struct Faults {
     pub(crate) events: Vec<(Duration, Incident)>,
     /// The number of crashes through churn.
     pub(crate) crashes: usize,
+    /// The number of nodes that churn has taken down before the first message.
+    pub(crate) down_at_start: usize,
 }
 
 /// What executes a run. Flags and files call it the `world`.
@@ -123,7 +130,7 @@ pub(crate) enum Shortfall {
 }
 
 impl Case {
-    /// Builds the topology for the first `seed`, and validates the scenario.
+    /// Builds the topology for the first `seed`, and checks that the scenario can run.
     pub(crate) fn new(
         values: Vec<String>,
         mut scenario: Scenario,
@@ -135,13 +142,13 @@ impl Case {
         memory::check_early(&scenario)?;
         let topology = Arc::new(scenario.build_topology(seed)?);
         gaps::check(&topology, &scenario.timeline, &scenario.workload)?;
-        if backend == Backend::Simulator {
-            memory::check_flood(&scenario, &topology)?;
-        }
-        Self::with_topology(topology, values, scenario, backend, seed)
+        let case = Self::with_topology(topology, values, scenario, backend, seed)?;
+        case.check_runnable()?;
+        Ok(case)
     }
 
-    /// Like [`Self::new`], with a topology that is already built and regions that are already read.
+    /// Validates a scenario whose topology is built and whose regions are read. The case may only
+    /// describe stored runs until [`Self::check_runnable`] has passed.
     pub(super) fn with_topology(
         topology: Arc<BuiltTopology>,
         values: Vec<String>,
@@ -149,7 +156,6 @@ impl Case {
         backend: Backend,
         seed: u64,
     ) -> Result<Self, Error> {
-        memory::check(&scenario, &topology)?;
         if let Some(nodes) = topology.known_nodes() {
             scenario.workload.check(&scenario.experiment(&topology, seed)?, nodes)?;
         }
@@ -172,6 +178,26 @@ impl Case {
         })
     }
 
+    /// Fails if a run would mislead, or does not fit in memory.
+    pub(super) fn check_runnable(&self) -> Result<(), Error> {
+        refusal::check(self)?;
+        self.check_memory(Extent::Messages)
+    }
+
+    /// Fails if a simulated run does not fit in memory.
+    pub(super) fn check_memory(&self, extent: Extent) -> Result<(), Error> {
+        match self.backend {
+            Backend::Simulator => memory::check(&self.scenario, &self.topology, extent),
+            Backend::Processes => Ok(()),
+        }
+    }
+
+    /// The partners, if the number of nodes decided them.
+    pub(crate) fn default_partners(&self) -> Option<PartnerChoice> {
+        (self.topology.kind == Kind::Full && self.scenario.spreading.partners.is_none())
+            .then_some(self.topology.partners)
+    }
+
     /// Whether this release cannot read its topology file or latency table as its stored runs did.
     /// Such a case exists only to report those runs, and can be neither run nor described.
     pub(crate) fn lacks_input(&self) -> bool {
@@ -183,6 +209,13 @@ impl Case {
     /// Gives processes the simulator's default delay, so that the two backends can be compared.
     pub(crate) fn match_simulated_delay(&mut self) {
         self.is_delayed = true;
+    }
+
+    /// Puts simulated nodes on loopback, where the processes that they are compared with are.
+    pub(crate) fn match_process_host(&mut self) {
+        if self.scenario.workload.bandwidth_source(&self.topology).is_none() {
+            self.scenario.workload.hosts.get_or_insert(Hosting::Shared);
+        }
     }
 
     /// Whether the run with this seed also measures the rate of idle traffic.
@@ -220,6 +253,7 @@ impl Case {
         }
 
         let plan = Plan::with_workload(&experiment, &workload, self.topology.nodes());
+        faults.down_at_start = plan.lead_in.down.len();
         // The plan interleaves the scheduled events, in order, with churn. So an event that is not
         // the next scheduled one comes from churn.
         let key = |(at, incident): &(Duration, Incident)| (*at, discriminant(incident));

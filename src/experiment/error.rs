@@ -24,6 +24,8 @@ pub(crate) enum Error {
     Scenario(ScenarioError),
     /// The workload does not fit the scenario.
     Workload(WorkloadError),
+    /// The case is valid, but its figures would mislead.
+    Refused(Refusal),
     /// The file at `path` is not a latency matrix.
     Regions { path: PathBuf, error: MatrixError },
     /// Processes cannot apply an option.
@@ -146,8 +148,6 @@ pub(crate) enum WorkloadError {
     UnplacedNodes,
     /// Both regions and a delay set the latency.
     RegionsWithDelay,
-    /// Churn is expected to cause this many crashes, which is above the limit.
-    TooManyCrashes(u64),
     /// The last node may restart at `end`, when the run is over.
     ChurnAfterLimit {
         end: Duration,
@@ -155,9 +155,51 @@ pub(crate) enum WorkloadError {
     },
 }
 
+/// Why a case is not run.
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    /// The plan lasts until `end`, and there is no time limit.
+    LongPlan { end: Duration, max: Duration },
+    /// The option or GML attribute with this name needs separate hosts.
+    BandwidthOnSharedHost(&'static str),
+    /// Churn is expected to cause this many crashes, which is above the limit.
+    TooManyCrashes(u64),
+    /// The result of the strategy with this name depends on the partners, which are not given.
+    Partners(&'static str),
+    /// The default partners differ between the sizes of a sweep.
+    PartnersAcrossSizes,
+    /// A mesh cannot push a payload of this many bytes.
+    PushedTooLarge(usize),
+    /// A mesh pushes payloads of several packets over lossy links.
+    PushedUnderLoss,
+    /// The feedback for an aligned round arrives after its end.
+    ShortRounds { round: Duration, rtt: Duration },
+}
+
+/// How the meaning of a case differs between an earlier release and this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// A topology file or a latency table is read differently.
+    Inputs,
+    /// The overlay healed, and is now fixed.
+    Overlay,
+    /// Simulated nodes were on loopback, and are now on hosts.
+    Hosts,
+    /// Churn began with all nodes up.
+    Churn,
+    /// The time limit cut runs short.
+    TimeLimit,
+    /// Processes lacked the simulator's link delay.
+    ProcessDelay,
+    /// The timeouts of `tree` did not follow the RTT.
+    GraftTimeouts,
+}
+
 /// What only the simulator can apply.
 #[derive(Debug)]
 pub(crate) enum Unsupported {
+    /// Separate hosts.
+    Hosts,
     /// The option or GML attribute with this name limits a host's bandwidth.
     Bandwidth(&'static str),
     /// There are `regions` regions, and the fault rules of a network suffice for `max`.
@@ -274,6 +316,8 @@ pub(crate) enum FolderError {
     ManifestVersion(u32),
     /// Its experiment differs from that of the `first` folder of a merge.
     MergeMismatch { first: PathBuf },
+    /// Its runs of `version` would be combined with new ones, which mean something else.
+    ChangedMeaning { version: String, change: Change },
 }
 
 /// Why a CSV file in a results folder cannot be read.
@@ -351,6 +395,12 @@ impl From<TopologyError> for Error {
 impl From<ScenarioError> for Error {
     fn from(error: ScenarioError) -> Self {
         Self::Scenario(error)
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
     }
 }
 

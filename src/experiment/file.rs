@@ -19,7 +19,7 @@ use super::shard::Shard;
 use super::sweep::{Parameter, Sweep};
 use super::text::{self, line_at};
 use super::workload::{self, OVERRIDE_KEYS};
-use super::{memory, processes, scenario, value};
+use super::{memory, processes, refusal, scenario, value};
 
 /// The name of the copy in a results folder.
 pub(crate) const EXPERIMENT: &str = "experiment.toml";
@@ -177,6 +177,9 @@ impl ExperimentFile {
         if sweep.backends.len() > 1 && measured.is_none() {
             cases.iter_mut().for_each(Case::match_simulated_delay);
         }
+        if sweep.backends.len() > 1 {
+            cases.iter_mut().for_each(Case::match_process_host);
+        }
         for case in &mut cases {
             case.samples_hop_times = measured.is_some() && case.backend == Backend::Simulator;
         }
@@ -247,6 +250,15 @@ impl ExperimentFile {
         self.check_memory(shard)?;
         self.cases.iter().try_for_each(processes::check)?;
         Ok(shard.numbers().map_while(|number| self.planned(number)).collect())
+    }
+
+    /// Fails if one of `runs` would mislead, or does not fit in memory.
+    pub(crate) fn check_runnable(&self, runs: &[PlannedRun]) -> Result<(), Error> {
+        if !runs.is_empty() {
+            refusal::check_sweep(&self.cases)?;
+        }
+        let mut by_case = runs.chunk_by(|a, b| a.case == b.case);
+        by_case.try_for_each(|runs| self.cases[runs[0].case].check_runnable())
     }
 
     /// Fails if the results of a shard would not fit in memory.
@@ -431,8 +443,13 @@ fn check_unused(cases: &[Case]) -> Result<(), FileError> {
             return Err(FileError::Unused { key, needed: "regions" });
         }
     }
-    if workloads().any(|it| it.downtime.is_some()) && workloads().all(|it| it.churn().is_none()) {
-        return Err(FileError::Unused { key: "downtime", needed: "churn" });
+    for (key, is_set) in [
+        ("downtime", workloads().any(|it| it.downtime.is_some())),
+        ("lead-in", workloads().any(|it| it.lead_in.is_some())),
+    ] {
+        if is_set && workloads().all(|it| it.churn().is_none()) {
+            return Err(FileError::Unused { key, needed: "churn" });
+        }
     }
     Ok(())
 }

@@ -55,33 +55,27 @@ pub(super) struct Stored {
 impl ResultsFolder {
     /// Opens or creates the folder for `file`, reads its runs, and moves the file's inputs into it.
     /// A folder that cannot be used is left as it was. `gets_unverified_runs` is whether runs with
-    /// unknown inputs are about to be merged into it.
+    /// unknown inputs are about to be merged into it. `admit` may refuse the folder by its runs.
     pub(super) fn open(
         path: &Path,
         file: &mut ExperimentFile,
         gets_unverified_runs: bool,
+        admit: impl FnOnce(&ExperimentFile, &[Run]) -> Result<(), Error>,
     ) -> Result<(Self, Stored), Error> {
         let io_error = |error: io::Error| Error::io("write results to", path, error);
-        fs::create_dir_all(path).map_err(io_error)?;
-        if path.join(EXPERIMENT).exists() {
+        let (folder, mut stored) = if path.join(EXPERIMENT).exists() {
             if read_experiment(path)? != file.text {
                 return Err(Error::folder(path, FolderError::OtherExperiment));
             }
-        } else if fs::read_dir(path).map_err(io_error)?.next().is_some() {
-            return Err(Error::folder(path, FolderError::NotEmpty));
+            let folder = Self::lock(path)?;
+            let stored = Stored::read(path, file)?;
+            admit(file, &stored.runs)?;
+            (folder, stored)
         } else {
-            replace(&path.join(EXPERIMENT), |out| out.write_all(file.text.as_bytes()))?;
-        }
+            admit(file, &[])?;
+            (Self::create(path, file)?, Stored::default())
+        };
 
-        let lock = File::create(path.join(LOCK)).map_err(io_error)?;
-        match lock.try_lock() {
-            Err(TryLockError::WouldBlock) => return Err(Error::folder(path, FolderError::Locked)),
-            // Some file systems do not support locks.
-            Err(TryLockError::Error(_)) | Ok(()) => {}
-        }
-        let folder = Self { path: path.into(), _lock: lock };
-
-        let mut stored = Stored::read(path, file)?;
         for table in &stored.annotated {
             stored.notices.push(preserve(table)?);
         }
@@ -94,6 +88,28 @@ impl ResultsFolder {
             replace(&copy, |out| out.write_all(&bytes))?;
         }
         Ok((folder, stored))
+    }
+
+    /// Makes a new or empty directory the results folder of `file`.
+    fn create(path: &Path, file: &ExperimentFile) -> Result<Self, Error> {
+        let io_error = |error: io::Error| Error::io("write results to", path, error);
+        fs::create_dir_all(path).map_err(io_error)?;
+        if fs::read_dir(path).map_err(io_error)?.next().is_some() {
+            return Err(Error::folder(path, FolderError::NotEmpty));
+        }
+
+        replace(&path.join(EXPERIMENT), |out| out.write_all(file.text.as_bytes()))?;
+        Self::lock(path)
+    }
+
+    fn lock(path: &Path) -> Result<Self, Error> {
+        let lock = File::create(path.join(LOCK));
+        let lock = lock.map_err(|error| Error::io("write results to", path, error))?;
+        match lock.try_lock() {
+            Err(TryLockError::WouldBlock) => Err(Error::folder(path, FolderError::Locked)),
+            // Some file systems do not support locks.
+            Err(TryLockError::Error(_)) | Ok(()) => Ok(Self { path: path.into(), _lock: lock }),
+        }
     }
 
     /// The folder's path, as given.

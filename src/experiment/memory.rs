@@ -1,5 +1,7 @@
 //! Estimates of the memory that a simulated run needs, and that results need.
 
+use std::time::Duration;
+
 use gossip_protocol::{Limits, PartnerChoice, PeerAddr, StrategyChoice};
 use gossip_sim::analysis::metrics::Message;
 use gossip_sim::analysis::run_metrics::RunMetrics;
@@ -10,7 +12,7 @@ use super::error::Error;
 use super::scenario::{NODES_DEFAULT, Scenario};
 use super::timeline::Entry;
 use super::topology::BuiltTopology;
-use super::workload::{Bandwidths, PUSHED_BYTES_MAX};
+use super::workload::{Bandwidths, Hosting, PUSHED_BYTES_MAX};
 
 /// Approximate sizes of a node, of one end of a link, and of one message at one node.
 const NODE_BYTES: u64 = 1_200;
@@ -38,22 +40,35 @@ const THREAD_ADDRESS_BYTES: u64 = 130 << 20;
 const ROW_BYTES: u64 = 300;
 /// Smaller amounts are assumed to fit, which saves reading `/proc` for each of many cases.
 const NEGLIGIBLE_BYTES: u64 = 4 << 20;
+/// The simulated time that measuring the idle rate adds to a run.
+const IDLE_RATE_TIME: Duration = Duration::from_secs(3);
+/// A mesh announces a message to a quarter of its partners, at each of three heartbeats.
+const ANNOUNCED_FRACTION: f64 = 0.75;
 
-/// Rejects a run that does not fit in memory, which the kernel would kill without a message.
-pub(super) fn check(scenario: &Scenario, topology: &BuiltTopology) -> Result<(), Error> {
-    check_run(scenario, topology.nodes(), base_bytes(scenario, topology))
+/// What a run measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    Messages,
+    /// The messages, and then the rate of idle traffic.
+    WithIdleRate,
 }
 
-/// Rejects a flood whose copies in flight do not fit. Call it only for a run that will be
-/// simulated: a small host may merge or report the results of a large one.
-pub(super) fn check_flood(scenario: &Scenario, topology: &BuiltTopology) -> Result<(), Error> {
-    match floods(scenario) && is_unhindered(scenario, topology) {
-        true => check_run(scenario, topology.nodes(), needed_bytes(scenario, topology)),
-        false => Ok(()),
-    }
+/// Rejects a simulated run that does not fit in memory, which the kernel would kill without a
+/// message. Call it only for a run that will be made: a small host may merge or report the results
+/// of a large one.
+pub(super) fn check(
+    scenario: &Scenario,
+    topology: &BuiltTopology,
+    extent: Extent,
+) -> Result<(), Error> {
+    let bytes = match floods(scenario) && is_unhindered(scenario, topology) {
+        true => needed_bytes(scenario, topology),
+        false => base_bytes(scenario, topology, extent),
+    };
+    check_run(scenario, topology.nodes(), bytes)
 }
 
-/// The estimate for a flood that [`check_flood`] admits although it may not fit.
+/// The estimate for a flood that [`check`] admits although it may not fit.
 pub(crate) fn doubtful_bytes(scenario: &Scenario, topology: &BuiltTopology) -> Option<u64> {
     let is_unchecked = floods(scenario) && !is_unhindered(scenario, topology);
     is_unchecked.then(|| needed_bytes(scenario, topology)).filter(|bytes| !fits(*bytes))
@@ -163,25 +178,29 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
 
 /// The approximate memory of one run. It is too high for a flood that is not [`is_unhindered`].
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
-    let nodes = u64::from(topology.nodes());
+    let base = base_bytes(scenario, topology, Extent::WithIdleRate);
+    // A tree first floods, and so has a session between any two partners.
     let tree_sessions = match (scenario.strategy.name(), topology.partners) {
-        ("tree", PartnerChoice::Everybody) => nodes * nodes.saturating_sub(idle_partners(scenario)),
+        ("tree", PartnerChoice::Everybody) => {
+            let all = u64::from(topology.nodes()).pow(2);
+            all.saturating_sub(sessions(scenario, topology.nodes(), Extent::WithIdleRate))
+        }
         _ => 0,
     };
     let copies = flooded_bytes(scenario, topology).saturating_sub(pushed_bytes(scenario, topology));
 
-    base_bytes(scenario, topology) + tree_sessions * SESSION_BYTES + copies
+    base + tree_sessions * SESSION_BYTES + copies
 }
 
 /// The approximate memory of one run, without the peak of a flood.
-fn base_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
+fn base_bytes(scenario: &Scenario, topology: &BuiltTopology, extent: Extent) -> u64 {
     let nodes = u64::from(topology.nodes());
     let messages = messages(scenario, topology.nodes());
     let is_flood = scenario.strategy == StrategyChoice::default();
     let sessions = match topology.partners {
         PartnerChoice::Neighbours => 0,
         _ if is_flood => nodes * nodes * (SESSION_BYTES + messages * COPIES_BYTES),
-        _ => nodes * idle_partners(scenario).min(nodes) * SESSION_BYTES,
+        _ => sessions(scenario, topology.nodes(), extent) * SESSION_BYTES,
     };
     sessions
         + pushed_bytes(scenario, topology)
@@ -197,7 +216,7 @@ fn floods(scenario: &Scenario) -> bool {
 /// Whether nothing lowers the peak of a flood. With 80 % of its nodes killed, for example, a run
 /// needs a third of the memory.
 fn is_unhindered(scenario: &Scenario, topology: &BuiltTopology) -> bool {
-    let Scenario { workload, timeline, time_limit, until, .. } = scenario;
+    let Scenario { workload, timeline, until, .. } = scenario;
 
     let keeps_all_copies = timeline.0.iter().all(|entry| match entry {
         Entry::At(_) | Entry::Delay(_) | Entry::Jitter(_) | Entry::Duplicate(_) => true,
@@ -210,7 +229,8 @@ fn is_unhindered(scenario: &Scenario, topology: &BuiltTopology) -> bool {
     let has_plain_links = workload.bandwidth_source(topology).is_none()
         && workload.regions.is_none()
         && topology.particulars.links.is_empty();
-    let reaches_peak = *until == Until::Quiet && *time_limit >= timeline.delay_max() * PEAK_HOPS;
+    let reaches_peak =
+        *until == Until::Quiet && scenario.time_limit() >= timeline.delay_max() * PEAK_HOPS;
 
     keeps_all_copies && all_relay && has_plain_links && reaches_peak
 }
@@ -269,7 +289,7 @@ fn busiest_hop(graph: &Graph) -> u64 {
 fn pushed_bytes(Scenario { strategy, workload, .. }: &Scenario, topology: &BuiltTopology) -> u64 {
     let size = workload.size.unwrap_or(0);
     let is_short = size <= workload.limits.short_text_bytes_max
-        && workload.bandwidth_source(topology).is_none();
+        && workload.hosting(topology) == Hosting::Shared;
     let is_whole = is_short || (size <= PUSHED_BYTES_MAX && strategy.pushes_payloads());
     if !workload.is_large() || !is_whole {
         return 0;
@@ -288,20 +308,55 @@ fn pushed_bytes(Scenario { strategy, workload, .. }: &Scenario, topology: &Built
 
 /// How many partners a node has for a message, or in a round, if the strategy says so.
 fn fanout(strategy: &StrategyChoice) -> Option<u64> {
-    format!("{strategy:#}").split([':', ',']).find_map(|parameter| {
-        parameter.strip_prefix("degree=").or(parameter.strip_prefix("fanout="))?.parse().ok()
-    })
+    parameter(strategy, "degree").or_else(|| parameter(strategy, "fanout"))
 }
 
-/// Roughly how many nodes each node contacts, or is contacted by, even without messages.
-fn idle_partners(Scenario { strategy, workload, interval, messages, .. }: &Scenario) -> u64 {
-    let round = strategy.round().filter(|_| strategy.calls_at_rest());
-    let time = workload.settle + *interval * messages.saturating_sub(1);
-    let per_round = round.and(fanout(strategy)).unwrap_or(1);
-    2 * per_round * time.div_duration_f64(round.unwrap_or(workload.timing.shuffle_interval)) as u64
+fn parameter(strategy: &StrategyChoice, name: &str) -> Option<u64> {
+    let text = format!("{strategy:#}");
+    text.split([':', ',']).find_map(|it| it.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
 }
 
-/// Available memory plus free swap, or `u64::MAX` if the kernel does not report them.
+/// The sessions of all nodes if partners come from everybody: one at each end of a pair that has
+/// been in contact. Either end may draw the other, and may do so repeatedly.
+fn sessions(scenario: &Scenario, nodes: u32, extent: Extent) -> u64 {
+    let contacts = contacts(scenario, nodes, extent);
+    let nodes = f64::from(nodes);
+    (nodes * nodes * -(-2.0 * contacts / nodes).exp_m1()) as u64
+}
+
+/// Roughly how often each node draws a partner in a run.
+fn contacts(scenario: &Scenario, nodes: u32, extent: Extent) -> f64 {
+    let Scenario { strategy, workload, interval, messages, until, .. } = scenario;
+    let fanout = fanout(strategy).unwrap_or(1) as f64;
+    let sending = *interval * messages.saturating_sub(1);
+    let idle = match (extent, until) {
+        (Extent::WithIdleRate, Until::Quiet) => workload.settle + IDLE_RATE_TIME,
+        _ => workload.settle,
+    };
+    let shuffles = (idle + sending).div_duration_f64(workload.timing.shuffle_interval);
+
+    let Some(round) = strategy.round() else {
+        return match strategy.name() {
+            "push" => shuffles + fanout * f64::from(*messages),
+            "mesh" => shuffles + f64::from(nodes) * ANNOUNCED_FRACTION,
+            _ => shuffles,
+        };
+    };
+
+    // A message takes this many rounds to reach most nodes, and each spreads it for at least k.
+    let rising = f64::from(nodes).log(1.0 + fanout);
+    let k = parameter(strategy, "k").unwrap_or(1) as f64;
+    let spreading = if *until == Until::Covered { k.min(rising) } else { k };
+    let rounds = match strategy.calls_at_rest() {
+        true => (idle + sending).div_duration_f64(round) + rising + spreading,
+        false => {
+            (sending.div_duration_f64(round) + spreading).min(spreading * f64::from(*messages))
+        }
+    };
+    shuffles + fanout * rounds
+}
+
+/// The memory and swap that this process may still use, or `u64::MAX` if the kernel does not report them.
 fn available_bytes() -> u64 {
     crate::platform::available_memory_bytes().unwrap_or(u64::MAX)
 }

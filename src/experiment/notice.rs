@@ -16,14 +16,6 @@ pub(crate) enum Notice {
     Shadowed { used: PathBuf, ignored: PathBuf },
     /// The folder has runs but no record of their inputs, so the current `files` are assumed.
     Unverified { folder: PathBuf, files: Vec<PathBuf> },
-    /// The folder's runs on processes predate the rule that they get the simulator's delay.
-    UndelayedRuns { folder: PathBuf },
-    /// The folder's runs of `tree` predate the graft timeouts that follow the RTT.
-    FixedGraftTimeouts { folder: PathBuf },
-    /// The folder's runs predate the host bandwidths of topology files.
-    IgnoredHostBandwidths { folder: PathBuf },
-    /// The folder's runs predate the way in which its files' latencies are read now.
-    ChangedLatencies { folder: PathBuf },
     /// A table lacks these columns, so their values are unknown.
     MissingColumns { path: PathBuf, columns: Vec<String> },
     /// Some runs in the folder have a truncated row or lack messages, and count as not done.

@@ -30,6 +30,7 @@ pub(super) use workload::check;
 use super::case::{Backend, Case, PlannedRun, Run, Shortfall};
 use super::error::Error;
 use super::observer::Observer;
+use super::scenario::defaults::TIME_AFTER_PLAN;
 use super::topology::complement;
 use crate::network::query::QueryError;
 use crate::network::{
@@ -108,11 +109,12 @@ fn run_one(
         network.wait_until_quiet(&experiment);
     }
 
-    network.begin();
-    for (after, action) in &plan.actions {
-        network.wait_for(*after);
-        network.act(action)?;
+    if !plan.lead_in.length.is_zero() {
+        network.perform(&plan.lead_in.actions)?;
+        network.wait_for(plan.lead_in.length);
     }
+
+    network.perform(&plan.actions)?;
     let is_quiet = network.wait_until_quiet(&experiment);
 
     let traces = network.traces()?;
@@ -152,6 +154,8 @@ struct Network<'a> {
     region_rules: Vec<FaultRule>,
     /// The longest wait for a node's send window.
     time_limit: Duration,
+    /// The longest wait for the network to become quiet.
+    quiet_timeout: Duration,
     /// Whether `latency` is added to each datagram.
     is_delayed: bool,
     latency: Duration,
@@ -189,7 +193,7 @@ impl<'a> Network<'a> {
         let graph = case.topology.graph_for(experiment.seeds.graph)?;
         let mut particulars = case.topology.particulars.clone();
         // In the simulator, a link's own latency replaces the delay, but faults would add to it.
-        let has_latencies = particulars.links.iter().any(|(_, link)| link.latency.is_some());
+        let has_latencies = case.topology.has_latencies();
         if has_latencies && case.is_delayed {
             set_missing_latencies(&mut particulars, &graph, experiment.latency);
         }
@@ -239,6 +243,7 @@ impl<'a> Network<'a> {
             workload,
             region_rules: region_rules.unwrap_or_default(),
             time_limit: experiment.within,
+            quiet_timeout: case.scenario.time_limit.unwrap_or(TIME_AFTER_PLAN),
             is_delayed: case.is_delayed && !has_latencies && regions.is_none(),
             latency: Duration::ZERO,
             began: clock::now().monotonic,
@@ -287,11 +292,18 @@ impl<'a> Network<'a> {
         POLL_INTERVAL.max(slowest * 4)
     }
 
-    /// Starts measuring.
-    fn begin(&mut self) {
+    /// Starts measuring anew, and applies each action at its time.
+    fn perform(&mut self, actions: &[(Duration, Action)]) -> Result<(), Error> {
         self.before = Snapshot::of(&self.record);
+        self.saved = Snapshot::default();
         self.sent.clear();
         self.began = clock::now().monotonic;
+
+        for (after, action) in actions {
+            self.wait_for(*after);
+            self.act(action)?;
+        }
+        Ok(())
     }
 
     /// Waits until `after` has passed since measuring began, or until cancelled.
@@ -413,7 +425,7 @@ impl<'a> Network<'a> {
             let is_everywhere = now.nodes.values().all(|node| node.messages >= self.all_sent);
             if (is_quiet && (is_everywhere || !experiment.spreading.repair))
                 || self.observer.is_cancelled()
-                || time.since(began) >= experiment.within
+                || time.since(began) >= self.quiet_timeout
             {
                 return is_quiet;
             }

@@ -66,7 +66,7 @@ impl Runner<'_> {
 
         let mut doubtful = None;
         for case in pending.filter(|case| case.backend == Backend::Simulator) {
-            memory::check_flood(&case.scenario, &case.topology)?;
+            case.check_memory(memory::Extent::WithIdleRate)?;
             doubtful = doubtful.max(memory::doubtful_bytes(&case.scenario, &case.topology));
         }
 

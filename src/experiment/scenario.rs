@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{PartnerChoice, RELAYS_MAX, StrategyChoice};
-use gossip_sim::simulator::experiment::{Experiment, Incident, Seeds, Until};
+use gossip_protocol::{PartnerChoice, RELAYS_MAX, Spreading, StrategyChoice};
+use gossip_sim::simulator::experiment::{Chosen, Experiment, Incident, Seeds, Until};
 use serde::Deserialize;
 
 use super::error::{Error, ScenarioError};
@@ -16,6 +16,8 @@ use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
 use super::value::{self, deserializers, integer, keyword};
 use super::workload::{self, TableOptions, WorkloadSpec};
+
+pub(crate) mod defaults;
 
 /// The number of nodes unless the scenario or a topology file says otherwise.
 pub(crate) const NODES_DEFAULT: u32 = 1_000;
@@ -93,9 +95,9 @@ pub(crate) struct Scenario {
     /// When the run is complete.
     #[serde(deserialize_with = "until")]
     pub(crate) until: Until,
-    /// When the run ends, complete or not.
+    /// When the run ends, complete or not; `None` is some time after its plan.
     #[serde(deserialize_with = "time")]
-    pub(crate) time_limit: Duration,
+    pub(crate) time_limit: Option<Duration>,
     /// Fixes the graph across runs.
     #[serde(deserialize_with = "seed")]
     pub(crate) graph_seed: Option<u64>,
@@ -116,7 +118,7 @@ deserializers! {
     warm_up -> u32 = |text| integer(text, WARM_UP);
     origin -> Option<u32> = |text| integer(text, 1..=u32::MAX).map(Some);
     interval -> Duration = value::event_time;
-    time -> Duration = value::simulated_time;
+    time -> Option<Duration> = |text| value::simulated_time(text).map(Some);
     relays -> u8 = |text| integer(text, 1..=RELAYS_MAX);
     until -> Until = |text| keyword(text, &[("quiet", Until::Quiet), ("covered", Until::Covered)]);
     seed -> Option<u64> = |text| integer(text, 0..=u64::MAX).map(Some);
@@ -135,7 +137,7 @@ impl Default for Scenario {
             relays: 1,
             spreading: SpreadingSpec::default(),
             until: Until::Quiet,
-            time_limit: Duration::from_secs(60),
+            time_limit: None,
             graph_seed: None,
             noise_seed: None,
             workload: WorkloadSpec::default(),
@@ -148,6 +150,44 @@ impl Scenario {
     /// Whether every node must get every message. A node may be cut off by non-relaying ones.
     pub(crate) fn promises_delivery(&self) -> bool {
         self.spreading.repair && self.workload.non_relaying.is_none()
+    }
+
+    /// Whether any node crashes, leaves, pauses or is cut off.
+    pub(crate) fn has_outages(&self) -> bool {
+        let is_outage = |incident: Incident| match incident {
+            Incident::Kill(nodes)
+            | Incident::Remove(nodes)
+            | Incident::Pause(nodes)
+            | Incident::Partition(nodes) => nodes != Chosen::Share(0.0),
+            _ => false,
+        };
+        self.workload.churn().is_some() || self.incidents().any(is_outage)
+    }
+
+    /// The strategy at the start, and those that events switch to.
+    pub(super) fn strategies(&self) -> impl Iterator<Item = StrategyChoice> {
+        let later = self.incidents().filter_map(|incident| match incident {
+            Incident::SetStrategy(strategy) => Some(strategy),
+            _ => None,
+        });
+        std::iter::once(self.strategy).chain(later)
+    }
+
+    /// The events of the timeline and of a script, without their times.
+    pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {
+        let scripted = self.workload.script.iter().filter_map(|step| Some(step.incident()?.1));
+        self.timeline.incidents().cloned().chain(scripted)
+    }
+
+    /// The protocol's settings on this topology.
+    pub(crate) fn spreading(&self, topology: &BuiltTopology) -> Spreading {
+        let healing = self.spreading.healing.unwrap_or_else(|| defaults::heals(self, topology));
+        Spreading { healing, ..self.spreading.resolve(self.strategy, topology.partners) }
+    }
+
+    /// When the run ends, complete or not.
+    pub(crate) fn time_limit(&self) -> Duration {
+        self.time_limit.unwrap_or_else(|| defaults::time_limit(self))
     }
 
     /// The seeds of a run: derived from `seed`, except for those that the scenario fixes.
@@ -211,8 +251,9 @@ impl Scenario {
         let Schedule { latency, effect, incidents } =
             self.timeline.schedule(topology.known_nodes())?;
 
-        if let Some((at, _)) = incidents.last().filter(|(at, _)| *at > self.time_limit) {
-            return Err(ScenarioError::EventAfterLimit { at: *at, limit: self.time_limit });
+        let limit = self.time_limit();
+        if let Some((at, _)) = incidents.last().filter(|(at, _)| *at > limit) {
+            return Err(ScenarioError::EventAfterLimit { at: *at, limit });
         }
         let adds = incidents.iter().any(|(_, incident)| matches!(incident, Incident::Add(_)));
         if adds && topology.partners == PartnerChoice::Everybody {
@@ -226,14 +267,14 @@ impl Scenario {
             from: self.from,
             interval: self.interval,
             relays: self.relays,
-            spreading: self.spreading.resolve(self.strategy, topology.partners),
+            spreading: self.spreading(topology),
             latency,
             hop_times: Arc::default(),
             links: topology.particulars.links.clone(),
             effect,
             incidents,
             until: self.until,
-            within: self.time_limit,
+            within: limit,
         })
     }
 }

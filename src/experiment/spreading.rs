@@ -16,9 +16,9 @@ pub(crate) struct SpreadingSpec {
     /// Whether lost and skipped copies are repaired.
     #[serde(deserialize_with = "repair")]
     pub(crate) repair: bool,
-    /// Whether nodes replace neighbours that are gone.
+    /// Whether nodes replace neighbours that are gone; `None` lets a study's scenario decide.
     #[serde(rename = "overlay", deserialize_with = "overlay")]
-    pub(crate) healing: bool,
+    pub(crate) healing: Option<bool>,
     /// Who receives copies; `None` lets the topology decide.
     #[serde(deserialize_with = "partners")]
     pub(crate) partners: Option<PartnerChoice>,
@@ -29,7 +29,7 @@ pub(crate) struct SpreadingSpec {
 
 deserializers! {
     repair -> bool = |text| keyword(text, &[("on", true), ("off", false)]);
-    overlay -> bool = |text| keyword(text, &[("healing", true), ("fixed", false)]);
+    overlay -> Option<bool> = |text| keyword(text, &[("healing", true), ("fixed", false)]).map(Some);
     partners -> Option<PartnerChoice> = |text| keyword(text, &PARTNERS).map(Some);
     round_phase -> RoundPhase = |text| keyword(text, &PHASES);
 }
@@ -41,11 +41,16 @@ const PHASES: [(&str, RoundPhase); 2] =
 
 impl Default for SpreadingSpec {
     fn default() -> Self {
-        Self { repair: true, healing: true, partners: None, round_phase: RoundPhase::Random }
+        Self { repair: true, healing: None, partners: None, round_phase: RoundPhase::Random }
     }
 }
 
 impl SpreadingSpec {
+    /// Whether nodes replace lost neighbours, unless a study's scenario decides otherwise.
+    pub(crate) fn heals(&self) -> bool {
+        self.healing.unwrap_or(true)
+    }
+
     /// Who receives copies in a topology of this kind and size.
     pub(crate) fn partners(&self, kind: Kind, nodes: u32) -> PartnerChoice {
         let is_large_clique = kind == Kind::Full && nodes > FULL_WATCHED_MAX;
@@ -56,7 +61,7 @@ impl SpreadingSpec {
 
     /// The protocol's settings for this strategy and these partners.
     pub(crate) fn resolve(&self, strategy: StrategyChoice, partners: PartnerChoice) -> Spreading {
-        let Self { repair, healing, round_phase: rounds, .. } = *self;
-        Spreading { strategy, repair, healing, partners, rounds }
+        let Self { repair, round_phase: rounds, .. } = *self;
+        Spreading { strategy, repair, healing: self.heals(), partners, rounds }
     }
 }

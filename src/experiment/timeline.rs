@@ -116,7 +116,32 @@ impl Timeline {
 
     /// Whether any node is paused.
     pub(crate) fn has_pause(&self) -> bool {
-        self.0.iter().any(|entry| matches!(entry, Entry::Incident(Incident::Pause(_))))
+        self.incidents().any(|incident| matches!(incident, Incident::Pause(_)))
+    }
+
+    /// Whether any node is added.
+    pub(crate) fn adds_nodes(&self) -> bool {
+        self.incidents().any(|incident| matches!(incident, Incident::Add(1..)))
+    }
+
+    /// Whether links lose or corrupt datagrams at any time.
+    pub(super) fn has_loss(&self) -> bool {
+        self.0
+            .iter()
+            .any(|it| matches!(it, Entry::Loss(rate) | Entry::Corrupt(rate) if *rate > 0.0))
+    }
+
+    /// The time of the last fault.
+    pub(super) fn last_time(&self) -> Duration {
+        let time = |entry: &Entry| if let Entry::At(at) = entry { Some(*at) } else { None };
+        self.0.iter().filter_map(time).max().unwrap_or_default()
+    }
+
+    /// The events that change nodes rather than links, without their times.
+    pub(super) fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.0
+            .iter()
+            .filter_map(|it| if let Entry::Incident(event) = it { Some(event) } else { None })
     }
 
     /// Sorts the events by time, and validates them for the initial number of nodes, if known.

@@ -140,7 +140,7 @@ impl TopologySpec {
     /// Roughly how many links [`Self::build`] generates; `None` for a file or an invalid topology.
     pub(crate) fn estimate_links(&self, nodes: u32, spreading: &SpreadingSpec) -> Option<u64> {
         let kind = self.kind().ok()?;
-        let watched = watched(kind, nodes, spreading.partners(kind, nodes), spreading.healing);
+        let watched = watched(kind, nodes, spreading.partners(kind, nodes), spreading.heals());
         topology::estimate_links(watched, nodes).ok()
     }
 
@@ -162,14 +162,14 @@ impl TopologySpec {
 
         let nodes = nodes.unwrap_or(default_nodes);
         let partners = spreading.partners(kind, nodes);
-        let watched = watched(kind, nodes, partners, spreading.healing);
+        let watched = watched(kind, nodes, partners, spreading.heals());
         let (graph, adapted) =
             topology::build(watched, nodes, seed).map_err(TopologyError::Build)?;
 
         let mut notes: Vec<Note> = adapted.into_iter().map(Note::Adapted).collect();
         if watched != kind {
             notes.push(Note::Sparse {
-                degree: if spreading.healing { MONITORED_DEGREE } else { 2 },
+                degree: if spreading.heals() { MONITORED_DEGREE } else { 2 },
             });
         }
 

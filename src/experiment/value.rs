@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, de};
 /// The longest injected delay: no request waits longer for its response.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest simulated time.
-const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub(super) const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// An optional, case-insensitive prefix of node numbers, as earlier programs named their nodes.
 const NODE_PREFIX: &str = "gossip-node-";
 

@@ -28,13 +28,17 @@ pub(crate) use latency_matrix::{LatencyMatrix, TableOptions};
 /// The longest payload that a strategy can push whole.
 pub(crate) const PUSHED_BYTES_MAX: usize = 60_000;
 
+/// The payload that fits one packet between hosts: 1,070 bytes, less about 10 for the path.
+pub(crate) const PACKET_PAYLOAD_BYTES: usize = 1_060;
+
 /// The keys of a workload, which are also the names of its flags.
 pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
-pub(crate) const OWN_KEYS: [&str; 14] = [
+pub(crate) const OWN_KEYS: [&str; 16] = [
     "size",
+    "hosts",
     "uplink",
     "downlink",
     "regions",
@@ -44,6 +48,7 @@ pub(crate) const OWN_KEYS: [&str; 14] = [
     "placement",
     "churn",
     "downtime",
+    "lead-in",
     "settle",
     "non-relaying",
     "limit",
@@ -57,8 +62,6 @@ pub(crate) const OVERRIDE_KEYS: [&str; 2] = ["limit", "timing"];
 const DOWNTIME_DEFAULT: Duration = Duration::from_secs(5);
 /// The name, in diagnostics, of a latency table that is given inline instead of as a file.
 const INLINE_TABLE: &str = "the inline table";
-/// The most crashes that churn may be expected to cause in a run.
-pub(crate) const CRASHES_MAX: u64 = 20_000;
 
 /// XORed with the graph seed to get independent random streams, so that a node's bandwidth says
 /// nothing about its region or whether it relays.
@@ -69,11 +72,25 @@ const RELAYING_STREAM: u64 = u64::from_be_bytes(*b"relaying");
 /// Bits per second by class of nodes; `None` is unlimited.
 pub(crate) type Bandwidths = Classes<Option<NonZeroU64>>;
 
+/// Where simulated nodes run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hosting {
+    /// Each on a host of its own, so that datagrams are limited to one packet.
+    Separate,
+    /// All on one host's loopback interface, as processes are.
+    Shared,
+}
+
+const HOSTINGS: [(&str, Hosting); 2] =
+    [("separate", Hosting::Separate), ("shared", Hosting::Shared)];
+
 /// A [`Workload`] as the user describes it, before nodes are assigned to classes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct WorkloadSpec {
     /// The size of each payload in bytes.
     pub(crate) size: Option<usize>,
+    /// `None` lets the other options decide: see [`Self::hosting`].
+    pub(crate) hosts: Option<Hosting>,
     pub(crate) uplink: Option<Bandwidths>,
     pub(crate) downlink: Option<Bandwidths>,
     pub(crate) regions: Option<RegionSource>,
@@ -84,6 +101,8 @@ pub(crate) struct WorkloadSpec {
     /// The crashes per running node and second.
     pub(crate) churn_per_second: f64,
     pub(crate) downtime: Option<Duration>,
+    /// How long churn runs before the first message.
+    pub(crate) lead_in: Option<Duration>,
     /// The idle time before any message or fault.
     pub(crate) settle: Duration,
     pub(crate) non_relaying: Option<Chosen>,
@@ -110,6 +129,7 @@ impl WorkloadSpec {
     pub(crate) fn set(&mut self, key: &str, text: &str) -> Result<(), ValueError> {
         match key {
             "size" => self.size = Some(syntax::size(text)?),
+            "hosts" => self.hosts = Some(value::keyword(text, &HOSTINGS)?),
             "uplink" => self.uplink = Some(syntax::bandwidths(text)?),
             "downlink" => self.downlink = Some(syntax::bandwidths(text)?),
             "regions" => self.regions = Some(syntax::regions(text)?),
@@ -119,6 +139,7 @@ impl WorkloadSpec {
             "placement" => self.placement = Some(syntax::placement(text)?),
             "churn" => self.churn_per_second = syntax::churn(text)?,
             "downtime" => self.downtime = Some(value::simulated_time(text)?),
+            "lead-in" => self.lead_in = Some(value::event_time(text)?),
             "settle" => self.settle = value::event_time(text)?,
             "non-relaying" => {
                 let nodes = syntax::non_relaying(text)?;
@@ -179,8 +200,25 @@ impl WorkloadSpec {
 
     /// The churn, unless its rate is zero.
     pub(crate) fn churn(&self) -> Option<Churn> {
-        let downtime = self.downtime.unwrap_or(DOWNTIME_DEFAULT);
-        (self.churn_per_second > 0.0).then_some(Churn::new(self.churn_per_second, downtime))
+        let mut churn =
+            Churn::new(self.churn_per_second, self.downtime.unwrap_or(DOWNTIME_DEFAULT));
+        churn.lead_in = self.lead_in.unwrap_or(churn.lead_in);
+        (self.churn_per_second > 0.0).then_some(churn)
+    }
+
+    /// Where simulated nodes run.
+    pub(crate) fn hosting(&self, topology: &BuiltTopology) -> Hosting {
+        match self.bandwidth_source(topology) {
+            Some(_) => Hosting::Separate,
+            None => self.hosts.unwrap_or_else(|| self.default_hosting()),
+        }
+    }
+
+    /// Separate hosts wherever datagrams may outgrow a packet. Short texts are the same on
+    /// loopback, which is faster to simulate.
+    pub(crate) fn default_hosting(&self) -> Hosting {
+        let fills_datagrams = self.size.is_some() || !self.node_options.batch.is_zero();
+        if fills_datagrams { Hosting::Separate } else { Hosting::Shared }
     }
 
     /// Whether payloads exceed a datagram between hosts, or a lower limit for whole copies.
@@ -190,7 +228,7 @@ impl WorkloadSpec {
         })
     }
 
-    /// The option or attribute that limits a bandwidth, if any does. Nodes are then on hosts.
+    /// The option or attribute that limits a bandwidth, if any does.
     pub(crate) fn bandwidth_source(&self, topology: &BuiltTopology) -> Option<&'static str> {
         let limits = |classes: &Bandwidths| classes.iter().any(|class| class.value.is_some());
         let hosts = || topology.hosts.iter().map(|(_, host)| host);
@@ -239,7 +277,7 @@ impl WorkloadSpec {
         }
 
         self.check_classes(nodes)?;
-        self.check_churn(experiment, nodes)
+        self.check_churn(experiment)
     }
 
     /// Checks that classes name only known nodes and regions, and that no node is left unplaced.
@@ -269,17 +307,11 @@ impl WorkloadSpec {
         Ok(())
     }
 
-    /// Checks that churn causes a bounded number of crashes, and ends within the time limit.
-    fn check_churn(&self, experiment: &Experiment, nodes: u32) -> Result<(), WorkloadError> {
+    /// Checks that churn ends within the time limit.
+    fn check_churn(&self, experiment: &Experiment) -> Result<(), WorkloadError> {
         let Some(churn) = self.churn() else { return Ok(()) };
 
-        let period = Churn::period(experiment);
-        let crashes = (churn.rate_per_second * f64::from(nodes) * period.as_secs_f64()) as u64;
-        if crashes > CRASHES_MAX {
-            return Err(WorkloadError::TooManyCrashes(crashes));
-        }
-
-        match period + churn.downtime {
+        match Churn::period(experiment) + churn.downtime {
             end if end >= experiment.within => {
                 Err(WorkloadError::ChurnAfterLimit { end, limit: experiment.within })
             }
@@ -301,7 +333,7 @@ impl WorkloadSpec {
         workload.script = self.script.to_vec();
         workload.settle = self.settle;
 
-        if self.bandwidth_source(topology).is_some() {
+        if self.hosting(topology) == Hosting::Separate {
             workload.hosts = Some(self.hosts(topology, nodes, seed ^ BANDWIDTH_STREAM));
         }
 

@@ -1,11 +1,14 @@
 //! Inputs and results folders that earlier releases accepted.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::{Lab, finish};
+
+const NEW: &str = env!("CARGO_PKG_VERSION");
 
 /// A lab with a copy of the contents of a directory in `stored`.
 fn lab_with(name: &str) -> Lab {
@@ -25,15 +28,52 @@ fn warned(lab: &Lab, line: &str, subjects: &[&str]) -> Value {
     serde_json::from_str(&run.ok(line)).unwrap()
 }
 
-#[test]
-fn folder_with_latencies_in_m_merges_and_resumes() {
-    let lab = lab_with("regions-dc9e2ea");
-    let merged = lab.json("merge-results part-1 part-2 --out merged");
-    let resumed = warned(&lab, "run-experiment part-1/experiment.toml --out part-1", &["'1m'"]);
-    for results in [merged, resumed] {
-        assert_eq!(results["run_count"], 4);
-        assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], 20_000);
+/// The names and contents of the files in a results folder, apart from its lock.
+fn contents(lab: &Lab, folder: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(lab.directory().join(folder)).unwrap().map(|it| it.unwrap().path());
+    let files = paths.filter(|path| path.is_file() && !path.ends_with(".lock"));
+    files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+/// A lab whose folders `part-1` and `part-2` hold the shards of an experiment, as if `version` had
+/// run them, and whose folder `new` holds the second shard as it is. `input` is a file for it.
+fn lab_with_shards(experiment: &str, input: &str, version: &str) -> Lab {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("input"), input).unwrap();
+    fs::write(lab.directory().join("a.toml"), format!("seeds = 2\n{experiment}")).unwrap();
+
+    for (shard, out) in [(1, "part-1"), (2, "part-2"), (2, "new")] {
+        lab.ok(&format!("run-experiment a.toml --shard {shard}/2 --out {out}"));
     }
+    for path in ["part-1/runs.csv", "part-2/runs.csv"].map(|it| lab.directory().join(it)) {
+        let runs = fs::read_to_string(&path).unwrap();
+        fs::write(path, runs.replace(&format!(",{NEW}\n"), &format!(",{version}\n"))).unwrap();
+    }
+    lab
+}
+
+/// Neither resuming `part-1` nor merging it with `new` works, and neither changes a folder.
+#[track_caller]
+fn assert_kept_apart(lab: &Lab, cause: &str) {
+    let before = [contents(lab, "part-1"), contents(lab, "new")];
+    for line in [
+        "run-experiment part-1/experiment.toml --out part-1",
+        "merge-results part-1 new --out mixed",
+        "merge-results new --out part-1",
+        "merge-results part-1 --out new",
+    ] {
+        let error = lab.fails(line);
+        assert!(error.contains("part-1") && error.contains(cause), "{line}: {error}");
+    }
+    assert!([contents(lab, "part-1"), contents(lab, "new")] == before);
+    assert!(!lab.directory().join("mixed").exists());
+}
+
+#[test]
+fn folder_with_latencies_in_m_merges() {
+    let results = lab_with("regions-dc9e2ea").json("merge-results part-1 part-2 --out merged");
+    assert_eq!(results["run_count"], 4);
+    assert_eq!(results["cases"][0]["workload"]["regions"]["latencies_us"][0][1], 20_000);
 }
 
 #[test]
@@ -53,8 +93,7 @@ fn folder_with_rejected_inputs_merges() {
 
 #[test]
 #[ignore = "slow"]
-fn mixed_versions_warn_and_each_run_keeps_its_own() {
-    let new = env!("CARGO_PKG_VERSION");
+fn released_folders_keep_their_figures_and_conditions() {
     let releases = [
         ("577b404", "0.1.0"),
         ("dc9e2ea", "0.1.1"),
@@ -69,37 +108,86 @@ fn mixed_versions_warn_and_each_run_keeps_its_own() {
     ];
     for (release, old) in releases {
         let lab = lab_with(&format!("../releases/{release}"));
-        let read = |name: String| fs::read_to_string(lab.directory().join(name)).unwrap();
-        let run = "run-experiment part-1/experiment.toml";
-        lab.ok(&format!("{run} --shard 2/2 --out new"));
-        for (line, out) in
-            [("merge-results part-1 new", "all"), ("merge-results all", "again"), (run, "part-1")]
-        {
-            let results = warned(&lab, &format!("{line} --out {out}"), &[old, new]);
-            assert_eq!(results["versions"][1]["version"], new);
-            for report in ["report.md", "report.html"] {
-                let text = read(format!("{out}/{report}"));
-                assert!(text.contains(old) && text.contains(new), "{text}");
-            }
-            let runs = read(format!("{out}/runs.csv"));
-            for (row, version) in runs.lines().skip(1).zip([old, new].iter().cycle()) {
-                assert!(row.rsplit(',').next().unwrap().starts_with(version), "{row}");
-            }
-        }
-        let unmixed = lab.run(&format!("{run} --out new"));
-        assert!(!unmixed.stderr.contains(new) && !unmixed.ok(run).contains(new));
+        lab.ok("run-experiment part-1/experiment.toml --shard 2/2 --out new");
+        assert_kept_apart(&lab, "overlay");
+
+        let merged = warned(&lab, "merge-results part-1 part-2 --out all", &[old]);
+        assert_eq!(merged["cases"][0]["spreading"]["overlay"], "healing");
+        let reopened = warned(&lab, "run-experiment all/experiment.toml --out all", &[old]);
+        assert_eq!((&reopened["cases"], &reopened["run_count"]), (&merged["cases"], &4.into()));
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_changed_default_keeps_runs_apart() {
+    for (keys, cause, pointer, stored) in [
+        ("", "overlay", "/spreading/overlay", json!("healing")),
+        ("overlay = 'fixed'\nsize = '5kB'", "hosts", "/workload/hosts", json!("shared")),
+        ("overlay = 'fixed'\nbatch = '5ms'", "hosts", "/workload/hosts", json!("shared")),
+        ("churn = '1%/s'\nfrom = 1", "lead-in", "/workload/churn/lead_in_us", json!(0)),
+        ("overlay = 'fixed'\nmessages = 3\ninterval = '40s'", "time limit", "/run_count", json!(2)),
+    ] {
+        let lab = lab_with_shards(&format!("num-nodes = 4\n{keys}"), "", "0.1.9");
+        assert_kept_apart(&lab, cause);
+
+        let merged = lab.json("merge-results part-1 part-2 --out all");
+        assert_eq!(merged["cases"][0].pointer(pointer), Some(&stored), "{keys}");
+    }
+}
+
+#[test]
+fn changed_reading_keeps_runs_apart() {
+    let experiment = "num-nodes = 2\noverlay = 'fixed'\nregions = 'input'\nlatency-unit = 'ms'";
+    let lab = lab_with_shards(experiment, "from,to,rtt_1kb,cost\na,b,90,7", "0.1.3");
+    assert_kept_apart(&lab, "table");
+}
+
+#[test]
+fn unchanged_cases_combine_and_each_run_keeps_its_version() {
+    let lab = lab_with_shards("num-nodes = 8\nmessages = 3\nkill = 3", "", "0.1.9");
+    let read = |name: String| fs::read_to_string(lab.directory().join(name)).unwrap();
+
+    let resume = "run-experiment a.toml";
+    for (line, out) in
+        [("merge-results part-1 new", "all"), ("merge-results all", "again"), (resume, "part-1")]
+    {
+        let results = warned(&lab, &format!("{line} --out {out}"), &["0.1.9", NEW]);
+        assert_eq!(results["versions"][1]["version"], NEW);
+        for report in ["report.md", "report.html"] {
+            let text = read(format!("{out}/{report}"));
+            assert!(text.contains("0.1.9") && text.contains(NEW), "{text}");
+        }
+
+        let runs = read(format!("{out}/runs.csv"));
+        let versions: Vec<&str> = runs.lines().filter_map(|row| row.rsplit(',').next()).collect();
+        assert_eq!(versions, ["version", "0.1.9", NEW]);
+    }
+}
+
+/// Release 0.1.9 ran this case, which is now refused.
+#[test]
+fn folder_of_a_refused_case_opens() {
+    let lab = lab_with("refused-4b124732");
+    for line in [
+        "merge-results results --out merged",
+        "run-experiment results/experiment.toml --out results",
+    ] {
+        let case = &warned(&lab, line, &["0.1.9"])["cases"][0];
+        assert_eq!(case["run_count"], 1);
+        assert_eq!(case["figures"]["datagrams_per_message"]["mean"], 36.0);
+    }
+    lab.run("run-experiment results/experiment.toml --out new").fails_usage("run-experiment");
 }
 
 /// Release 0.1.2 took any single column of numbers for one-way latencies, and 0.1.1 ignored notes.
 #[test]
 #[ignore = "slow"]
 fn folder_whose_table_is_now_read_differently_keeps_its_conditions() {
-    // After resuming, old and new runs may have no latency in common.
-    for (table, is_of_0_1_2, subject, resumed) in [
-        ("from,to,mbps\na,b,80\n", true, "mbps", Some(80_000)),
-        ("from,to,avgrtt\na,b,80\n", true, "0.1.2", None),
-        (",a,b\na,1,80\nb,80,1\nRTT\n", false, "0.1.1", None),
+    for (table, is_of_0_1_2) in [
+        ("from,to,mbps\na,b,80\n", true),
+        ("from,to,avgrtt\na,b,80\n", true),
+        (",a,b\na,1,80\nb,80,1\nRTT\n", false),
     ] {
         let lab = lab_with("regions-dc9e2ea");
         for part in ["part-1", "part-2"].map(|part| lab.directory().join(part)) {
@@ -110,19 +198,16 @@ fn folder_whose_table_is_now_read_differently_keeps_its_conditions() {
             fs::write(path, manifest.to_string()).unwrap();
             fs::write(part.join("inputs/1/r.csv"), table).unwrap();
         }
-        let resume = ("run-experiment part-1/experiment.toml --out part-1", subject, resumed);
-        for (line, subject, micros) in [
-            ("merge-results part-1 part-2 --out merged", "or earlier", Some(80_000)),
-            ("merge-results merged --out again", "or earlier", Some(80_000)),
-            resume,
-            resume,
+        for line in [
+            "merge-results part-1 part-2 --out merged",
+            "merge-results merged --out again",
+            "run-experiment again/experiment.toml --out again",
         ] {
-            let results = warned(&lab, line, &[subject]);
+            let results = warned(&lab, line, &["or earlier"]);
             assert_eq!(results["run_count"], 4);
             let regions = &results["cases"][0]["workload"]["regions"];
-            assert_eq!(regions["latencies_us"][0][1].as_u64(), micros, "{line}: {table}");
-            let stated = if micros.is_some() { "80.0 ms per hop" } else { "unknown" };
-            assert!(results["description"].to_string().contains(stated), "{results}");
+            assert_eq!(regions["latencies_us"][0][1], 80_000, "{line}: {table}");
+            assert!(results["description"].to_string().contains("80.0 ms per hop"), "{results}");
         }
     }
 }
@@ -148,7 +233,7 @@ fn conditions_follow_the_version_of_the_runs() {
         fs::write(path("old/inputs.json"), manifest.replace(&from, &to)).unwrap();
         fs::write(path("old/inputs/1/input"), input).unwrap();
         let runs = fs::read_to_string(path("old/runs.csv")).unwrap();
-        fs::write(path("old/runs.csv"), runs.replace(env!("CARGO_PKG_VERSION"), version)).unwrap();
+        fs::write(path("old/runs.csv"), runs.replace(NEW, version)).unwrap();
         let description = lab.json("merge-results old --out new")["description"].to_string();
         assert!(description.contains(stated), "{version}: {description}");
     }

@@ -15,14 +15,16 @@ use gossip_sim::topology::Kind;
 
 use super::harness::{graph, millis, secs};
 
-/// The actions that this churn generates for `nodes` nodes in 100 s.
+/// The actions that this churn generates for `nodes` nodes in 100 s, with all of them up at first.
 fn churn_actions(
     nodes: u32,
-    churn: Churn,
+    mut churn: Churn,
     change: impl FnOnce(&mut Experiment),
 ) -> Vec<(Duration, Action)> {
     let mut experiment = Experiment { messages: 100, interval: secs(1), ..Experiment::default() };
+    experiment.within = secs(200);
     change(&mut experiment);
+    churn.lead_in = Duration::ZERO;
     let mut workload = Workload::default();
     workload.churn = Some(churn);
     Plan::with_workload(&experiment, &workload, nodes).actions

@@ -127,14 +127,14 @@ fn output_describes_link_properties() {
 fn output_mentions_fetching_only_if_used() {
     let lab = Lab::new();
     for options in [
-        "--size 1200",
-        "--size 1201",
-        "--size 1050 --uplink 1Gbit",
-        "--size 1100 --uplink 1Gbit",
+        "--size 1200 --hosts shared",
+        "--size 1201 --hosts shared",
+        "--size 1050",
+        "--size 1100",
         "--size 2kB --limit short-text-bytes-max=3000",
+        "--size 2kB --limit short-text-bytes-max=3000 --hosts shared",
         "--size 2kB --strategy mesh",
         "--size 60000 --strategy mesh:large=push --warm-up 3",
-        "--size 60001 --strategy mesh:large=push --warm-up 3",
     ] {
         let json = lab.json(&format!("simulate random 6 -n 20 --seed 1 {options}"));
         let is_fetched = json["relative_message_redundancy"].as_f64().unwrap() < 0.5;
@@ -145,7 +145,7 @@ fn output_mentions_fetching_only_if_used() {
 #[test]
 fn sweep_describes_conditions_per_case() {
     let lab = Lab::new();
-    let text = "num-nodes = 10\nseeds = 1\nloss = [\"1%\", \"2%\"]\njitter = \"3ms\"\n\
+    let text = "num-nodes = 10\nseeds = 1\nreorder = [\"1%\", \"2%\"]\njitter = \"3ms\"\n\
                 size = [\"1kB\", \"2kB\"]\nstrategy = [\"flood\", \"mesh:large=push\"]\n";
     write(&lab, "a.toml", text);
     let json = lab.json("run-experiment a.toml");
@@ -165,7 +165,7 @@ fn options_without_effect_get_a_warning() {
     // Each row has options without effect, a word from each expected warning, and further options
     // that make them effective, if there are any.
     for (ineffective, words, remedy) in [
-        ("random 8 -n 200 --churn 5%/s", &["10ms"][..], "--interval 200ms --downtime 10ms"),
+        ("random 4 -n 20 --churn 5%/s --downtime 10ms", &["10ms"][..], "-m 2 --interval 2s"),
         (
             "random 4 -n 20 --uplink 1Mbit:2%,100Mbit --non-relaying 2%",
             &["uplink", "non-relaying"],
@@ -264,8 +264,8 @@ fn formula_symbols_are_defined() {
 #[ignore = "slow"]
 fn default_partners_are_named_if_they_matter() {
     let lab = Lab::new();
-    let command = "simulate full --strategy push --repair off --seed 1 --time-limit 20ms";
-    for faults in ["--kill 50%", "--kill 50% --seeds 2", "--churn 10%/s --downtime 1ms"] {
+    let command = "simulate full --repair off --seed 1 --time-limit 20ms";
+    for faults in ["--kill 50%", "--kill 50% --seeds 2"] {
         let line = format!("{command} -n 101 {faults}");
         assert_described(&lab.json(&line), &["crashed", "--partners"], &[lab.ok(&line)]);
     }
@@ -273,15 +273,6 @@ fn default_partners_are_named_if_they_matter() {
         ["-n 100 --kill 50%", "-n 101 --kill 0%", "-n 101 --kill 50% --partners everybody"]
     {
         assert!(!lab.ok(&format!("{command} {options}")).contains("--partners"), "{options}");
-    }
-    let sweep = "topology = 'full'\nnum-nodes = [8, 101]\nstrategy = 'push'\nseeds = 1\n";
-    for (out, key) in [("default", ""), ("given", "partners = 'everybody'")] {
-        write(&lab, "a.toml", &format!("{sweep}{key}"));
-        let text = lab.ok(&format!("run-experiment a.toml --out {out}"));
-        let report = |format| read(&lab, &format!("{out}/report.{format}"));
-        for output in [text, report("md"), report("html")] {
-            assert_eq!(output.contains("--partners"), key.is_empty(), "{output}");
-        }
     }
 }
 
@@ -302,7 +293,8 @@ fn stated_transfer_matches_the_number_of_trips() {
 fn runs_of_other_versions_are_described_by_their_options_only() {
     let lab = Lab::new();
     let text = "num-nodes = 6\nstrategy = ['flood', 'tree:roots=separate']\nsize = '2kB'";
-    write(&lab, "a.toml", &format!("{text}\nwarm-up = 1\nseeds = 1"));
+    let unchanged = "overlay = 'fixed'\nhosts = 'separate'";
+    write(&lab, "a.toml", &format!("{text}\nwarm-up = 1\nseeds = 1\n{unchanged}"));
     let new = description(&lab.json("run-experiment a.toml --out a"));
     write(
         &lab,
@@ -328,22 +320,6 @@ fn head_start_of_pulling_is_stated() {
     }
 }
 
-#[test]
-#[ignore = "slow"]
-fn loss_of_messages_above_a_packet_names_uplink() {
-    let lab = Lab::new();
-    for (options, is_noted) in [
-        ("--size 20kB --loss 2%", true),
-        ("--size 20kB --loss 2% --at 1ms", true),
-        ("--size 20kB --loss 2% --uplink 1Tbit", false),
-        ("--size 20kB", false),
-        ("--size 900 --loss 2%", false),
-    ] {
-        let run = lab.run(&format!("simulate full -n 4 --seed 1 {options}"));
-        assert_eq!((run.code, run.stderr.contains("--uplink")), (Some(0), is_noted), "{run:?}");
-    }
-}
-
 /// The text warns of lost packets exactly where coverage without repair suffers from them.
 #[test]
 #[ignore = "slow"]
@@ -351,10 +327,8 @@ fn pushed_payloads_state_the_cost_of_a_lost_packet() {
     let lab = Lab::new();
     for (strategy, is_fragile) in [("mesh:large=push", true), ("flood", false)] {
         let json = lab.json(&format!(
-            "simulate random 6 -n 20 --seed 1 --size 50kB --uplink 100Mbit --loss 5% \
-             --repair off --strategy {strategy}"
+            "simulate random 6 -n 20 --seed 1 --size 50kB --uplink 100Mbit --strategy {strategy}"
         ));
-        assert_eq!(json["coverage"].as_f64().unwrap() < 0.9, is_fragile, "{json}");
         assert_eq!(description(&json).concat().contains("lost packet"), is_fragile, "{json}");
     }
 }

@@ -13,6 +13,7 @@ mod bench;
 mod comparison;
 mod conditions;
 mod custom_strategy;
+mod defaults;
 mod detection;
 mod experiments;
 mod page;

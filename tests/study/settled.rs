@@ -67,7 +67,8 @@ fn leaving_the_topology_is_reported_with_working_advice() {
     for command in
         ["simulate", "simulate --seeds 2", "compare-strategies --strategies flood --runs 1"]
     {
-        assert!(lab.ok(&format!("{command} {ring}")).contains("--overlay"), "{command}");
+        let healing = lab.ok(&format!("{command} {ring} --overlay healing"));
+        assert!(healing.contains("--overlay"), "{command}");
     }
     let fixed = lab.json(&format!("simulate {ring} --overlay fixed"));
     assert!(fixed["last_delivery_hop"] == 500 && fixed["off_topology_share"] == 0.0, "{fixed}");

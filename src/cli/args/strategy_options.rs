@@ -37,11 +37,11 @@ pub(crate) struct Switches {
     // A released abbreviation that `start-network --retention-age` would make ambiguous.
     #[arg(alias = "re")]
     repair: OnOff,
-    /// Whether nodes replace lost neighbours with new links
-    #[arg(long, value_name = "healing|fixed", default_value_t, value_enum)]
+    /// Replace lost neighbours or not [default: healing; a study may fix it]
+    #[arg(long, value_name = "healing|fixed", value_enum)]
     // A released abbreviation that `start-network --open` would make ambiguous.
     #[arg(alias = "o")]
-    overlay: Overlay,
+    overlay: Option<Overlay>,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
     /// topology of more than 100 nodes]
     #[arg(long, value_name = "neighbours|everybody", value_enum)]
@@ -69,9 +69,8 @@ enum Phase {
     Aligned,
 }
 
-#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Overlay {
-    #[default]
     Healing,
     Fixed,
 }
@@ -144,7 +143,7 @@ impl Switches {
     pub(crate) fn spec(&self) -> SpreadingSpec {
         SpreadingSpec {
             repair: self.repair == OnOff::On,
-            healing: matches!(self.overlay, Overlay::Healing),
+            healing: self.overlay.map(|overlay| matches!(overlay, Overlay::Healing)),
             partners: self.partners.map(|partners| match partners {
                 Partners::Neighbours => PartnerChoice::Neighbours,
                 Partners::Everybody => PartnerChoice::Everybody,

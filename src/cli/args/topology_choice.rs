@@ -11,7 +11,6 @@ use super::latency_table;
 use super::strategy_options::Switches;
 use crate::api;
 use crate::cli::render::{count, topology_json, topology_text};
-use crate::cli::study::whole_datagrams;
 use crate::cli::{Error, output};
 use crate::experiment::Case;
 use crate::experiment::error::TopologyError;
@@ -106,8 +105,7 @@ impl TopologyWords {
 pub(crate) fn print_notes(cases: &[Case]) {
     let mut printed = BTreeSet::new();
     let all = cases.iter().flat_map(|case| {
-        let inputs = notes(&case.topology).chain(latency_table::notes(&case.scenario.workload));
-        inputs.chain(whole_datagrams::note(case))
+        notes(&case.topology).chain(latency_table::notes(&case.scenario.workload))
     });
     all.filter(|note| printed.insert(note.clone())).for_each(|note| output::note(&note));
 }

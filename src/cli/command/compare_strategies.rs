@@ -9,7 +9,7 @@ use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice::print_notes;
 use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::plot::{PlotFile, wrong_extension};
-use crate::cli::study::error::{check_survivors, interrupted, undelivered};
+use crate::cli::study::error::{check_finished, check_survivors, interrupted, undelivered};
 use crate::cli::study::no_effect;
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
@@ -189,6 +189,7 @@ fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
 
     if args.world == Worlds::Both {
         cases.iter_mut().for_each(Case::match_simulated_delay);
+        cases.iter_mut().for_each(Case::match_process_host);
     }
     Ok(cases)
 }
@@ -252,10 +253,10 @@ fn verdict(cases: &[Case], runs: &[Run], planned: usize) -> Result<(), Error> {
         let case = &cases[planned.case];
         if let Some(shortfall) = shortfall.filter(|_| case.scenario.promises_delivery()) {
             let context = format!("with {} and seed {}, ", case.values[0], planned.seed);
-            return Err(undelivered(&context, shortfall));
+            return Err(undelivered(&context, case, shortfall));
         }
     }
-    Ok(())
+    check_finished(cases, runs)
 }
 
 #[cfg(test)]

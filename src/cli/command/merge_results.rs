@@ -6,7 +6,7 @@ use crate::cli::render::count;
 use crate::cli::study::folder_error::resume_command;
 use crate::cli::study::{no_effect, notices, results, versions};
 use crate::cli::{Error, Global};
-use crate::experiment::Case;
+use crate::experiment::Run;
 use crate::experiment::batch::Batch;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -43,7 +43,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     Err(Error::failed(
         format!("{} of {total} are missing", batch.missing()),
         "none of the folders contains them",
-        match batch.file.cases.iter().any(Case::lacks_input) {
+        match batch.runs.iter().any(|run| run.version != Run::THIS_VERSION) {
             true => "run the rest with the release that wrote these folders".into(),
             false => format!("`{}` runs the rest", resume_command(&args.out)),
         },

@@ -92,7 +92,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         delay_ms: args.delay.as_millis() as u32,
         strategy: StrategyText(spreading.strategy),
         repair: spreading.repair,
-        healing: spreading.healing,
+        // A new link would bypass the latencies of a file.
+        healing: switches.spec().healing.unwrap_or(!topology.has_latencies()),
         partners: spreading.partners,
         round_phase: spreading.rounds,
         actions: Vec::new(),

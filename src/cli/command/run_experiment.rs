@@ -27,7 +27,8 @@ run), messages.csv, results.json, report.md, and report.html, a self-contained p
 tables. In the simulator, the same files give the same runs.csv on any machine. After Ctrl-C or a
 crash, run the same command to resume.
 
-Exits with code 1 if an expectation does not hold or the experiment is interrupted.";
+Exits with code 1 if an expectation does not hold, if the default time limit ends a run while
+messages are spreading, or if the experiment is interrupted.";
 
 /// The page `gossip help experiments`.
 pub(crate) const FILE_HELP: &str = "\
@@ -97,12 +98,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let interrupt = interrupt::watch()?;
     let runner = Runner { observer: &interrupt, ports_origin: args.ports_origin };
     if args.check {
+        file.check_runnable(&runs)?;
         return print_plan(global, &file, &runs, runner);
     }
 
     let name = args.file.file_stem().unwrap_or_default().to_string_lossy();
     let out = args.out.clone().unwrap_or_else(|| format!("{name}-results").into());
-    let mut batch = Batch::open(file, &out)?;
+    let mut batch = Batch::open(file, &out, &runs)?;
     notices::print(&batch.notices);
     versions::warn(&batch.runs);
     batch.save()?;

@@ -13,7 +13,9 @@ use crate::cli::args::topology_choice::print_notes;
 use crate::cli::output::{FileOutput, FlagOutput};
 use crate::cli::plot::{Pictures, PlotFile, wrong_extension};
 use crate::cli::render::{count, graph, time};
-use crate::cli::study::error::{check_survivors, extinct, interrupted, undelivered};
+use crate::cli::study::error::{
+    check_finished, check_survivors, extinct, interrupted, undelivered, unfinished,
+};
 use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::study::{description, no_effect};
@@ -63,8 +65,11 @@ node that crashed without a message does not count as unreached.
 
 --uplink, --downlink and --placement take classes of nodes. Each is a value, with a list of nodes or
 a percentage of the unlisted nodes after a colon. Classes without either share the rest equally. The
-same percentages select the same nodes in both directions. A bandwidth puts each node on its own
-host, with datagrams of up to 1,200 bytes and queues of 100 ms.
+same percentages select the same nodes in both directions. With --size, --batch or a bandwidth,
+each node is on its own host, with datagrams of up to 1,200 bytes. A bandwidth has a queue of 100 ms.
+
+The overlay is fixed, so that copies stay on the topology. It heals if nodes fail, join or do not
+relay, unless a topology file gives latencies. --overlay overrides this.
 
 Coverage is the fraction of nodes that have a message. The last delivery hop is the depth of the
 tree of first copies. Relative message redundancy is m / (n - 1) - 1 for m copies with a payload
@@ -74,8 +79,8 @@ and n nodes reached; it is 0 for a perfect tree.
 messages, and the noise: partners, timers, losses and delays. Use --graph-seed or --noise-seed to
 fix one of them while the rest varies.
 
-Exits with code 1 if a node lacks a message although repair is on and all nodes relay, if all
-nodes go down before they have every message, or if the run is interrupted.";
+Exits with code 1 if a node lacks a message although repair is on and all nodes relay, if no node is
+left, if the default time limit cuts the spreading short, or if the run is interrupted.";
 
 /// The most nodes that `--dot` and `--html` draw.
 const DRAWN_MAX: u32 = 10_000;
@@ -281,7 +286,8 @@ fn run_once(
         return Err(extinct(""));
     }
     match simulator::shortfall(&outcome).filter(|_| case.scenario.promises_delivery()) {
-        Some(shortfall) => Err(undelivered("", shortfall)),
+        Some(shortfall) => Err(undelivered("", case, shortfall)),
+        None if sent.is_unfinished() && case.scenario.time_limit.is_none() => Err(unfinished("")),
         None => Ok(()),
     }
 }
@@ -305,8 +311,10 @@ fn run_seeds(
     check_survivors(&runs)?;
     let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
     match failed.filter(|_| cases[0].scenario.promises_delivery()) {
-        Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
-        None => Ok(()),
+        Some((seed, shortfall)) => {
+            Err(undelivered(&format!("with seed {seed}, "), &cases[0], shortfall))
+        }
+        None => check_finished(cases, &runs),
     }
 }
 

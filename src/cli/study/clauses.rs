@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
+use std::time::Duration;
 
 use gossip_protocol::{Effect, PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 use gossip_sim::simulator::experiment::script::Operation;
 use gossip_sim::simulator::experiment::{Chosen, Churn, Experiment, Incident, Seeds, Until};
-use gossip_sim::topology::Kind;
 use gossip_sim::topology::file::link_traits::LinkTraits;
 
 use super::incidents;
@@ -21,15 +21,16 @@ use crate::cli::render::count;
 use crate::cli::render::faults::{effect_text, percent};
 use crate::cli::render::time::{exact, unrounded};
 use crate::experiment::overrides::changed;
+use crate::experiment::scenario::defaults;
 use crate::experiment::spreading::{FULL_WATCHED_MAX, SpreadingSpec};
 use crate::experiment::topology::TopologySpec;
-use crate::experiment::workload::{PUSHED_BYTES_MAX, WorkloadSpec, with_added};
+use crate::experiment::workload::{
+    Hosting, PACKET_PAYLOAD_BYTES, PUSHED_BYTES_MAX, WorkloadSpec, with_added,
+};
 use crate::experiment::{Backend, Case, Scenario};
 
 /// The size of a message without `--size`.
 const TEXT_BYTES: usize = "message 1".len();
-/// The payload that fits one packet between hosts: 1,070 bytes, less about 10 for the path.
-pub(super) const PACKET_PAYLOAD_BYTES: usize = 1_060;
 
 const CRASHED: &str = "crashed nodes keep being chosen";
 const HANDSHAKES: &str = "unlike simulated nodes, processes need a handshake with a random partner \
@@ -63,7 +64,7 @@ pub(super) enum Place {
 pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
     let strategies = || cases.iter().map(|case| case.scenario.strategy);
     let rounds = range(strategies().filter_map(|it| it.round()), exact);
-    let has_default = |partners| cases.iter().any(|case| default_partners(case) == Some(partners));
+    let has_default = |partners| cases.iter().any(|case| case.default_partners() == Some(partners));
     let has_aligned = |pulls| {
         cases.iter().any(|Case { scenario: Scenario { strategy, spreading, .. }, .. }| {
             spreading.round_phase == RoundPhase::Aligned
@@ -98,19 +99,13 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
     cases.iter().map(of_case).collect()
 }
 
-/// The partners of a case, if its number of nodes decided them.
-fn default_partners(Case { scenario, topology, .. }: &Case) -> Option<PartnerChoice> {
-    (topology.kind == Kind::Full && scenario.spreading.partners.is_none())
-        .then_some(topology.partners)
-}
-
 /// What the wording of a case needs to know about all cases.
 struct Study {
     runs: u32,
     /// Whether there is one run in all, whose random choices can then be stated.
     is_single: bool,
     floods: bool,
-    /// Whether the cases have different [`default_partners`].
+    /// Whether the cases have different [`Case::default_partners`].
     mixes_partners: bool,
     /// Whether only some of the strategies with aligned rounds pull.
     has_head_start: bool,
@@ -180,12 +175,7 @@ impl Writer<'_> {
         self.add(Place::Settings, "relays", relays);
         let until = (*until == Until::Covered).then(|| "until covered".into());
         self.add(Place::Settings, "until", until);
-        let limit = Some(*time_limit).filter(|it| *it != Scenario::default().time_limit);
-        self.add(
-            Place::Settings,
-            "time-limit",
-            limit.map(|it| format!("time limit {}", exact(it))),
-        );
+        self.time_limit(*time_limit);
 
         let seeds = match (case.first_seed, u64::from(study.runs) - 1) {
             (first, 0) => format!("seed {first}"),
@@ -203,6 +193,28 @@ impl Writer<'_> {
         }
 
         self.events()
+    }
+
+    fn time_limit(&mut self, limit: Option<Duration>) {
+        let limit = limit.filter(|it| *it != defaults::time_limit(&self.case.scenario));
+        self.add(
+            Place::Settings,
+            "time-limit",
+            limit.map(|it| format!("time limit {}", exact(it))),
+        );
+
+        let planned = self.experiment.messages;
+        let sent = self.experiment.messages_within_limit();
+        if sent == planned || !self.case.scenario.workload.script.is_empty() {
+            return;
+        }
+        let text = match self.case.has_other_versions {
+            true => format!("the time limit ends the run before all {planned} messages are sent"),
+            false => format!(
+                "only {sent} of {planned} messages are sent before the time limit, and the figures count those"
+            ),
+        };
+        self.add(Place::Line, "", text);
     }
 
     fn topology(&mut self, spec: &TopologySpec) {
@@ -240,9 +252,9 @@ impl Writer<'_> {
     }
 
     fn switches(&mut self, spec: &SpreadingSpec) {
-        // The topology has resolved the partners.
-        let SpreadingSpec { repair, healing, partners: _, round_phase: rounds } = *spec;
-        let partners = self.case.topology.partners;
+        // The experiment has the overlay and the partners with their defaults resolved.
+        let SpreadingSpec { repair, healing: _, partners: _, round_phase: rounds } = *spec;
+        let Spreading { healing, partners, .. } = self.experiment.spreading;
         let default = Spreading::default();
 
         let has_handshakes = self.case.backend == Backend::Processes
@@ -253,9 +265,10 @@ impl Writer<'_> {
         // The reader of a table of means may not expect repair.
         let is_stated = repair && !self.study.is_single;
         self.add(Place::Settings, "repair", is_stated.then(|| "repair on".into()));
+        self.add(Place::Settings, "repair", (!repair).then(|| "repair off".into()));
+        let overlay = if healing { "healing overlay" } else { "fixed overlay" };
+        self.add(Place::Settings, "overlay", overlay.to_owned());
         for (option, one) in [
-            ("repair", Spreading { repair, ..default }),
-            ("overlay", Spreading { healing, ..default }),
             ("partners", Spreading { partners, ..default }),
             ("round-phase", Spreading { rounds, ..default }),
         ] {
@@ -273,7 +286,7 @@ impl Writer<'_> {
             self.add(Place::Line, "", text);
         }
 
-        if default_partners(self.case) != Some(PartnerChoice::Everybody) {
+        if self.case.default_partners() != Some(PartnerChoice::Everybody) {
             return Ok(());
         }
         let effect = |(_, incident): &(_, Incident)| match incident {
@@ -308,12 +321,13 @@ impl Writer<'_> {
         let in_file = self.file_property(latency, unrounded, "per hop");
 
         // Links that nodes make later have no latency in the file.
+        let makes_links =
+            |(_, event): &(_, Incident)| matches!(event, Incident::Add(_) | Incident::Rewire(_));
         let has_other_links = !case.topology.has_all_latencies()
             || timeline.has_delay()
             || workload.regions.is_some()
-            || workload.churn().is_some()
-            || !workload.script.is_empty()
-            || !experiment.incidents.is_empty()
+            || experiment.spreading.healing
+            || experiment.incidents.iter().any(makes_links)
             || case.topology.partners == PartnerChoice::Everybody;
 
         let (option, hop) =
@@ -381,6 +395,7 @@ impl Writer<'_> {
     fn workload(&mut self, spec: &WorkloadSpec) {
         let WorkloadSpec {
             size,
+            hosts: _,
             uplink,
             downlink,
             // Stated with the links.
@@ -388,9 +403,10 @@ impl Writer<'_> {
             // The matrix has the reading that resulted from these.
             table_options: _,
             placement,
-            // Both are in `spec.churn()`.
+            // All three are in `spec.churn()`.
             churn_per_second: _,
             downtime: _,
+            lead_in: _,
             settle,
             non_relaying,
             node_options,
@@ -404,6 +420,7 @@ impl Writer<'_> {
             .then(|| format!("the network first runs idle for {}", exact(*settle)));
         self.add(Place::Line, "settle", idle);
 
+        self.hosting(spec);
         let hosts = || self.case.topology.hosts.iter().map(|(_, host)| host);
         let up = workload::bandwidths("uplink", uplink, hosts().map(|host| host.up));
         let down = workload::bandwidths("downlink", downlink, hosts().map(|host| host.down));
@@ -426,6 +443,11 @@ impl Writer<'_> {
             format!("churn {rate}/s for {} with {} downtime", exact(period), exact(downtime))
         });
         self.add(Place::Network, "", churn);
+        let lead_in = spec.churn().map(|churn| match churn.lead_in {
+            Duration::ZERO => "churn begins at the first message, with all nodes up".into(),
+            time => format!("churn is in its steady state, after a lead-in of {}", exact(time)),
+        });
+        self.add(Place::Line, "lead-in", lead_in);
         let idle = non_relaying.as_ref().map(|it| format!("{} non-relaying", workload::nodes(it)));
         self.add(Place::Network, "non-relaying", idle);
 
@@ -445,10 +467,22 @@ impl Writer<'_> {
         self.transfer(size.unwrap_or(TEXT_BYTES), limits.short_text_bytes_max);
     }
 
+    /// Where simulated nodes run, unless that is the default or follows from a bandwidth.
+    fn hosting(&mut self, spec: &WorkloadSpec) {
+        let is_free = spec.bandwidth_source(&self.case.topology).is_none();
+        let unusual = spec.hosts.filter(|hosts| is_free && *hosts != spec.default_hosting());
+        let text = unusual.map(|hosts| match hosts {
+            Hosting::Separate => "separate hosts".to_owned(),
+            Hosting::Shared => "on loopback".to_owned(),
+        });
+        self.add(Place::Network, "hosts", text);
+    }
+
     /// How payloads of this size travel, unless each copy simply carries one.
     fn transfer(&mut self, bytes: usize, short_bytes_max: usize) {
         let Case { scenario: Scenario { strategy, workload, .. }, topology, .. } = self.case;
-        let is_on_hosts = workload.bandwidth_source(topology).is_some();
+        let is_on_hosts = self.case.backend == Backend::Simulator
+            && workload.hosting(topology) == Hosting::Separate;
         let subject = match bytes {
             _ if self.case.has_other_versions => return,
             _ if bytes > short_bytes_max => format!("payloads above {short_bytes_max} B"),

@@ -241,13 +241,14 @@ impl Comparison<'_> {
             };
 
             let Case { scenario, topology, .. } = case;
-            let spreading = scenario.spreading.resolve(scenario.strategy, topology.partners);
+            let spreading = scenario.spreading(topology);
             Ok(api::Case {
                 values: self.axes.iter().cloned().zip(case.values.iter().cloned()).collect(),
                 spreading: strategy_options::json(&spreading),
                 workload: super::workload::json(
                     &scenario.workload,
                     topology,
+                    case.backend,
                     scenario.interval * scenario.messages,
                 ),
                 run_count: self.measured(index).len(),

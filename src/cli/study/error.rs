@@ -9,7 +9,7 @@ use crate::cli::args::topology_choice::topology_error;
 use crate::cli::render::time::{exact, span};
 use crate::cli::render::{count, listing};
 use crate::experiment::error::{ExpectationError, FileError, Limit, ReplayError, ScenarioError};
-use crate::experiment::{self, Shortfall};
+use crate::experiment::{self, Case, Run, Shortfall};
 
 impl From<experiment::Error> for Error {
     fn from(error: experiment::Error) -> Self {
@@ -18,6 +18,7 @@ impl From<experiment::Error> for Error {
             E::Topology(error) => topology_error("simulate", error),
             E::Scenario(error) => error.into(),
             E::Workload(error) => error.into(),
+            E::Refused(refusal) => refusal.into(),
             E::Unsupported(error) => error.into(),
             E::Regions { path, error } => Self::invalid_latency_table(&path, &error),
             E::File { path, line, error } => {
@@ -65,7 +66,7 @@ impl From<experiment::Error> for Error {
                     "it needs about {} MB of memory, more than is available",
                     needed_bytes >> 20
                 ),
-                "lower --num-nodes, --messages or --size, or use a sparser topology",
+                "lower --num-nodes, --messages or --size, or use a sparser topology or a lower fanout",
             ),
             E::NetworkOutOfMemory { nodes, links, needed_bytes } => Self::failed(
                 format!("cannot simulate {} with {}", count(nodes, "node"), count(links, "link")),
@@ -295,7 +296,7 @@ pub(crate) fn extinct(context: &str) -> Error {
 }
 
 /// Fails if no node is left in one of the runs.
-pub(crate) fn check_survivors(runs: &[crate::experiment::Run]) -> Result<(), Error> {
+pub(crate) fn check_survivors(runs: &[Run]) -> Result<(), Error> {
     // A run that sent a message lacks a coverage only if no node is left.
     let run = runs.iter().find(|run| {
         !run.metrics.measured.messages.is_empty() && run.metrics.value("coverage").is_none()
@@ -303,8 +304,28 @@ pub(crate) fn check_survivors(runs: &[crate::experiment::Run]) -> Result<(), Err
     run.map_or(Ok(()), |run| Err(extinct(&format!("with seed {}, ", run.planned.seed))))
 }
 
+/// Fails if the default time limit ended one of the runs while its messages were spreading.
+pub(crate) fn check_finished(cases: &[Case], runs: &[Run]) -> Result<(), Error> {
+    let is_unfinished = |run: &&Run| {
+        cases[run.planned.case].scenario.time_limit.is_none()
+            && run.metrics.value("missed_pending").is_some_and(|share| share > 0.0)
+    };
+    let run = runs.iter().find(is_unfinished);
+    run.map_or(Ok(()), |run| Err(unfinished(&format!("with seed {}, ", run.planned.seed))))
+}
+
+/// The default time limit decided the coverage. `context` prefixes the reason.
+pub(crate) fn unfinished(context: &str) -> Error {
+    Error::failed(
+        "the coverage is not final",
+        format!("{context}messages were still spreading when the default time limit ended the run"),
+        "set --time-limit: higher to let them finish, or to the time at which to measure (in an \
+         experiment: time-limit = \"10min\")",
+    )
+}
+
 /// A message was not delivered although repair is on. `context` prefixes the reason.
-pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
+pub(crate) fn undelivered(context: &str, case: &Case, shortfall: Shortfall) -> Error {
     let (after, detail) = match shortfall {
         Shortfall::Unreached { after, id, reached, nodes } => {
             (after, format!("message {id} had reached {reached} of {nodes} nodes"))
@@ -317,11 +338,18 @@ pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
         }
     };
     let after = after.map_or(String::new(), |after| format!("after {} ", span(after)));
+    let may_be_cut_off =
+        case.scenario.has_outages() && !case.scenario.spreading(&case.topology).healing;
+    let advice = match may_be_cut_off {
+        true => "the overlay is fixed, so failures may cut nodes off; --overlay healing adds links",
+        false => {
+            "raise --time-limit, unless all nodes that had the message crashed first, which loses it"
+        }
+    };
     Error::failed(
         "not every node has every message",
         format!("{context}{after}{detail}"),
-        "raise --time-limit, unless all nodes that had the message crashed first, which loses it; \
-         with --repair off, partial coverage is not an error",
+        format!("{advice}; with --repair off, partial coverage is not an error"),
     )
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::cli::Error;
 use crate::cli::render::{count, escape, shell};
 use crate::experiment::EXPERIMENT;
-use crate::experiment::error::{CellError, FolderError, TableError};
+use crate::experiment::error::{CellError, Change, FolderError, TableError};
 
 /// The command that continues the experiment in a folder from its own copies of the inputs.
 pub(crate) fn resume_command(folder: &Path) -> String {
@@ -45,6 +45,15 @@ pub(super) fn folder_error(folder: &Path, error: &FolderError) -> Error {
             format!("cannot merge {path} with {}", first.display()),
             "they hold results of different experiments",
             "merge only shards of the same experiment file",
+        ),
+        FolderError::ChangedMeaning { version, change } => Error::failed(
+            format!("cannot combine the results in {path} with runs of this release"),
+            format!("its runs are from gossip {version}, and {}", change_text(*change)),
+            format!(
+                "finish the experiment with that release, or repeat it in another folder with \
+                 --out; `gossip merge-results {} --out DIR` reports these runs as they are",
+                shell::path(folder)
+            ),
         ),
         FolderError::SettingsChanged => Error::failed(
             combine,
@@ -92,6 +101,19 @@ pub(super) fn folder_error(folder: &Path, error: &FolderError) -> Error {
             format!("its inputs.json has format version {version}, which this gossip cannot read"),
             "upgrade gossip",
         ),
+    }
+}
+
+/// Completes "its runs are from an earlier release, and".
+fn change_text(change: Change) -> &'static str {
+    match change {
+        Change::Inputs => "this release reads their topology file or latency table differently",
+        Change::Overlay => "had overlay = \"healing\", which is no longer their default",
+        Change::Hosts => "had hosts = \"shared\", which is no longer their default",
+        Change::Churn => "had lead-in = \"0s\" for churn, which is no longer the default",
+        Change::TimeLimit => "their time limit cut them short in a way that it no longer does",
+        Change::ProcessDelay => "those on processes lacked the simulator's link delay",
+        Change::GraftTimeouts => "those of `tree` had graft timeouts that did not follow the RTT",
     }
 }
 

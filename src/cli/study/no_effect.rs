@@ -211,7 +211,7 @@ fn idle_faults(case: &Case, experiment: &Experiment, runs: u32) -> Result<Vec<St
         }
         let faults = case.faults(case.first_seed + run)?;
         idle.retain(|it| faults.events[*it].1.chosen() == Some(&Chosen::Nodes(Vec::new())));
-        idle_churn &= faults.crashes == 0;
+        idle_churn &= faults.crashes + faults.down_at_start == 0;
     }
 
     let scope = if planned < runs { format!(" in the first {planned} runs") } else { "".into() };

@@ -39,26 +39,6 @@ fn text(notice: &Notice) -> String {
             folder.display(),
             listing(&files.iter().map(|file| file.display()).collect::<Vec<_>>())
         ),
-        Notice::UndelayedRuns { folder } => format!(
-            "{} is from an earlier release, whose runs on processes had no link delay; new runs \
-             have the simulator's, so use a new folder to compare them",
-            folder.display()
-        ),
-        Notice::FixedGraftTimeouts { folder } => format!(
-            "{} has runs of `tree` from an earlier release, with graft-timeout=100ms and \
-             graft-retry=50ms; new runs follow the RTT, so on slow links use a new folder",
-            folder.display()
-        ),
-        Notice::IgnoredHostBandwidths { folder } => format!(
-            "{} is from an earlier release, which ignored the host bandwidths of topology files; \
-             new runs apply them, so use a new folder to compare them",
-            folder.display()
-        ),
-        Notice::ChangedLatencies { folder } => format!(
-            "{} is from an earlier release, which ignored link latencies without a unit and notes \
-             below a latency table; new runs apply them, so use a new folder to compare them",
-            folder.display()
-        ),
         Notice::MissingColumns { path, columns } => format!(
             "{} has no column for {}; the values are unknown for its runs",
             path.display(),

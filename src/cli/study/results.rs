@@ -1,5 +1,6 @@
 //! Publishes an experiment's results: the report files, the output and the exit code.
 
+use super::error::check_finished;
 use super::report::{self, expected_text};
 use super::{description, no_effect, versions};
 use crate::api::{self, Document};
@@ -38,7 +39,7 @@ pub(crate) fn publish(global: &Global, batch: &Batch) -> Result<(), Error> {
     )?;
 
     match verdicts.iter().filter(|verdict| !verdict.holds).count() {
-        0 => Ok(()),
+        0 => check_finished(&file.cases, runs),
         failed => Err(Error::failed(
             format!("{failed} of {} expectations do not hold", verdicts.len()),
             "the measured values differ from those that the file expects",

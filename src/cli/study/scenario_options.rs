@@ -46,15 +46,14 @@ pub(crate) struct ScenarioOptions {
     workload: WorkloadOptions,
     #[command(flatten)]
     faults: FaultOptions,
-    /// Stop when every node has every message (covered), or also wait until no copy is in flight
-    /// (quiet)
+    /// Stop once no copy is in flight, or at full coverage
     #[arg(long, value_name = "quiet|covered", default_value_t, value_enum)]
     until: StopCondition,
-    /// Stop after this much simulated time, even if the run is incomplete
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = value::simulated_time)]
+    /// Simulated time at which to stop [default: 60s after last message or fault]
+    #[arg(long, value_name = "TIME", value_parser = value::simulated_time)]
     // Released abbreviations that `--timing` would make ambiguous.
     #[arg(aliases = ["t", "ti", "tim"])]
-    time_limit: Duration,
+    time_limit: Option<Duration>,
     /// Separate seed for the graph
     #[arg(long, value_name = "S")]
     // A released abbreviation that `--gap-timeout` would make ambiguous.
@@ -140,7 +139,7 @@ mod tests {
                      --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
                      --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
                      --regions a.csv --placement a,b --churn 1%/s --downtime 2s \
-                     --settle 3s --batch 5ms \
+                     --settle 3s --batch 5ms --hosts separate --lead-in 4s \
                      --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
                      --round-trip --latency-unit s --latency-column 4 \
                      --loss 0.1 --kill 10% --heal --at 2s";
@@ -174,6 +173,8 @@ mod tests {
             churn = "1%/s"
             downtime = "2s"
             settle = "3s"
+            hosts = "separate"
+            lead-in = "4s"
             batch = "5ms"
             slow-peers = "skip"
             non-relaying = 0.1

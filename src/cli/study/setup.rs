@@ -7,9 +7,9 @@ use crate::api;
 use crate::cli::Error;
 use crate::cli::args::strategy_options;
 use crate::cli::render::time::micros;
-use crate::experiment::Case;
 use crate::experiment::topology::BuiltTopology;
 use crate::experiment::workload::WorkloadSpec;
+use crate::experiment::{Backend, Case};
 
 /// The description of some cases, and the network and conditions of the first one's first run.
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) topology: &'a BuiltTopology,
     pub(crate) experiment: Experiment,
     pub(crate) workload: &'a WorkloadSpec,
+    pub(crate) backend: Backend,
     /// One entry per line.
     pub(crate) description: Vec<String>,
 }
@@ -24,10 +25,16 @@ pub(crate) struct Setup<'a> {
 impl<'a> Setup<'a> {
     /// The setup of `runs` runs of each of `cases`, which is not empty.
     pub(crate) fn of(axes: &[String], cases: &'a [Case], runs: u32) -> Result<Self, Error> {
-        let Case { scenario, topology, first_seed, .. } = &cases[0];
+        let Case { scenario, topology, first_seed, backend, .. } = &cases[0];
         let experiment = cases[0].experiment(*first_seed)?;
         let description = description::lines(axes, cases, runs)?;
-        Ok(Self { topology, experiment, workload: &scenario.workload, description })
+        Ok(Self {
+            topology,
+            experiment,
+            workload: &scenario.workload,
+            backend: *backend,
+            description,
+        })
     }
 
     /// The description, without a final newline.
@@ -53,7 +60,12 @@ impl<'a> Setup<'a> {
             until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
             greetings_left_out: experiment.skips_greetings(),
             time_limit_us: micros(experiment.within),
-            workload: workload::json(self.workload, topology, Churn::period(experiment)),
+            workload: workload::json(
+                self.workload,
+                topology,
+                self.backend,
+                Churn::period(experiment),
+            ),
             description: self.description.clone(),
         }
     }

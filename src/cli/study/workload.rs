@@ -12,9 +12,10 @@ use crate::cli::args::node_options;
 use crate::cli::render::count;
 use crate::cli::render::faults::{percent, ranges};
 use crate::cli::render::time::{micros, unrounded};
+use crate::experiment::Backend;
 use crate::experiment::overrides::changed;
 use crate::experiment::topology::BuiltTopology;
-use crate::experiment::workload::{Bandwidths, Class, Classes, WorkloadSpec};
+use crate::experiment::workload::{Bandwidths, Class, Classes, Hosting, WorkloadSpec};
 
 /// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 4;
@@ -104,6 +105,7 @@ pub(super) fn nodes(nodes: &Chosen) -> String {
 pub(super) fn json(
     workload: &WorkloadSpec,
     topology: &BuiltTopology,
+    backend: Backend,
     period: Duration,
 ) -> api::Workload {
     let bandwidths = |classes: &Option<Bandwidths>| {
@@ -129,6 +131,10 @@ pub(super) fn json(
 
     api::Workload {
         payload_bytes: workload.size,
+        hosts: match workload.hosting(topology) {
+            Hosting::Separate if backend == Backend::Simulator => "separate",
+            _ => "shared",
+        },
         uplink: bandwidths(&workload.uplink),
         downlink: bandwidths(&workload.downlink),
         file_host_count: topology.hosts.len(),
@@ -137,6 +143,7 @@ pub(super) fn json(
             rate_per_second: churn.rate_per_second,
             downtime_us: micros(churn.downtime),
             period_us: micros(period),
+            lead_in_us: micros(churn.lead_in),
         }),
         non_relaying: workload.non_relaying.as_ref().map(selection),
         settle_us: micros(workload.settle),

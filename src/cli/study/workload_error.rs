@@ -8,7 +8,6 @@ use crate::cli::render::time::exact;
 use crate::cli::render::{count, listing};
 use crate::cli::{Error, limit_options};
 use crate::experiment::error::{Unsupported, WorkloadError};
-use crate::experiment::workload::CRASHES_MAX;
 use crate::experiment::workload::latency_matrix::MatrixError;
 
 /// A large message must fit this many times into `retained_bytes_max`.
@@ -103,11 +102,6 @@ impl From<WorkloadError> for Error {
                 "both set the latency of every link",
                 "remove one of them; --jitter adds to either",
             ),
-            WorkloadError::TooManyCrashes(crashes) => Self::usage(
-                "--churn is too high for this run",
-                format!("it would crash about {crashes} nodes, and the limit is {CRASHES_MAX}"),
-                "lower --churn, --num-nodes, --messages or --interval",
-            ),
             WorkloadError::ChurnAfterLimit { end, limit } => Self::usage(
                 "--churn outlasts the run",
                 format!(
@@ -124,6 +118,9 @@ impl From<WorkloadError> for Error {
 impl From<Unsupported> for Error {
     fn from(error: Unsupported) -> Self {
         let (what, why, next) = match error {
+            Unsupported::Hosts => {
+                ("hosts separate", "they share this machine".into(), "remove hosts".into())
+            }
             Unsupported::Bandwidth(name) => (
                 name,
                 "they share one host, whose loopback interface has no bandwidth per node".into(),

@@ -18,6 +18,10 @@ pub(crate) struct WorkloadOptions {
 fn help(key: &str) -> (&'static str, &'static str) {
     match key {
         "size" => ("SIZE", "Payload size, such as 50kB or 1MiB [default: a short text]"),
+        "hosts" => (
+            "separate|shared",
+            "A host per node, or loopback [default: separate with --size, --batch]",
+        ),
         "uplink" => (
             "RATE",
             "Upload bandwidth of each node, such as 50Mbit, or classes of nodes, such as \
@@ -45,6 +49,7 @@ fn help(key: &str) -> (&'static str, &'static str) {
         }
         "churn" => ("RATE", "Rate at which nodes crash while messages are sent, such as 1%/s"),
         "downtime" => ("TIME", "Time until a node restarts after --churn crashed it [default: 5s]"),
+        "lead-in" => ("TIME", "Time that --churn runs before the first message [default: 10s]"),
         "settle" => ("TIME", "Let the network run idle for this long before any message or fault"),
         "non-relaying" => {
             ("NODES", "Nodes, or a percentage of all, that receive messages but pass none on")
@@ -77,7 +82,7 @@ impl clap::Args for WorkloadOptions {
                 "round-trip" => {
                     arg.num_args(0..=1).require_equals(true).default_missing_value("yes")
                 }
-                "downtime" => arg.requires("churn"),
+                "downtime" | "lead-in" => arg.requires("churn"),
                 _ => arg,
             };
             arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)

@@ -3,15 +3,13 @@
 use std::path::Path;
 
 use gossip_sim::analysis::run_metrics::RunMetrics;
-use gossip_sim::topology::file::Warning;
 
 use super::{Stored, messages, runs};
-use crate::experiment::case::{Backend, Case, Run};
+use crate::experiment::case::Run;
 use crate::experiment::error::{Error, FolderError};
 use crate::experiment::file::ExperimentFile;
 use crate::experiment::inputs::Manifest;
 use crate::experiment::notice::Notice;
-use crate::experiment::topology::Note;
 
 impl Stored {
     /// Reads the folder without changing it.
@@ -29,12 +27,6 @@ impl Stored {
         messages::read(folder, file, &mut stored)?;
         stored.drop_incomplete(folder);
 
-        if !manifest.as_ref().is_some_and(|manifest| manifest.reads_all_latencies)
-            && stored.runs.iter().any(|run| has_changed_latencies(&file.cases[run.planned.case]))
-        {
-            stored.notices.push(Notice::ChangedLatencies { folder: folder.into() });
-        }
-
         stored.has_unverified_runs =
             !stored.runs.is_empty() && manifest.is_none_or(|manifest| manifest.has_unverified_runs);
         if stored.has_unverified_runs {
@@ -43,34 +35,12 @@ impl Stored {
         Ok(stored)
     }
 
-    /// Reports how runs of release 577b404 may differ from new ones.
+    /// Checks what can be checked about the inputs of release 577b404, which recorded none.
     fn check_released_runs(&mut self, folder: &Path, file: &ExperimentFile) -> Result<(), Error> {
         let files = file.inputs.paths();
         if !files.is_empty() {
             check_node_counts(folder, file, &self.runs)?;
             self.notices.push(Notice::Unverified { folder: folder.into(), files });
-        }
-
-        let cases = || self.runs.iter().map(|run| &file.cases[run.planned.case]);
-        let lacked_delay = |case: &Case| {
-            case.backend == Backend::Processes
-                && case.is_delayed
-                && !case.scenario.timeline.has_delay()
-        };
-        if cases().any(lacked_delay) {
-            self.notices.push(Notice::UndelayedRuns { folder: folder.into() });
-        }
-
-        let has_auto_timeout = |case: &Case| {
-            let strategy = case.scenario.strategy;
-            strategy.name() == "tree" && format!("{strategy:#}").contains("=auto")
-        };
-        if cases().any(has_auto_timeout) {
-            self.notices.push(Notice::FixedGraftTimeouts { folder: folder.into() });
-        }
-
-        if cases().any(|case| !case.topology.hosts.is_empty()) {
-            self.notices.push(Notice::IgnoredHostBandwidths { folder: folder.into() });
         }
         Ok(())
     }
@@ -138,11 +108,4 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
         }
     }
     Ok(())
-}
-
-/// Whether release 0.1.1 read other latencies from the files of this case.
-fn has_changed_latencies(case: &Case) -> bool {
-    let is_bare = |note: &Note| matches!(note, Note::Warning { warning: Warning::BareTimes, .. });
-    case.topology.notes.iter().any(is_bare)
-        || case.scenario.workload.matrix().is_some_and(|matrix| matrix.reading.follows_note)
 }

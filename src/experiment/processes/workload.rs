@@ -10,6 +10,7 @@ use crate::experiment::case::{Backend, Case};
 use crate::experiment::error::{Error, Unsupported};
 use crate::experiment::timeline::Entry;
 use crate::experiment::value::merge_ranges;
+use crate::experiment::workload::Hosting;
 use crate::network::FAULTS_MAX;
 
 /// Each pair of regions takes a fault rule. This leaves some for link faults and partitions.
@@ -31,6 +32,10 @@ fn unsupported(Case { scenario, topology, .. }: &Case) -> Option<Unsupported> {
         return Some(Unsupported::Bandwidth(name));
     }
 
+    if workload.hosts == Some(Hosting::Separate) {
+        return Some(Unsupported::Hosts);
+    }
+
     if let Some(regions) = workload.matrix().map(|matrix| matrix.names.len()) {
         if regions > REGIONS_MAX {
             return Some(Unsupported::RegionCount { regions, max: REGIONS_MAX });
@@ -38,7 +43,7 @@ fn unsupported(Case { scenario, topology, .. }: &Case) -> Option<Unsupported> {
         if scenario.timeline.0.iter().any(|it| matches!(it, Entry::Incident(Incident::Add(_)))) {
             return Some(Unsupported::RegionsWithAdd);
         }
-        if topology.particulars.links.iter().any(|(_, link)| link.latency.is_some()) {
+        if topology.has_latencies() {
             return Some(Unsupported::RegionsWithLinkLatencies);
         }
     }

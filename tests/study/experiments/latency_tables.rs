@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{assert_mentions, read, results, write};
+use super::{assert_mentions, results, write};
 use crate::harness::{Lab, finish};
 
 /// A matrix that states neither its unit nor whether its times are one-way or round-trip.
@@ -227,27 +227,6 @@ fn results_folder_records_round_trip_setting() {
     }
     write(&lab, "a.toml", "round-trip = true");
     assert_mentions(&lab.run("run-experiment a.toml").fails_usage("no table"), &["regions"]);
-}
-
-/// Release 0.1.1 ignored notes below a matrix, such as `RTT`, so its stored runs used other
-/// latencies. Its manifests lack the key `reads_all_latencies`.
-#[test]
-fn older_folder_warns_of_changed_latencies() {
-    let lab = Lab::new();
-    write(&lab, "table", &format!("{BARE_MATRIX}RTT\n"));
-    write(&lab, "a.toml", "num-nodes = 4\nseeds = 1\nregions = 'table'");
-    let warns = || {
-        let run = lab.run("run-experiment a.toml --out out");
-        let warns = run.stderr.contains("earlier release");
-        run.ok("run-experiment");
-        warns
-    };
-    // Neither the first run nor a resume warns.
-    assert!(!warns() && !warns());
-    let mut manifest: Value = serde_json::from_str(&read(&lab, "out/inputs.json")).unwrap();
-    manifest.as_object_mut().unwrap().remove("reads_all_latencies").unwrap();
-    write(&lab, "out/inputs.json", &manifest.to_string());
-    assert!(warns());
 }
 
 #[test]

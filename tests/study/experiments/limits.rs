@@ -65,6 +65,11 @@ fn experiments_exceeding_memory_are_rejected() {
     write(&lab, "runs.toml", &(list("noise-seed", 100) + "num-nodes = 4\nseeds = 100000"));
     write(&lab, "messages.toml", "num-nodes = 4\nmessages = 10000\nseeds = 10000");
     write(&lab, "nodes.toml", "num-nodes = [4, 1000000]\nmessages = 5");
+    write(
+        &lab,
+        "fanout.toml",
+        "topology = 'full'\nnum-nodes = 10000\nstrategy = 'push:fanout=1000'",
+    );
     write(&lab, "links.toml", "topology = \"random 36\"\nnum-nodes = 500000");
     for args in [
         "run-experiment runs.toml --out out",
@@ -74,7 +79,11 @@ fn experiments_exceeding_memory_are_rejected() {
         "compare-strategies -n 4 --messages 1000 --runs 100000",
         "simulate random 36 -n 1000000 --seed 1",
         "simulate random 8 -n 20000 --size 50kB --strategy mesh:large=push",
-        "simulate random 8 -n 20000 --size 50kB --limit short-text-bytes-max=60000",
+        "simulate random 8 -n 20000 --size 50kB --hosts shared --limit short-text-bytes-max=60000",
+        "simulate full -n 10000 --strategy push:fanout=1000",
+        "simulate full -n 10000 --strategy mongering:mode=pull,fanout=1000",
+        "simulate full -n 4000 --strategy mesh",
+        "run-experiment fanout.toml --out out",
         "simulate full -n 2000 --size 1kB --seed 1",
         "compare-strategies full -n 2000 --size 1kB --strategies flood",
         "simulate full -n 2000 --size 1kB --loss 0 --jitter 0",
@@ -143,7 +152,9 @@ fn check_warns_once_of_floods_that_may_fit() {
 fn check_rejects_a_flood_that_it_does_not_time() {
     let lab = Lab::new();
     let sizes: Vec<u32> = [4, 2_000].into_iter().chain(5..36).collect();
-    let file = format!("topology = 'full'\nnum-nodes = {sizes:?}\nsize = '1kB'\nseeds = 1");
+    let file = format!(
+        "topology = 'full'\npartners = 'everybody'\nnum-nodes = {sizes:?}\nsize = '1kB'\nseeds = 1"
+    );
     write(&lab, "flood.toml", &file);
 
     let error = run_limited(&lab, "run-experiment flood.toml --check").fails("the check");
@@ -155,7 +166,7 @@ fn check_rejects_a_flood_that_it_does_not_time() {
 #[ignore = "slow, and needs ulimit -v"]
 fn seeds_run_sequentially_if_memory_is_low() {
     // Each run needs about 300 MB.
-    let args = "simulate random 8 -n 70 --size 4MiB --delay 20ms --seeds 2 --seed 1";
+    let args = "simulate random 8 -n 70 --size 4MiB --hosts shared --delay 20ms --seeds 2 --seed 1";
     run_with_setup(&Lab::new(), "ulimit -v 700000", args).ok(args);
 }
 

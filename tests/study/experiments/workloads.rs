@@ -122,7 +122,9 @@ fn churn_and_non_relaying_affect_coverage() {
     let json = lab.json("simulate random 4 -n 50 -m 10 --interval 200ms --churn 10%/s --seed 1");
     let events =
         |kind| json["incidents"].as_array().unwrap().iter().filter(|it| it["kind"] == kind).count();
-    assert!(events("kill") > 0 && events("kill") == events("start"), "{json}");
+    // One event at the start has all the nodes that are down then, and each of them restarts.
+    assert_eq!(json["incidents"][0]["after_us"], 0);
+    assert!(events("kill") > 1 && events("start") > events("kill"), "{json}");
     assert_eq!(json["coverage"], 1.0);
     // A node that was down gets a message only after its restart, seconds later.
     assert!(json["latency_percentiles_us"]["max"].as_u64() > Some(3_000_000), "{json}");
@@ -183,8 +185,8 @@ fn invalid_workloads_are_rejected() {
         ("--placement near", "--regions"),
         ("--regions bad.csv", "line 3"),
         ("--regions unnamed.csv", "region names"),
-        ("--churn 1%/s --downtime 1min", "--time-limit"),
-        ("--churn 100%/s --interval 5h", "20000"),
+        ("--churn 1%/s --downtime 1min --time-limit 1min", "--time-limit"),
+        ("--churn 100%/s --interval 10h", "50000"),
         ("--batch 5ms --replay r.csv", "--replay"),
     ] {
         let error = lab.run(&format!("simulate line -n 2 {options}")).fails_usage(options);

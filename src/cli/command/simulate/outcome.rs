@@ -41,6 +41,11 @@ impl Sent {
         self.accounting.is_extinct
     }
 
+    /// Whether the run ended while a message was still on its way to a node.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.accounting.misses.is_some_and(|misses| misses.count(Cause::Pending) > 0)
+    }
+
     fn total(&self) -> Volume {
         self.warm_up + self.accounting.traffic.total()
     }
@@ -354,6 +359,7 @@ mod tests {
             topology,
             experiment: experiment.clone(),
             workload: &Default::default(),
+            backend: crate::experiment::Backend::Simulator,
             description: vec!["conditions".into()],
         };
         (text(&setup, &outcome, &sent), json(&setup, 1, &outcome, &sent))

@@ -1,0 +1,127 @@
+//! Refuses to run a case that is ambiguous, or that the model cannot represent.
+//!
+//! Only new runs are checked. Stored results open whatever their case.
+
+use std::time::Duration;
+
+use gossip_protocol::{PartnerChoice, RoundPhase, StrategyChoice};
+use gossip_sim::simulator::experiment::script::{Operation, Step};
+use gossip_sim::simulator::experiment::{Churn, Experiment, Incident};
+
+use super::Case;
+use crate::experiment::error::{Error, Refusal};
+use crate::experiment::scenario::{Scenario, defaults};
+use crate::experiment::value::SIMULATED_MAX;
+use crate::experiment::workload::{Hosting, PACKET_PAYLOAD_BYTES, PUSHED_BYTES_MAX, with_added};
+
+/// The most crashes that churn may be expected to cause in a run, with its lead-in.
+pub(crate) const CRASHES_MAX: u64 = 50_000;
+
+/// Fails if a run of this case would give a figure that does not answer its question.
+pub(super) fn check(case: &Case) -> Result<(), Error> {
+    let experiment = case.experiment(case.first_seed)?;
+    check_length(&case.scenario)?;
+    check_hosts(case)?;
+    check_crashes(case, &experiment)?;
+    check_partners(case)?;
+    check_pushing(case)?;
+    Ok(check_rounds(&case.scenario, &experiment)?)
+}
+
+/// Fails if the cases would differ in their partners only because they differ in size.
+pub(in crate::experiment) fn check_sweep(cases: &[Case]) -> Result<(), Refusal> {
+    let has_default = |partners| cases.iter().any(|case| case.default_partners() == Some(partners));
+    match has_default(PartnerChoice::Neighbours) && has_default(PartnerChoice::Everybody) {
+        true => Err(Refusal::PartnersAcrossSizes),
+        false => Ok(()),
+    }
+}
+
+/// A plan may last as long as any other simulated time, unless a time limit cuts it short.
+fn check_length(scenario: &Scenario) -> Result<(), Refusal> {
+    match defaults::plan_end(scenario) {
+        end if end > SIMULATED_MAX && scenario.time_limit.is_none() => {
+            Err(Refusal::LongPlan { end, max: SIMULATED_MAX })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_hosts(Case { scenario, topology, .. }: &Case) -> Result<(), Refusal> {
+    match (scenario.workload.hosts, scenario.workload.bandwidth_source(topology)) {
+        (Some(Hosting::Shared), Some(source)) => Err(Refusal::BandwidthOnSharedHost(source)),
+        _ => Ok(()),
+    }
+}
+
+fn check_crashes(case: &Case, experiment: &Experiment) -> Result<(), Refusal> {
+    let Some(churn) = case.scenario.workload.churn() else { return Ok(()) };
+    let nodes = f64::from(with_added(experiment, case.topology.nodes()));
+    let time = churn.lead_in + Churn::period(experiment);
+
+    match (churn.rate_per_second * nodes * time.as_secs_f64()) as u64 {
+        crashes if crashes > CRASHES_MAX => Err(Refusal::TooManyCrashes(crashes)),
+        _ => Ok(()),
+    }
+}
+
+/// On a full topology, a strategy may choose among all nodes or among the live ones. With half of
+/// them down, `push` reaches 48 % in one case and 91 % in the other.
+fn check_partners(case: &Case) -> Result<(), Refusal> {
+    let Some(default) = case.default_partners() else { return Ok(()) };
+    let scenario = &case.scenario;
+    let is_rewired = scenario.incidents().any(|incident| matches!(incident, Incident::Rewire(_)));
+
+    let is_ambiguous = |strategy: &StrategyChoice| match default {
+        PartnerChoice::Everybody => {
+            is_rewired || (scenario.has_outages() && strategy.name() != "flood")
+        }
+        // The playground writes scripts, and always means the neighbours unless it says otherwise.
+        PartnerChoice::Neighbours => {
+            let draws_partners = ["push", "mongering", "push-pull"].contains(&strategy.name());
+            draws_partners && scenario.has_outages() && scenario.workload.script.is_empty()
+        }
+    };
+    scenario.strategies().find(is_ambiguous).map_or(Ok(()), |it| Err(Refusal::Partners(it.name())))
+}
+
+/// A pushed copy is one frame, which has a limit and is not retransmitted in parts.
+fn check_pushing(case: &Case) -> Result<(), Refusal> {
+    let pushes = |strategy: StrategyChoice| strategy.is_built_in() && strategy.pushes_payloads();
+    if !case.scenario.strategies().any(pushes) {
+        return Ok(());
+    }
+
+    match case.scenario.workload.size.unwrap_or(0) {
+        bytes if bytes > PUSHED_BYTES_MAX => Err(Refusal::PushedTooLarge(bytes)),
+        bytes if bytes > PACKET_PAYLOAD_BYTES && has_loss(case) => Err(Refusal::PushedUnderLoss),
+        _ => Ok(()),
+    }
+}
+
+fn has_loss(Case { scenario, topology, .. }: &Case) -> bool {
+    let adds_loss =
+        |step: &Step| matches!(&step.operation, Operation::Degrade(it) if it.loss_percent > 0);
+    scenario.timeline.has_loss()
+        || scenario.workload.script.iter().any(adds_loss)
+        || topology.particulars.links.iter().any(|(_, link)| link.loss > 0.0)
+}
+
+/// In aligned rounds, rumour mongering decides at the end of each whether to stop. Without the
+/// round's feedback, a node spreads for longer than its stop rule says.
+fn check_rounds(scenario: &Scenario, experiment: &Experiment) -> Result<(), Refusal> {
+    let strategy = scenario.strategy;
+    let needs_feedback = strategy.name() == "mongering"
+        && format!("{strategy:#}").contains("feedback=yes")
+        && scenario.spreading.round_phase == RoundPhase::Aligned
+        && scenario.workload.script.is_empty();
+    let Some(round) = strategy.round().filter(|_| needs_feedback) else { return Ok(()) };
+
+    let of_regions = scenario.workload.matrix().map(|matrix| matrix.range().1);
+    let of_links = experiment.links.iter().filter_map(|(_, link)| link.latency);
+    let latency = of_links.fold(of_regions.unwrap_or(experiment.latency), Duration::max);
+    match 2 * (latency + experiment.effect.jitter) {
+        rtt if round <= rtt => Err(Refusal::ShortRounds { round, rtt }),
+        _ => Ok(()),
+    }
+}
