@@ -478,6 +478,11 @@ impl Runtime {
     /// Passes waiting messages to the node, as far as the send window allows. Returns the current
     /// time, because coalescing may wait for further messages.
     fn admit_messages(&mut self, now: Now) -> Now {
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            journal.check_lag(now.monotonic, &mut self.node);
+        }
+
         self.queue.sends().take_turn(now, &mut self.node, &mut self.admission);
         self.admission.admit_waiting(now, &mut self.node);
         let now = self.coalesce_sends(now);

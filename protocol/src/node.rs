@@ -689,7 +689,7 @@ impl Node {
     #[must_use]
     pub fn send_window_for(&mut self, now: Now, bytes: usize) -> usize {
         self.fx.set_time(now);
-        self.broadcast.send_window(&self.fx, bytes)
+        self.window_for(bytes)
     }
 
     /// Returns the current size of the send window in messages, including the part in use.

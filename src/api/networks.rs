@@ -349,6 +349,10 @@ pub(crate) struct NodeDelivery {
     pub(crate) name: Option<String>,
     #[serde(flatten)]
     pub(crate) status: gossip_protocol::DeliveryStatus,
+    /// Its commit interval; 0 if it has none, and null if that is unknown.
+    pub(crate) commit_interval_us: Option<u64>,
+    /// The age of its oldest unsaved message; 0 if there is none, and null if that is unknown.
+    pub(crate) unsaved_age_us: Option<u64>,
 }
 
 /// Whether a network's senders are held for slow peers.
@@ -358,6 +362,8 @@ pub(crate) struct SlowPeerReport {
     pub(crate) waiting_for: Vec<SlowPeer>,
     /// The nodes at which senders are held.
     pub(crate) held: Vec<NodeId>,
+    /// Those of them whose disk is too far behind the commit interval.
+    pub(crate) held_for_disk: Vec<NodeId>,
     /// The nodes that run with `--slow-peers skip`.
     pub(crate) skipping: Vec<NodeId>,
     /// The live nodes that did not report, because they are silent or run an older release.

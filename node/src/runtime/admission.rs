@@ -10,7 +10,8 @@
 //! remaining messages. A client gets its reply only after admission, which slows the client down to
 //! the rate of the network.
 //!
-//! Senders are *held* while the node is under back-pressure from a slow peer.
+//! Senders are *held* while the node is under back-pressure from a slow peer, would evict a message
+//! that only it has, or is too far behind its commit interval.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -5,7 +5,8 @@
 //! costs no memory and never delays relaying. Only the replies to senders wait.
 //!
 //! With a *commit interval*, they do not wait either. A transaction then begins once the oldest
-//! unsaved change is that old, or a batch is full.
+//! unsaved change is that old, or a batch is full. The interval is a bound: senders are held while a
+//! message is more than [`OVERDUE_MAX`] overdue, or the next would be at the disk's current rate.
 //!
 //! A write that takes too long is *stalled*. It cannot be cancelled, so it counts as failed until
 //! it returns.
@@ -56,6 +57,8 @@ const PRUNE_DIVISOR: u64 = 8;
 /// while it copies a batch.
 const BATCH_MESSAGES: usize = 16_384;
 const BATCH_BYTES: usize = 4 << 20;
+/// How far the disk may fall behind the commit interval.
+const OVERDUE_MAX: Duration = Duration::from_secs(5);
 /// A transaction is stalled after this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a stopping node may take to save its backlog and close the database.
@@ -78,6 +81,12 @@ pub(super) struct Journal {
     writing: Option<Transaction>,
     /// When the latest transaction began.
     write_started_at: Monotonic,
+    /// How long the last finished transaction took.
+    write_time: Duration,
+    /// Whether the log has said that senders are held, since the disk last kept up.
+    has_warned_of_hold: bool,
+    /// Whether the latest [`Journal::serve`] has ended a hold.
+    has_released_senders: bool,
     /// When the oldest unsaved change began waiting for a transaction.
     unsaved_since: Option<Monotonic>,
     backlog: Backlog,
@@ -183,6 +192,9 @@ impl Journal {
             values: SavedValues::default(),
             writing: None,
             write_started_at: Monotonic(0),
+            write_time: Duration::ZERO,
+            has_warned_of_hold: false,
+            has_released_senders: false,
             unsaved_since: None,
             backlog: Backlog::default(),
             is_urgent: false,
@@ -239,7 +251,10 @@ impl Journal {
 
         if self.writing.is_some() {
             match self.results.try_recv() {
-                Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
+                Ok(result) => {
+                    self.write_time = now.since(self.write_started_at);
+                    self.on_written(result.map_err(|error| describe(&error)));
+                }
                 Err(_) if self.error.is_none() && self.stalls_at() <= now => self.on_stalled(),
                 Err(_) => {}
             }
@@ -266,6 +281,40 @@ impl Journal {
         if self.next_write(node).is_some_and(|due| due <= now) {
             self.start_write(now, node);
         }
+
+        // The senders are served before the journal, so their release needs another turn of the loop.
+        let was_holding = node.holds_for_disk();
+        self.check_lag(now, node);
+        self.has_released_senders = was_holding && !node.holds_for_disk();
+    }
+
+    /// Reports the age of the oldest unsaved message, and holds the senders if the disk is too far
+    /// behind the commit interval. Call this before they are served, too.
+    pub(super) fn check_lag(&mut self, now: Monotonic, node: &mut Node) {
+        let interval = node.options().commit_interval;
+        let age = node.oldest_arrival_from(self.saved.end).map(|at| now.since(at));
+        let age = age.unwrap_or_default();
+        let lag = age.saturating_sub(interval).max(self.time_for_backlog(now, node));
+
+        let holds_senders = !interval.is_zero() && lag > OVERDUE_MAX;
+        node.report_unsaved(age, holds_senders);
+
+        if holds_senders && !self.has_warned_of_hold {
+            let path = self.path.display();
+            tracing::warn!("holding senders: data directory {path} is behind the commit interval");
+        }
+        self.has_warned_of_hold = holds_senders || (self.has_warned_of_hold && age > interval);
+    }
+
+    /// Estimates how long the full batches that wait will take, with the transaction in progress.
+    /// The age alone would not do: the last message of a burst is young while the first is saved.
+    fn time_for_backlog(&self, now: Monotonic, node: &Node) -> Duration {
+        let Some(writing) = &self.writing else { return Duration::ZERO };
+        let write_time = self.write_time.max(now.since(self.write_started_at));
+        match self.backlog.full_batches(node, writing.saved.end) {
+            0 => Duration::ZERO,
+            batches => write_time.saturating_mul(batches.saturating_add(1)),
+        }
     }
 
     /// Takes the replies that report accepted messages, which have to wait for the disk.
@@ -283,6 +332,7 @@ impl Journal {
     /// Returns when to call [`Journal::serve`] at the latest.
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
         match self.writing {
+            _ if self.has_released_senders => Some(AT_ONCE),
             Some(_) => self.error.is_none().then(|| self.cap_at_reply_timeout(self.stalls_at())),
             None => self.next_write(node),
         }
@@ -367,8 +417,8 @@ impl Journal {
         if saved.end == stored.end {
             self.unsaved_since = None;
             self.is_urgent = false;
-            self.backlog.on_taken(node);
         }
+        self.backlog.on_taken(node, batch.first..saved.end);
 
         let waiters = std::mem::take(&mut self.waiters);
         self.writing = Some(Transaction { saved, marks: batch.read.clone(), waiters });

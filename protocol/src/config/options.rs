@@ -69,8 +69,8 @@ pub struct NodeOptions {
     /// transfer. Times above a day are capped.
     pub partition_wait: Option<Duration>,
     /// How long a node with a data directory lets messages accumulate before it commits them. No send
-    /// then waits for the disk, so a crash of all holders loses what this time and one commit cover,
-    /// or more if the disk does not keep up.
+    /// then waits for the disk, so a crash of all holders loses what this time and one commit cover.
+    /// A disk that falls 5 s further behind holds the senders.
     ///
     /// Zero, the default, makes each send wait for its commit. The limit is a minute. Only the node
     /// crate uses this, because a [`Node`](crate::Node) has no disk.

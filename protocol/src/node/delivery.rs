@@ -45,7 +45,7 @@ impl Node {
         self.check(payload, relays)?;
 
         // `payload` takes one slot of the window, and the rest is room for `more`.
-        let Some(room) = self.broadcast.send_window(&self.fx, payload.len()).checked_sub(1) else {
+        let Some(room) = self.window_for(payload.len()).checked_sub(1) else {
             // Count only the first refusal of a series.
             if self.broadcast.flow.window.on_refused() {
                 self.count_held_up();
@@ -59,7 +59,7 @@ impl Node {
         let is_long = |bytes: usize| bytes > self.fx.config.limits.short_text_bytes_max;
         if !is_long(payload.len())
             && let Some(index) = more.iter().position(|next| is_long(next.len()))
-            && self.broadcast.send_window(&self.fx, more[index].len()) == 0
+            && self.window_for(more[index].len()) == 0
         {
             more = &more[..index];
         }

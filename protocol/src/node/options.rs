@@ -35,6 +35,7 @@ impl Node {
         options.discovery_time = options.discovery_time.min(NodeOptions::DISCOVERY_TIME_MAX);
         self.fx.discovery_time = options.discovery_time;
         options.commit_interval = options.commit_interval.min(NodeOptions::COMMIT_INTERVAL_MAX);
+        self.fx.counters.commit_interval_us = options.commit_interval.as_micros() as u64;
         self.fx.is_relaying = options.relaying;
         // `None` leaves the table on or off, as it is.
         options.member_table.inspect(|is_on| self.keep_member_table(*is_on));

@@ -5,12 +5,14 @@
 //! save the result of [`Node::save_evicted`], so that their ids stay known, and the
 //! [messages that outlast the log](Node::retained_indexes), unless they are among the saved ones.
 
+use std::time::Duration;
+
 use std::ops::Range;
 
 use super::Node;
 use crate::broadcast::store::{RestoreError, Slot};
 use crate::ids::MessageId;
-use crate::time::Now;
+use crate::time::{Monotonic, Now};
 
 impl Node {
     /// Returns the indexes of the log of stored messages. Both ends only grow. Some earlier messages
@@ -26,6 +28,34 @@ impl Node {
     #[must_use]
     pub fn bytes_ever_stored(&self) -> u64 {
         self.broadcast.store.arrived().bytes
+    }
+
+    /// Returns how many more messages of `bytes` the node accepts now.
+    pub(super) fn window_for(&mut self, bytes: usize) -> usize {
+        if self.holds_for_disk() { 0 } else { self.broadcast.send_window(&self.fx, bytes) }
+    }
+
+    /// Records the age of the oldest unsaved message, and whether senders have to wait for the disk.
+    /// Not a stable API.
+    #[doc(hidden)]
+    pub fn report_unsaved(&mut self, age: Duration, holds_senders: bool) {
+        self.fx.counters.unsaved_age_us = age.as_micros() as u64;
+        self.fx.counters.senders_held_for_disk = holds_senders.into();
+    }
+
+    /// Whether the driver has reported that senders have to wait for the disk. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds_for_disk(&self) -> bool {
+        self.fx.counters.senders_held_for_disk > 0
+    }
+
+    /// Returns when the oldest message of the log from `index` on arrived. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn oldest_arrival_from(&self, index: u64) -> Option<Monotonic> {
+        let log = &self.broadcast.store.messages;
+        Some(log.get(Slot(index.max(log.first)))?.arrived)
     }
 
     /// Returns the index of a stored message.

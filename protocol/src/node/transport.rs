@@ -63,7 +63,9 @@ impl Node {
 
         TransportStatus {
             slow_peers: broadcast.flow.slow_peers,
-            senders_held: !waiting_for.is_empty() || broadcast.holds_large_messages(fx),
+            senders_held: !waiting_for.is_empty()
+                || broadcast.holds_large_messages(fx)
+                || self.holds_for_disk(),
             waiting_for,
             message_bytes_max: fx.config.limits.message_bytes_max() as u64,
             incomplete_messages: used.messages as u64,

@@ -76,6 +76,12 @@ with_statistics! {
         pub unfinished_frames_dropped: u64 as Counter,
         /// Senders whose messages have waited over two gap timeouts for members behind a possible partition.
         pub partition_waits: u64 as Gauge,
+        /// 1 while senders are held because the disk is too far behind the commit interval.
+        pub senders_held_for_disk: u64 as Gauge,
+        /// The age of the oldest message that is not in the data directory yet; 0 if there is none.
+        pub unsaved_age_us: u64 as Gauge,
+        /// The commit interval; 0 if each send waits for the disk, or there is no data directory.
+        pub commit_interval_us: u64 as Gauge,
     }
 }
 

@@ -23,7 +23,7 @@ Examples:
 
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
 the overlay has split into components, the active faults, and the coverage of the newest message.
-If senders are held for a slow peer, it names that peer. It also names the nodes that have had
+If senders are held, it says why, and names any slow peer. It also names the nodes that have had
 gaps, those that keep their messages on disk, and those whose disk is failing or clock is wrong.
 For a node that has not caught up or waits through a partition, it says what that is waiting for.
 
@@ -71,7 +71,6 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
 /// A network's summary as text and as JSON.
 fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let (cluster, transports) = network::slow_peers::survey(record, options.timeout);
-    let slow = slow_peers::json(&transports, &cluster.names());
     // Concurrently, because each survey waits for any silent member.
     let (deliveries, statistics) = std::thread::scope(|scope| {
         let survey = || network::statistics::survey(record, &cluster, options.timeout);
@@ -79,10 +78,11 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         let deliveries = network::delivery::survey(record, &cluster, options.timeout);
         (deliveries, spawned.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(survey))
     });
+    let slow = slow_peers::json(&transports, &statistics, &cluster.names());
     let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
     let waiting = partition_waits::survey(record, &cluster, &statistics);
     let clocks = clocks::json(&statistics, &cluster.names());
-    let delivery = delivery::json(&deliveries, &cluster.names());
+    let delivery = delivery::json(&deliveries, &statistics, &cluster.names());
 
     let overlay = trace::overlay(record, &cluster, &[], &trace::faults(record));
     let states = overlay.nodes.iter().map(|(_, state)| *state);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gossip_protocol::{SlowPeers, TransportStatus};
+use gossip_protocol::{NodeId, SlowPeers, Statistics, TransportStatus};
 use gossip_sim::analysis::trace::NodeState;
 
 use super::{count, escape, nodes_text};
@@ -10,8 +10,15 @@ use crate::api::{SlowPeer, SlowPeerReport};
 use crate::network::cluster::{Names, Observed};
 
 /// Combines the nodes' answers. A slow peer is listed once, with all nodes that wait for it.
-pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPeerReport {
-    let mut report = SlowPeerReport::default();
+pub(crate) fn json(
+    nodes: &[Observed<TransportStatus>],
+    statistics: &[Observed<Statistics>],
+    names: &Names,
+) -> SlowPeerReport {
+    let mut report = SlowPeerReport {
+        held_for_disk: nodes_with(statistics, "senders_held_for_disk"),
+        ..SlowPeerReport::default()
+    };
     let mut slow = BTreeMap::new();
 
     for Observed { node, state, answer } in nodes {
@@ -44,11 +51,25 @@ pub(crate) fn json(nodes: &[Observed<TransportStatus>], names: &Names) -> SlowPe
     report
 }
 
+/// Returns the nodes at which a gauge is 1.
+fn nodes_with(statistics: &[Observed<Statistics>], gauge: &str) -> Vec<NodeId> {
+    let is_set = |it: &Statistics| it.get(gauge) == Some(1);
+    let nodes = statistics.iter().filter(|node| node.answer.as_ref().is_some_and(is_set));
+    nodes.map(|node| node.node).collect()
+}
+
 /// The lines of `status`; none if all nodes report that no sender is held.
 pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>]) -> String {
     let mut text: String = report.waiting_for.iter().map(peer_line).collect();
-    if report.waiting_for.is_empty() && !report.held.is_empty() {
-        let held = count(report.held.len() as u64, "node");
+    if !report.held_for_disk.is_empty() {
+        let nodes = nodes_text(&report.held_for_disk);
+        text += &format!("  slow disk     senders wait at {nodes}, behind the commit interval\n");
+    }
+
+    let is_explained = |node: &NodeId| report.held_for_disk.contains(node);
+    let unexplained = report.held.iter().filter(|node| !is_explained(node)).count();
+    if report.waiting_for.is_empty() && unexplained > 0 {
+        let held = count(unexplained as u64, "node");
         text += &format!("  slow peer     senders wait at {held}, but no node reports for whom\n");
     }
 
@@ -71,7 +92,7 @@ fn peer_line(peer: &SlowPeer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::{NodeId, PeerAddr};
+    use gossip_protocol::PeerAddr;
     use serde_json::json;
 
     use super::{json as report, *};
@@ -89,10 +110,9 @@ mod tests {
         ];
         let nodes =
             nodes.map(|(node, state, answer)| Observed { node: NodeId(node), state, answer });
-        let report = report(&nodes, &[(NodeId(9), "far".into())].into());
+        let report = report(&nodes, &[], &[(NodeId(9), "far".into())].into());
         let slow = json!({ "node": 9, "name": "far", "addr": "10.0.0.9:7", "reported_by": [1, 2] });
-        let all =
-            json!({ "waiting_for": [slow], "held": [1, 2], "skipping": [], "unknown_at": [3] });
+        let all = json!({ "waiting_for": [slow], "held": [1, 2], "held_for_disk": [], "skipping": [], "unknown_at": [3] });
         assert_eq!(json!(report), all);
         let text = text(&report, &nodes);
         assert!(text.contains("node 9 (far, 10.0.0.9:7)") && text.contains("unknown"), "{text}");

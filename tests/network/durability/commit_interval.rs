@@ -28,6 +28,17 @@ fn clean_stop_commits_everything() {
 }
 
 #[test]
+fn status_shows_the_interval_and_what_is_unsaved() {
+    let lab = lab();
+    let _node = start_node(&lab);
+    lab.ok("send-message 1 apple");
+
+    let node = lab.json("status")["networks"][0]["delivery"]["nodes"][0].take();
+    assert_eq!(node["commit_interval_us"], 60_000_000);
+    assert!(node["unsaved_age_us"].as_u64() > Some(0), "{node}");
+}
+
+#[test]
 fn persisted_tags_commit_at_once() {
     let lab = lab();
     let node = start_node(&lab);

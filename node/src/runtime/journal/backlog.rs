@@ -1,5 +1,7 @@
 //! Decides when so much is unsaved that it should not wait any longer.
 
+use std::ops::Range;
+
 use gossip_protocol::Node;
 
 use super::{BATCH_BYTES, BATCH_MESSAGES};
@@ -10,7 +12,7 @@ use crate::runtime::admission::RETENTION_DIVISOR;
 pub(super) struct Backlog {
     messages_max: u64,
     bytes_max: u64,
-    /// [`Node::bytes_ever_stored`] when a transaction last took all unsaved messages.
+    /// How much of [`Node::bytes_ever_stored`] transactions have taken.
     bytes_taken: u64,
 }
 
@@ -25,8 +27,23 @@ impl Backlog {
         }
     }
 
-    pub(super) fn on_taken(&mut self, node: &Node) {
-        self.bytes_taken = node.bytes_ever_stored();
+    /// Notes that a transaction has these indexes. If it leaves some, all count as equally large.
+    pub(super) fn on_taken(&mut self, node: &Node, taken: Range<u64>) {
+        let waiting = node.stored().end - taken.start;
+        let left = node.stored().end - taken.end;
+        let bytes_left = self.bytes(node) / waiting.max(1) * left;
+        self.bytes_taken = node.bytes_ever_stored() - bytes_left;
+    }
+
+    /// Returns how many transactions the messages from the index `taken_end` on would fill.
+    pub(super) fn full_batches(&self, node: &Node, taken_end: u64) -> u32 {
+        let messages = node.stored().end.saturating_sub(taken_end);
+        let batches = (messages / BATCH_MESSAGES as u64).max(self.bytes(node) / BATCH_BYTES as u64);
+        u32::try_from(batches).unwrap_or(u32::MAX)
+    }
+
+    fn bytes(&self, node: &Node) -> u64 {
+        node.bytes_ever_stored().saturating_sub(self.bytes_taken)
     }
 
     /// Whether the messages from the index `saved_end` on fill a batch.
@@ -37,7 +54,6 @@ impl Backlog {
             return messages >= BATCH_MESSAGES as u64;
         }
 
-        let bytes = node.bytes_ever_stored().saturating_sub(self.bytes_taken);
-        messages >= self.messages_max || bytes >= self.bytes_max
+        messages >= self.messages_max || self.bytes(node) >= self.bytes_max
     }
 }

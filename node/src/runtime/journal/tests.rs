@@ -1,10 +1,10 @@
 //! Tests of a journal whose disk hangs, and of its commit interval. Time is simulated.
 
 use gossip_protocol::testing::start;
-use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Topic};
+use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Refused, Topic};
 
 use super::*;
-use crate::runtime::admission::{Submission, WaitPolicy};
+use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
 use crate::runtime::send_queue::SendQueue;
 use crate::storage::testing::{Disk, TempDir};
 
@@ -57,6 +57,7 @@ impl Fixture {
 
     /// Runs one iteration of the loop.
     fn serve(&mut self) {
+        self.journal.check_lag(self.now.monotonic, &mut self.node);
         self.admission.admit_waiting(self.now, &mut self.node);
         self.journal.serve(self.now.monotonic, &mut self.node, &mut self.admission);
         for (reply, admitted) in self.admission.done.drain(..) {
@@ -360,4 +361,47 @@ fn shutdown_does_not_wait_for_the_interval() {
     fixture.serve();
     fixture.serve_after_write();
     assert_eq!((fixture.journal.saved.clone(), fixture.now.monotonic), (0..1, Monotonic(0)));
+}
+
+#[test]
+fn overdue_message_holds_senders_until_it_is_saved() {
+    let (mut fixture, hang) = Fixture::with_interval(1_000);
+    let gauges = |fixture: &Fixture| {
+        let statistics = fixture.node.statistics();
+        ["unsaved_age_us", "senders_held"].map(|name| statistics.get(name).unwrap())
+    };
+    fixture.send(&["apple"]);
+    fixture.serve_at_deadline();
+    fixture.serve_after(OVERDUE_MAX);
+    assert!(fixture.send(&["pear"]).try_recv().unwrap().is_ok());
+    assert_eq!(gauges(&fixture), [10_000_000, 0]);
+
+    fixture.serve_after(Duration::from_millis(1));
+    let refused = fixture.send(&["plum"]);
+    fixture.serve_after(ADMISSION_TIMEOUT);
+    assert_eq!(refused.try_recv().unwrap(), Ok((Vec::new(), Some(Refused::Full))));
+    assert_eq!(gauges(&fixture), [12_001_000, 1]);
+
+    let waiting = fixture.send(&["plum"]);
+    drop(hang);
+    fixture.serve_after_write();
+    assert_eq!(fixture.journal.deadline(&fixture.node), Some(AT_ONCE));
+    fixture.serve();
+    assert_eq!(waiting.try_recv().unwrap().unwrap().0.len(), 1);
+    assert_eq!(gauges(&fixture), [2_001_000, 0]);
+}
+
+/// The first commit has taken 2 s so far, so the third full batch would be saved after 6 s.
+#[test]
+fn backlog_holds_senders_before_it_is_overdue() {
+    let (mut fixture, _hang) = Fixture::with_interval(100_000);
+    let store_batch = |fixture: &mut Fixture| {
+        fixture.node.send_anyway(fixture.now, &vec![7; BATCH_BYTES], 1).unwrap();
+        fixture.serve();
+        fixture.node.holds_for_disk()
+    };
+    assert!(!store_batch(&mut fixture));
+
+    fixture.serve_after(Duration::from_secs(2));
+    assert_eq!([store_batch(&mut fixture), store_batch(&mut fixture)], [false, true]);
 }

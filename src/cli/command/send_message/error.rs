@@ -14,6 +14,15 @@ pub(super) fn held(node: NodeId, what: &str) -> Error {
     )
 }
 
+/// The node held the message for its disk until `--timeout`.
+pub(super) fn slow_disk(node: NodeId, what: &str) -> Error {
+    Error::failed(
+        format!("node {node} did not accept {what} within --timeout"),
+        "its disk is too far behind the commit interval; it was not sent",
+        "send it again, allow more time, or move the data directory to a faster disk",
+    )
+}
+
 /// The node held a retained message until the timeout.
 pub(super) fn not_caught_up(node: NodeId, what: &str) -> Error {
     Error::failed(

@@ -12,8 +12,19 @@ use crate::network::Record;
 #[derive(Debug, Default)]
 pub(super) struct WaitNote {
     last: String,
-    /// Whether a retained message waits for as long as the node has not caught up.
-    is_catching_up: bool,
+    cause: Cause,
+}
+
+/// Why the node last kept the message waiting.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Cause {
+    /// A slow peer, or other messages.
+    #[default]
+    Load,
+    /// A retained message waits for as long as the node has not caught up.
+    CatchingUp,
+    /// Its disk is too far behind the commit interval.
+    Disk,
 }
 
 impl WaitNote {
@@ -26,26 +37,40 @@ impl WaitNote {
         began: Monotonic,
     ) -> bool {
         self.show(record, node, options);
-        let timeout = options.timeout.or(self.is_catching_up.then_some(CATCH_UP_TIMEOUT));
+        let default = (self.cause == Cause::CatchingUp).then_some(CATCH_UP_TIMEOUT);
+        let timeout = options.timeout.or(default);
         timeout.is_none_or(|timeout| clock::monotonic().since(began) < timeout)
     }
 
     /// The error for having given up.
     pub(super) fn error(&self, node: NodeId, what: &str) -> Error {
-        if self.is_catching_up { error::not_caught_up(node, what) } else { error::held(node, what) }
+        match self.cause {
+            Cause::Load => error::held(node, what),
+            Cause::CatchingUp => error::not_caught_up(node, what),
+            Cause::Disk => error::slow_disk(node, what),
+        }
     }
 
     fn show(&mut self, record: &Record, node: NodeId, options: &Options) {
         // The sending connection is in the middle of a request.
         let Ok(mut client) = record.client(node) else { return };
         let lacks_stamp = options.retain && client.holds_retained().unwrap_or(false);
-        self.is_catching_up = lacks_stamp
+        let is_catching_up = lacks_stamp
             && (options.replicas.is_some() || matches!(client.was_unordered(), Ok(None)));
+        let statistics = client.statistics().unwrap_or_default();
+        let is_set = |gauge| statistics.get(gauge) == Some(1);
+        self.cause = match () {
+            () if is_catching_up => Cause::CatchingUp,
+            () if is_set("senders_held_for_disk") => Cause::Disk,
+            () => Cause::Load,
+        };
 
         let Ok(Some(status)) = client.transport_status() else { return };
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
         let text = if lacks_stamp {
             format!("waiting for node {node} to catch up with its cluster")
+        } else if self.cause == Cause::Disk {
+            format!("waiting for the disk of node {node} to catch up with its commit interval")
         } else if !slow.is_empty() {
             format!("waiting for {} to catch up (--slow-peers wait)", render::nodes_text(&slow))
         } else if status.senders_held {
