@@ -26,7 +26,7 @@ pub(crate) struct MessageSent {
 pub(crate) struct LinesSent {
     /// The node's number.
     pub(crate) node: NodeId,
-    /// The number of messages accepted. With `--confirmed-only`, it covers only the confirmed ones, as
+    /// The number of messages accepted. With `--replicas`, it covers only the confirmed ones, as
     /// do `first`, `last` and `rate`.
     pub(crate) count: u64,
     /// The id of the first message; null if there was none.

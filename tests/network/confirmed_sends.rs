@@ -42,21 +42,26 @@ fn waits_for_distant_replicas() {
     assert_eq!(lab.json("get-messages 4")["messages"].as_array().unwrap().len(), 604);
 }
 
-/// With too few replicas, the command fails but still prints what it sent. The partition leaves
-/// node 1 with no other node, and node 2 with only one.
+/// With too few replicas, only the error names what was sent. The partition leaves node 1 with no
+/// other node, and node 2 with only one.
 #[test]
 fn reports_too_few_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 3");
     lab.ok("partition-network 1 2-3");
     let run = lab.run("send-message 1 apple --replicas 1 --timeout 200ms");
-    assert_eq!((run.code, &*run.stdout), (Some(1), "1.1\n"), "{run:?}");
+    assert_eq!((run.code, &*run.stdout), (Some(1), ""), "{run:?}");
     assert!(run.stderr.contains("1.1") && run.stderr.contains("0 of 1"), "{run:?}");
 
-    let run = pipe(&lab, "2 - --replicas 2 --timeout 200ms --json", "pear\nplum\n");
+    let run = lab.run("send-message 1 apple --replicas 1 --timeout 200ms --json");
+    assert_eq!((run.code, &*run.stdout), (Some(1), ""));
+    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.2"]));
+
+    let run = pipe(&lab, "2 - --replicas 2 --timeout 200ms --json -q", "pear\nplum\n");
     let sent = parse(&run.stdout);
-    assert!(run.code == Some(1) && sent["last"] == "2.2", "{run:?}");
+    assert!(run.code == Some(1) && sent["count"] == 0 && sent["last"].is_null(), "{run:?}");
     assert!(sent["replicas"].as_u64().unwrap() < 2, "{sent}");
+    assert_eq!(parse(&run.stderr)["message_ids"], json!(["2.1", "2.2"]));
 }
 
 #[test]
@@ -74,7 +79,7 @@ fn short_file_is_sent_whole_despite_too_few_replicas() {
     let input = format!("{}\n", "x".repeat(1_000)).repeat(256);
 
     let run = pipe(&lab, "1 - --replicas 2 --timeout 500ms", &input);
-    assert_eq!((run.code, run.stdout.lines().count()), (Some(1), 256), "{run:?}");
+    assert_eq!((run.code, &*run.stdout), (Some(1), ""), "{run:?}");
     lab.until_messages(2, 256);
 }
 
@@ -83,7 +88,7 @@ fn short_file_is_sent_whole_despite_too_few_replicas() {
 fn endless_pipe_stops_at_its_window() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    let mut command = lab.command("send-message 1 - --replicas 2 --timeout 1s --json");
+    let mut command = lab.command("send-message 1 - --replicas 2 --timeout 1s --json -q");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let feed = move || while stdin.write_all(&b"apple\n".repeat(500)).is_ok() {};
@@ -92,7 +97,7 @@ fn endless_pipe_stops_at_its_window() {
     let run = finish(child);
     feed.join().unwrap();
     assert!(run.code == Some(1) && run.stderr.contains("1.1 (line 1)"), "{run:?}");
-    assert!(parse(&run.stdout)["count"].as_u64().unwrap() <= 100, "{run:?}");
+    assert!(parse(&run.stderr)["message_ids"].as_array().unwrap().len() <= 100, "{run:?}");
 }
 
 #[test]
@@ -151,31 +156,20 @@ fn failed_handover_fails_stop() {
 }
 
 #[test]
-fn confirmed_only_withholds_an_unconfirmed_message() {
+fn confirmed_only_is_accepted_with_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    lab.run("send-message 1 apple --confirmed-only").fails_usage("no replicas");
-
     let send = "send-message 1 apple --confirmed-only";
+    lab.run(send).fails_usage("no replicas");
     assert_eq!(lab.ok(&format!("{send} --replicas 1 --timeout 60s")), "1.1\n");
-    assert!(lab.fails(&format!("{send} --replicas 2 --timeout 200ms")).contains("1.2"));
-
-    let run = lab.run(&format!("{send} --replicas 2 --timeout 200ms --json"));
-    assert_eq!((run.code, &*run.stdout), (Some(1), ""));
-    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.3"]));
-
-    let run = pipe(&lab, "1 - --confirmed-only --replicas 2 --timeout 200ms --json -q", "a\nb\n");
-    let summary = parse(&run.stdout);
-    assert!(summary["count"] == 0 && summary["last"].is_null(), "{run:?}");
-    assert_eq!(parse(&run.stderr)["message_ids"], json!(["1.4", "1.5"]));
 }
 
 #[test]
-fn confirmed_only_pipe_prints_no_id_that_a_crash_loses() {
+fn confirmed_pipe_prints_no_id_that_a_crash_loses() {
     let lab = Lab::new();
     lab.start("circular -n 2");
     let output = lab.directory().join("ids");
-    let mut command = lab.command("send-message 1 - --replicas 1 --confirmed-only --timeout 60s");
+    let mut command = lab.command("send-message 1 - --replicas 1 --timeout 60s");
     command.stdin(Stdio::piped()).stdout(File::create(&output).unwrap());
     let mut child = command.spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();

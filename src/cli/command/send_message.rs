@@ -36,7 +36,7 @@ Examples:
   seq 1000 | gossip send-message 4 -
   gossip send-message 4 --file a.png
   gossip send-message local --topic config --replicas 2 colour=blue
-  gossip send-message local - --replicas 2 --confirmed-only < events.txt
+  gossip send-message local - --replicas 2 < events.txt
   gossip send-message local --topic config/colour --retain blue
   gossip send-message local --topic config/colour --retain --clear
   gossip send-message 8 -- \"-5 degrees\"
@@ -66,13 +66,11 @@ discovery time or --timeout, the value is sent with a warning; with --replicas, 
 While senders are held for a slow peer, the command says so on stderr and waits until that peer
 has caught up or is declared dead, or for --timeout, which is checked every two seconds.
 
-With --replicas, the command returns once K other nodes hold the message. Otherwise it still prints
-the id, and exits with 1 and the number reached. For lines of stdin, the timeout starts again with
-each confirmed line, and the first that falls short stops the command.
-
-With --confirmed-only, each printed id is confirmed, so a program may delete its own copy of that
-message. Only the error names those that were accepted but not confirmed. A line whose id was lost
-with the node stops the command.";
+With --replicas, an id is printed only once K other nodes hold its message, so a program may then
+delete its own copy. Otherwise the command exits with 1, and the error has the number reached and
+the ids that were accepted but not confirmed. For lines of stdin, the timeout starts again with each
+confirmed line. The first that falls short stops the command, as does a line whose id was lost with
+the node.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -127,7 +125,7 @@ fn send(
     let warning = options.warn_if_unordered(&mut client);
 
     let confirmation = if options.replicas.is_some() {
-        // The id is printed even after Ctrl-C.
+        // The error names the id even after Ctrl-C.
         let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
         wait.confirm(&mut client, &[id], began)
     } else {
@@ -135,16 +133,10 @@ fn send(
     };
 
     let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
-    let confirmed = confirmation.map_or(Ok(()), |confirmation| confirmation.result);
-    if options.confirmed_only && confirmed.is_err() {
-        return confirmed;
-    }
+    confirmation.map_or(Ok(()), |confirmation| confirmation.result)?;
 
     let document = api::MessageSent { id: id.to_string(), replicas, warning };
     let printed = output::answer(global, &document, &format!("{id}\n"));
-
-    // Missing replicas matter more than a failure to print.
-    confirmed?;
     printed.map_err(|error| error.after_sending(&[id]))
 }
 

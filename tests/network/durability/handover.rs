@@ -103,10 +103,11 @@ fn neighbour_that_refuses_a_message_is_not_a_replica() {
     let _second = start(&lab, 2, "2 --limit text-bytes-max=5");
     let first = start(&lab, 1, &format!("1 --peer 2@{} --handover-timeout 200ms", addr(&lab, 2)));
     lab.ok("send-message 1 short --replicas 1 --timeout 60s");
-    let run = lab.run("send-message 1 too-long --replicas 1 --timeout 200ms");
+    let run = lab.run("send-message 1 too-long --replicas 1 --timeout 200ms --json");
     assert_eq!(run.code, Some(1), "{run:?}");
+    let id = crate::follow::parse(&run.stderr)["message_ids"][0].as_str().unwrap().to_owned();
     let (code, log) = first.stop();
-    assert!(code == Some(1) && log.contains(run.stdout.trim()), "{code:?}: {log}");
+    assert!(code == Some(1) && log.contains(&id), "{code:?}: {log}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_node::runtime::UNORDERED_WRITE;
-use gossip_protocol::{MessageId, NodeId, Topic};
+use gossip_protocol::{NodeId, Topic};
 
 use crate::cli::args::{self, timeout};
 use crate::cli::{Error, output};
@@ -22,12 +22,12 @@ pub(super) struct Options {
     /// Make it the topic's value, which every node keeps until it is replaced
     #[arg(long)]
     pub(super) retain: bool,
-    /// Return only once K other nodes hold the message
+    /// Print the id only once K other nodes hold the message
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
-    /// With --replicas: print an id only once it is confirmed, even if the command fails
-    #[arg(long, requires = "replicas")]
-    pub(super) confirmed_only: bool,
+    /// Has no effect: with --replicas, only confirmed ids are printed
+    #[arg(long, requires = "replicas", hide = true)]
+    confirmed_only: bool,
     /// Fail unless accepted and confirmed in this time [default: 10s to confirm, 40s for the node
     /// to catch up with --retain --replicas, otherwise none]
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
@@ -42,15 +42,6 @@ impl Options {
             return Err(Error::usage(what, why, "add one, such as --topic config/colour"));
         }
         Ok(())
-    }
-
-    /// Returns the ids to print, if only the first `confirmed` of the `accepted` ones are confirmed.
-    pub(super) fn printed<'a>(
-        &self,
-        accepted: &'a [MessageId],
-        confirmed: usize,
-    ) -> &'a [MessageId] {
-        if self.confirmed_only { &accepted[..confirmed] } else { accepted }
     }
 
     /// Prints and returns a warning if the client has set a value without the cluster's stamp.

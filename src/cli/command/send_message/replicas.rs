@@ -71,7 +71,7 @@ impl Wait<'_> {
                 let waited = self.wait(client, id, wanted, deadline, &mut replicas);
                 if replicas < wanted {
                     let error = self.shortfall(id, None, replicas, wanted, waited.err());
-                    let result = Err(self.name_accepted(error, ids, confirmed));
+                    let result = Err(error.with_unconfirmed(&ids[confirmed..]));
                     return Some(Confirmation { replicas, confirmed, result });
                 }
 
@@ -110,20 +110,6 @@ impl Wait<'_> {
             if *replicas >= wanted || clock::monotonic() >= deadline || self.interrupt.seen() {
                 return Ok(());
             }
-        }
-    }
-
-    /// Adds the `accepted` ids to an error. Its text names those that stdout will not show.
-    pub(super) fn name_accepted(
-        &self,
-        error: Error,
-        accepted: &[MessageId],
-        confirmed: usize,
-    ) -> Error {
-        if self.options.confirmed_only {
-            error.with_unconfirmed(&accepted[confirmed..])
-        } else {
-            error.with_message_ids(accepted)
         }
     }
 

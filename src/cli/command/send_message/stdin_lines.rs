@@ -351,6 +351,7 @@ impl Sending<'_> {
     }
 
     /// Skips the first `count` lines, and prints an empty line for each, to keep later ids in place.
+    /// With `--replicas`, it fails instead.
     fn on_unknown(
         &mut self,
         client: &mut Client,
@@ -364,7 +365,7 @@ impl Sending<'_> {
         output::warn(&format!("{} may or may not have been sent", range_text(lines)));
 
         self.confirm_all(client)?;
-        if self.options.confirmed_only {
+        if self.options.replicas.is_some() {
             // Its output is a prefix of the input, so that a program can count the safe lines.
             return Err(Error::failed(
                 format!("lost node {}", self.node),
@@ -425,7 +426,7 @@ impl Sending<'_> {
         let wait = replicas::Wait { record, node, options, interrupt };
         let Some(confirmation) = wait.confirm(client, ids, began) else { return self.note(ids) };
 
-        let printed = self.note(options.printed(ids, confirmation.confirmed));
+        let printed = self.note(&ids[..confirmation.confirmed]);
         self.note_replicas(confirmation.replicas);
         confirmation.result.and(printed)
     }

@@ -122,12 +122,11 @@ impl Sending<'_> {
         let ids = self.unconfirmed.abandon();
 
         self.note_replicas(replicas);
-        // If stdout fails, the error still has the ids.
-        let _ = self.note(self.options.printed(&ids, 0));
+        // Earlier ids may still wait for stdout. Missing replicas matter more than its failure.
+        let _ = self.print();
 
         let Self { ref record, node, options, interrupt, .. } = *self;
         let wait = replicas::Wait { record, node, options, interrupt };
-        let error = wait.shortfall(ids[0], lines, replicas, wanted, failure);
-        wait.name_accepted(error, &ids, 0)
+        wait.shortfall(ids[0], lines, replicas, wanted, failure).with_unconfirmed(&ids)
     }
 }
