@@ -1,7 +1,6 @@
 //! Conversions between IPv4 and IPv4-mapped IPv6 addresses, and the addresses of a socket.
 
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// Converts an IPv4-mapped IPv6 address to IPv4. Other addresses are returned unchanged.
 #[must_use]
@@ -28,12 +27,4 @@ pub(crate) fn reachable(local: SocketAddr) -> SocketAddr {
         return mapped((Ipv4Addr::LOCALHOST, local.port()).into(), &local);
     }
     local
-}
-
-/// Returns whether `addr` has the port of `local` and an IP address of this host.
-pub(crate) fn is_own(addr: SocketAddr, local: SocketAddr) -> bool {
-    let mut any_port = canonical(addr);
-    any_port.set_port(0);
-    let is_foreign = |error: io::Error| error.kind() == io::ErrorKind::AddrNotAvailable;
-    addr.port() == local.port() && !UdpSocket::bind(any_port).is_err_and(is_foreign)
 }

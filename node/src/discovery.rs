@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) mod fresh_port;
 pub(crate) mod resolver;
 
 /// The port of a seed that does not specify one.

@@ -495,9 +495,11 @@ impl Runtime {
         self.replica_waits.serve(now, &mut self.node);
         self.check_handover(now);
         self.expire_former_peers(now);
+        self.receive_fresh_answer(now);
         if self.node.deadline().is_some_and(|deadline| deadline <= now.monotonic) {
             self.node.tick(now);
         }
+        self.send_fresh_poll(now);
     }
 
     /// Flushes the node, applies injected faults and sends the result.
@@ -574,7 +576,6 @@ impl Runtime {
             tracing::warn!("missed {gap}");
             self.subscribers.notify_gap(now.wall, gap);
         }
-        self.check_lone_seeds();
     }
 
     fn has_waiting_sends(&self) -> bool {
@@ -638,6 +639,7 @@ impl Runtime {
 
         let waited = arrival.at.map_or(Duration::ZERO, |at| self.clock.since(now, at));
         self.node.set_socket_wait(waited);
+        self.node.set_arrival_addr(self.socket.arrival_addr(arrival));
 
         let bytes = &buffer[..arrival.length];
         match (arrival.segment, relay) {

@@ -64,6 +64,8 @@ pub(crate) struct Membership {
     /// The state for seeds and random neighbours; `None` unless the node was given seeds or cluster
     /// options.
     pub(crate) cluster: Option<Box<Cluster>>,
+    /// The local address at which the current datagram arrived, if the driver says so.
+    pub(crate) arrival_addr: Option<SocketAddr>,
     /// Schedules heartbeats with the Trickle algorithm (RFC 6206): the interval grows while nothing
     /// changes.
     trickle: Trickle,
@@ -90,6 +92,7 @@ impl Membership {
             sample: Sample::new(&config.sample, config.limits.sample_max, fx.now + shuffle_in),
             partition: PartitionDetection::new(fx.me(), fx.now),
             cluster: None,
+            arrival_addr: None,
             trickle: Trickle::start(fx.now, timing.summary_interval_min),
             due: Due::default(),
             leaving: None,

@@ -21,7 +21,7 @@ use tracing::{error, warn};
 use super::clock::Clock;
 use super::readers::END_OF_TIME;
 use super::{Error, Options, Runtime, State};
-use crate::addresses;
+use crate::discovery::fresh_port::FreshPort;
 use crate::discovery::resolver::{Resolved, Resolver};
 use crate::discovery::{SEEDS_MAX, Seed};
 
@@ -69,8 +69,7 @@ pub(super) struct Cluster {
     /// The addresses of the neighbours from before a restart, and the time until which they are
     /// polled like seeds.
     former_peers: Option<(Vec<SocketAddr>, Monotonic)>,
-    /// Whether [`Runtime::check_lone_seeds`] has found the node alone with itself as its seed.
-    was_lone_seed: bool,
+    fresh_port: FreshPort,
     /// How many times the node has drawn a new number.
     redraws: usize,
     /// The channels of [`Runtime::redrawn_numbers`].
@@ -101,7 +100,7 @@ impl Runtime {
             config: options.config.clone(),
             resolver: None,
             former_peers: None,
-            was_lone_seed: false,
+            fresh_port: FreshPort::default(),
             redraws: 0,
             watchers: Vec::new(),
         }));
@@ -189,25 +188,25 @@ impl Runtime {
         self.log.check_readiness(&self.node);
     }
 
-    /// Warns once if the node is alone because a load balancer returns its polls to it. A first host
-    /// is alone with itself as its seed too, but at its own address.
-    pub(super) fn check_lone_seeds(&mut self) {
-        let Some(cluster) = self.cluster.as_mut().filter(|it| !it.was_lone_seed) else { return };
-        let Some(seeds) = self.node.lone_seeds() else { return };
-        cluster.was_lone_seed = true;
+    /// Passes on the answer to the last poll from a new port. Call it before the node's timers run,
+    /// because the next poll replaces that one.
+    pub(super) fn receive_fresh_answer(&mut self, now: Now) {
+        let answer = self.cluster.as_mut().and_then(|it| it.fresh_port.receive(now.monotonic));
+        if let Some((from, bytes)) = answer {
+            self.node.receive(now, from, &bytes);
+        }
+    }
 
-        let advertised = cluster.settings.options.advertise.map(addresses::canonical);
-        let is_own = |seed: &SocketAddr| {
-            advertised == Some(addresses::canonical(*seed))
-                || addresses::is_own(*seed, self.socket.local_addr())
-        };
-        if let Some(seed) = seeds.first().filter(|_| !seeds.iter().any(is_own)) {
-            warn!(
-                %seed,
-                "the node is alone, because its only seed leads back to it from an address that is \
-                 not its own; behind a load balancer it may never find the others, so name the hosts \
-                 themselves (in Kubernetes, a Service with clusterIP: None) and set --min-members"
-            );
+    /// Polls a seed from a new port, if the node asks for that.
+    pub(super) fn send_fresh_poll(&mut self, now: Now) {
+        if let Some(cluster) = &mut self.cluster
+            && let Some((seed, poll)) = self.node.take_fresh_poll()
+            && cluster
+                .fresh_port
+                .send(now.monotonic, self.socket.local_addr(), seed, &poll)
+                .is_err()
+        {
+            self.node.count_socket_errors(/* sending */ 1, /* receiving */ 0);
         }
     }
 

@@ -121,6 +121,12 @@ impl Socket {
         self.local
     }
 
+    /// Returns the local address at which a datagram arrived.
+    pub(super) fn arrival_addr(&self, arrival: &Arrival) -> SocketAddr {
+        let ip = arrival.local.map_or(self.local.ip(), |source| source.ip);
+        SocketAddr::new(ip.to_canonical(), self.local.port())
+    }
+
     pub(super) fn try_clone(&self) -> io::Result<UdpSocket> {
         self.udp.try_clone()
     }

@@ -9,6 +9,8 @@
 //! A discover is padded to at least the size of any identity, so replaying one from a forged
 //! address amplifies nothing. Bytes after the known fields are ignored.
 
+use std::net::SocketAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::Key;
@@ -49,6 +51,10 @@ pub(crate) struct Identity {
     pub(crate) wants_links: bool,
     /// Random other nodes. They spread the load of joining beyond the seed.
     pub(crate) contacts: Vec<PeerAddr>,
+    /// The sender's own address, if it knows that. It follows the other fields, where release 0.1.9
+    /// ignores it. As a contact, that release would prefer it to the address that it polled.
+    #[serde(skip)]
+    pub(crate) addr: Option<SocketAddr>,
 }
 
 /// A discovery datagram.
@@ -75,7 +81,8 @@ impl Discovery {
             (bytes.len() >= DISCOVER_BYTES && is_valid(discover.sender))
                 .then_some(Self::Discover(discover))
         } else {
-            let (identity, _): (Identity, _) = codec::decode_prefix(body).ok()?;
+            let (mut identity, used): (Identity, _) = codec::decode_prefix(body).ok()?;
+            identity.addr = codec::decode_prefix(&body[used..]).ok().map(|(addr, _)| addr);
             (is_valid(identity.sender)
                 && identity.contacts.len() <= CONTACTS_MAX
                 && identity.contacts.iter().all(|contact| contact.node != NodeId(0)))
@@ -105,7 +112,12 @@ impl Discovery {
                 codec::encode_into(&(DISCOVER, discover), &mut bytes);
                 bytes.resize(DISCOVER_BYTES - TAG_BYTES, 0);
             }
-            Self::Identity(identity) => codec::encode_into(&(IDENTITY, identity), &mut bytes),
+            Self::Identity(identity) => {
+                codec::encode_into(&(IDENTITY, identity), &mut bytes);
+                if let Some(addr) = &identity.addr {
+                    codec::encode_into(addr, &mut bytes);
+                }
+            }
         }
         header::seal(&mut bytes, 0, &key.0);
         bytes
@@ -128,6 +140,7 @@ mod tests {
             component: Component { root: LARGEST, beat: u32::MAX, stable: true },
             wants_links: true,
             contacts: vec![contact; CONTACTS_MAX],
+            addr: Some(contact.addr),
         };
         let discover = Discover { sender: LARGEST, nonce: [1; 16] };
         [Discovery::Discover(discover), Discovery::Identity(identity)]

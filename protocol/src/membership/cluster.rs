@@ -20,7 +20,7 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use super::Membership;
 use super::near::NearLinks;
 use super::peers::{LinkHistory, Peer, PeerStatus};
-use super::seeds::{self, Seeds};
+use super::seeds::{self, Answer, Seeds};
 use crate::config::ClusterOptions;
 use crate::datagram::discovery::{CONTACTS_MAX, Discover, Identity};
 use crate::datagram::frame::Frame;
@@ -148,10 +148,10 @@ impl Membership {
         self.needed_seeds().map(|seeds| seeds.silent(now).collect()).unwrap_or_default()
     }
 
-    /// The seeds of a node that is alone, and has none but itself.
-    pub(crate) fn lone_seeds(&self, fx: &Effects) -> Option<Vec<SocketAddr>> {
-        let seeds = &self.cluster.as_ref()?.seeds;
-        if self.is_isolated() { seeds.only_self(fx) } else { None }
+    /// Returns a seed to poll from a new port, and that poll; see `seeds`.
+    pub(crate) fn take_fresh_poll(&mut self, fx: &Effects) -> Option<(SocketAddr, Discover)> {
+        let (nonce, seed) = self.cluster.as_mut()?.seeds.take_fresh_poll()?;
+        Some((seed, Discover { sender: fx.me(), nonce }))
     }
 
     /// Whether the node has no established link. Pending link requests do not count.
@@ -240,6 +240,7 @@ impl Membership {
         let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
         let known = alive.map(Peer::public_addr).chain(self.sample.list.iter());
         let others = known.filter(|peer| peer.node != discover.sender.node);
+        let advertised = self.advertised(fx).map(|me| me.addr);
         Some(Identity {
             sender: fx.me(),
             nonce: discover.nonce,
@@ -247,6 +248,7 @@ impl Membership {
             component: self.component(fx.now),
             wants_links: self.wants_links(),
             contacts: others.sample(&mut fx.rng, CONTACTS_MAX),
+            addr: self.arrival_addr.map(|arrival| advertised.unwrap_or(arrival)),
         })
     }
 
@@ -256,10 +258,14 @@ impl Membership {
         // with the same number.
         let is_self = identity.instance == seeds::instance(fx);
         let cluster = self.cluster.as_mut();
-        let Some(addr) = cluster
-            .and_then(|it| it.seeds.on_answer(identity.nonce, identity.sender.node, is_self))
-        else {
-            return false;
+        let addr = match cluster.and_then(|it| it.seeds.on_answer(fx.now, identity, is_self)) {
+            Some(Answer::From(addr)) => addr,
+            Some(Answer::Inconclusive) => {
+                // Another poll may be due.
+                self.due.at(fx.now);
+                return true;
+            }
+            None => return false,
         };
         if is_self || self.leaving.is_some() {
             return true;

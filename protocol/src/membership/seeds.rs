@@ -3,6 +3,10 @@
 //! A node without neighbours polls often, to join. A node with neighbours polls slowly, to notice
 //! that a seed is in another component of the overlay. This merges components after a restart or a
 //! partition.
+//!
+//! A seed may be a load balancer, which passes all polls from one port to the same node. Nodes
+//! could then pair off for good. So if a seed's answer names another address than the polled one,
+//! the node also sends it *fresh polls*, each from a new port, which may reach any node behind it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +14,7 @@ use std::time::Duration;
 use constant_time_eq::constant_time_eq_16;
 use rand::seq::SliceRandom;
 
-use crate::datagram::discovery::{Discover, Discovery};
+use crate::datagram::discovery::{Discover, Discovery, Identity};
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::time::{Monotonic, timers};
@@ -26,6 +30,10 @@ const ISOLATED_INTERVAL_MAX: Duration = Duration::from_secs(1);
 const POLLS_PER_ROUND: usize = 4;
 /// A node that has not joined reports a seed that has not answered for this long.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
+/// The first fresh polls follow each other quickly, so that the nodes of a new cluster find each
+/// other within the discovery time.
+const EARLY_FRESH_POLLS: usize = 16;
+const EARLY_FRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The seed addresses and their polling schedule.
 #[derive(Debug, Default)]
@@ -46,6 +54,52 @@ pub(super) struct Seeds {
     nonces: u64,
     /// Whether any seed has ever answered.
     has_answered: bool,
+    fresh: FreshPolls,
+}
+
+#[derive(Debug, Default)]
+struct FreshPolls {
+    count: usize,
+    next: Monotonic,
+    /// The nonce and the seed of the last one, until it is answered.
+    pending: Option<([u8; 16], SocketAddr)>,
+    /// Whether the driver has yet to take it.
+    is_unsent: bool,
+}
+
+/// What lies between a seed's address and the node that answers there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Route {
+    /// Nothing, as far as is known.
+    Direct,
+    /// A NAT or a balancer, behind which the node has this address. That may be out of reach.
+    Translated(SocketAddr),
+    /// The same, and a fresh poll has reached another address. The node may just have moved.
+    Ambiguous(SocketAddr),
+    /// Nodes at different addresses have answered side by side.
+    Balanced,
+}
+
+impl Route {
+    /// Returns the route after a node at `own` has answered the usual poll of `polled`.
+    fn after_answer(self, polled: SocketAddr, own: Option<SocketAddr>) -> Self {
+        // The wire has no scope ids.
+        let other = own.filter(|own| (own.ip(), own.port()) != (polled.ip(), polled.port()));
+        match (self, other) {
+            (Self::Balanced, _) => Self::Balanced,
+            (_, None) => Self::Direct,
+            (Self::Ambiguous(before), Some(own)) if before == own => Self::Balanced,
+            (_, Some(own)) => Self::Translated(own),
+        }
+    }
+}
+
+/// What an [`Identity`] answers.
+pub(super) enum Answer {
+    /// A poll that reached the node at this address.
+    From(SocketAddr),
+    /// A fresh poll that found no usable address.
+    Inconclusive,
 }
 
 #[derive(Debug)]
@@ -57,6 +111,7 @@ struct Seed {
     node: Option<NodeId>,
     /// The nonce of unanswered polls, and when the first was sent.
     pending: Option<([u8; 16], Monotonic)>,
+    route: Route,
 }
 
 impl Seeds {
@@ -73,8 +128,13 @@ impl Seeds {
         if !added.is_empty() {
             self.next_round = fx.now;
         }
-        let added =
-            added.into_iter().map(|addr| Seed { addr, is_self: false, node: None, pending: None });
+        let added = added.into_iter().map(|addr| Seed {
+            addr,
+            is_self: false,
+            node: None,
+            pending: None,
+            route: Route::Direct,
+        });
         self.list.splice(..0, added);
     }
 
@@ -87,12 +147,6 @@ impl Seeds {
     /// it.
     pub(super) fn may_be_unpolled(&self, fx: &Effects) -> bool {
         self.list.iter().any(|seed| seed.is_self) && fx.running_time() < self.polling_time(fx)
-    }
-
-    /// The seeds, if all of them lead to this node and no cluster is still expected to poll it.
-    pub(super) fn only_self(&self, fx: &Effects) -> Option<Vec<SocketAddr>> {
-        let is_final = !self.is_empty() && !self.has_others() && !self.may_be_unpolled(fx);
-        is_final.then(|| self.list.iter().map(|seed| seed.addr).collect())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -157,36 +211,87 @@ impl Seeds {
             // A nonce is reused until it is answered, so that a slow answer still counts.
             let (nonce, _) = *seed.pending.get_or_insert_with(|| {
                 self.nonces += 1;
-                (derive(fx, "gossip-network 2026 discover nonce v1", self.nonces), fx.now)
+                (nonce(fx, self.nonces), fx.now)
             });
             fx.send_discovery(seed.addr, &Discovery::Discover(Discover { sender: fx.me(), nonce }));
             self.next_poll = fx.now + if is_isolated { Duration::ZERO } else { timeout };
             self.list.rotate_left(index + 1);
         }
 
-        Some(if self.polls_left > 0 { self.next_poll } else { self.next_round })
+        let next = if self.polls_left > 0 { self.next_poll } else { self.next_round };
+        Monotonic::earliest([Some(next), self.poll_afresh(fx)])
     }
 
-    /// Matches an answer to its poll by the nonce, and returns the address that was polled. Each
-    /// nonce is accepted only once.
+    /// Prepares a fresh poll if it is time to, and returns when the next is due.
+    fn poll_afresh(&mut self, fx: &Effects) -> Option<Monotonic> {
+        let indirect = self.list.iter().filter(|seed| seed.route != Route::Direct);
+        indirect.clone().next()?;
+
+        if self.fresh.next <= fx.now {
+            let mut addrs = Vec::from_iter(indirect.map(|seed| seed.addr));
+            addrs.sort_unstable();
+            self.nonces += 1;
+
+            let fresh = &mut self.fresh;
+            fresh.pending = Some((nonce(fx, self.nonces), addrs[fresh.count % addrs.len()]));
+            fresh.is_unsent = true;
+            fresh.count += 1;
+            let is_early = fresh.count < EARLY_FRESH_POLLS;
+            fresh.next = fx.now + if is_early { EARLY_FRESH_INTERVAL } else { interval(fx) };
+        }
+        Some(self.fresh.next)
+    }
+
+    /// Returns the nonce and the seed of a fresh poll that has yet to be sent.
+    pub(super) fn take_fresh_poll(&mut self) -> Option<([u8; 16], SocketAddr)> {
+        if std::mem::take(&mut self.fresh.is_unsent) { self.fresh.pending } else { None }
+    }
+
+    /// Matches an answer to its poll by the nonce. Each nonce is accepted only once.
     pub(super) fn on_answer(
         &mut self,
-        nonce: [u8; 16],
-        node: NodeId,
+        now: Monotonic,
+        identity: &Identity,
         is_self: bool,
-    ) -> Option<SocketAddr> {
-        let is_awaited = |seed: &&mut Seed| {
-            seed.pending.is_some_and(|(sent, _)| constant_time_eq_16(&sent, &nonce))
-        };
+    ) -> Option<Answer> {
+        let is_echoed = |sent: &[u8; 16]| constant_time_eq_16(sent, &identity.nonce);
+        if let Some((_, polled)) = self.fresh.pending.take_if(|(sent, _)| is_echoed(sent)) {
+            let addr = identity.addr.and_then(|own| self.on_fresh_answer(now, polled, own));
+            return Some(addr.map_or(Answer::Inconclusive, Answer::From));
+        }
+
+        let is_awaited = |seed: &&mut Seed| seed.pending.is_some_and(|(sent, _)| is_echoed(&sent));
         let seed = self.list.iter_mut().find(is_awaited)?;
         seed.pending = None;
-        seed.node = Some(node);
+        seed.node = Some(identity.sender.node);
         seed.is_self = is_self;
+        seed.route = seed.route.after_answer(seed.addr, identity.addr);
         self.has_answered = true;
         if !is_self {
             self.polls_left = 0;
         }
-        Some(seed.addr)
+        Some(Answer::From(seed.addr))
+    }
+
+    /// Returns the node's `own` address if it is behind a balancer, and so has no other.
+    fn on_fresh_answer(
+        &mut self,
+        now: Monotonic,
+        polled: SocketAddr,
+        own: SocketAddr,
+    ) -> Option<SocketAddr> {
+        let seed = self.list.iter_mut().find(|seed| seed.addr == polled)?;
+        match seed.route {
+            Route::Balanced => Some(own),
+            Route::Translated(usual) if usual != own => {
+                // The usual poll decides, so send that now, even to a neighbour.
+                seed.route = Route::Ambiguous(usual);
+                seed.node = None;
+                self.next_round = now;
+                None
+            }
+            Route::Direct | Route::Translated(_) | Route::Ambiguous(_) => None,
+        }
     }
 
     /// The addresses of other nodes that have not answered their last poll.
@@ -217,6 +322,10 @@ pub(super) fn instance(fx: &Effects) -> [u8; 8] {
     derive(fx, "gossip-network 2026 instance v1", 0)
 }
 
+fn nonce(fx: &Effects, counter: u64) -> [u8; 16] {
+    derive(fx, "gossip-network 2026 discover nonce v1", counter)
+}
+
 /// Bytes that are unique to this start of the node, and unpredictable without the key.
 fn derive<const N: usize>(fx: &Effects, context: &str, counter: u64) -> [u8; N] {
     let mut hasher = blake3::Hasher::new_derive_key(context);
@@ -225,3 +334,6 @@ fn derive<const N: usize>(fx: &Effects, context: &str, counter: u64) -> [u8; N] 
     hasher.finalize_xof().fill(&mut bytes);
     bytes
 }
+
+#[cfg(test)]
+mod tests;

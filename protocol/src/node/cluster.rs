@@ -56,12 +56,20 @@ impl Node {
         self.membership.is_ready(&self.fx) && !self.is_shut_out()
     }
 
-    /// Returns the seed addresses if the node takes itself for the whole cluster, because they all
-    /// lead to it. Not a stable API.
+    /// Says at which local address the next datagrams arrived. A node that is polled through a load
+    /// balancer names that as its own. Not a stable API.
     #[doc(hidden)]
-    #[must_use]
-    pub fn lone_seeds(&self) -> Option<Vec<SocketAddr>> {
-        self.membership.lone_seeds(&self.fx)
+    pub fn set_arrival_addr(&mut self, addr: SocketAddr) {
+        self.membership.arrival_addr = Some(addr);
+    }
+
+    /// Returns a seed and a datagram to send there from a new port, which a load balancer takes for
+    /// a new flow. Pass the answer to [`Node::receive`] before the next poll. Not a stable API.
+    #[doc(hidden)]
+    pub fn take_fresh_poll(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
+        let (seed, discover) = self.membership.take_fresh_poll(&self.fx)?;
+        let key = self.fx.sessions.first_key(&self.fx.config);
+        Some((seed, Discovery::Discover(discover).seal(key)))
     }
 
     /// Describes this node as it appears in a survey.

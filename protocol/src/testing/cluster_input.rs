@@ -47,6 +47,7 @@ impl Input<'_> {
         }
         let (root, beat, stable) = (self.message().origin, self.skewed_u32(), self.flag());
         Discovery::Identity(Identity {
+            addr: None,
             sender,
             nonce,
             instance: self.number().to_le_bytes(),
