@@ -1,6 +1,6 @@
 # An image without an operating system. `scripts/image` builds it from a context with two
-# directories: `empty`, and `root` with `gossip`, any shared libraries that it needs, and their
-# notices in `licenses`. See docs/operate/deployment.md.
+# directories: `empty`, and `root` with `gossip`, any shared libraries that it needs, their
+# notices in `licenses`, and `var/tmp` for the spool of slow followers. See docs/operate/deployment.md.
 FROM scratch
 # A new volume that is mounted at one of these inherits its owner.
 COPY --chown=65532:65532 empty /keys

@@ -29,7 +29,8 @@ services:
       # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.
       # GOSSIP_STRATEGY: tree:roots=separate
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
-    volumes: ["keys:/keys:ro", /data]
+    # Slow followers spool to another at /var/tmp. A tmpfs would not be used.
+    volumes: ["keys:/keys:ro", /data, /var/tmp]
     restart: unless-stopped
     healthcheck:
       test: [CMD, /gossip, check-node, --caught-up]

@@ -86,10 +86,14 @@ spec:
           volumeMounts:
             - { name: key, mountPath: /keys, readOnly: true }
             - { name: data, mountPath: /data }
+            - { name: spool, mountPath: /var/tmp }
       volumes:
         - name: key
           # The file belongs to root and to the fsGroup.
           secret: { secretName: gossip, defaultMode: 0440 }
+        # For slow followers: up to 1 GiB for the node, and for each `follow-messages`. It must be on a disk.
+        - name: spool
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -100,6 +100,7 @@ pub struct Builder {
     tags: Tags,
     handover_timeout: Duration,
     has_offload: bool,
+    spool: crate::spool::Options,
     clock: Clock,
     /// Present for a node that a launcher starts.
     launched: Option<launch::Launched>,
@@ -139,6 +140,7 @@ impl Builder {
             tags: Tags::new(),
             handover_timeout: HANDOVER_TIMEOUT,
             has_offload: true,
+            spool: crate::spool::Options::default(),
             clock: Clock::default(),
             launched: None,
             #[cfg(feature = "control")]
@@ -331,6 +333,23 @@ impl Builder {
         Self { has_offload, ..self }
     }
 
+    /// Sets how much disk space the subscriptions of this process may use while they are behind, so
+    /// that they lose nothing that the node evicts. The default is 1 GiB, and 0 turns the spool off.
+    ///
+    /// No subscription takes more than it leaves to the others, or the last GiB of the disk. One
+    /// that finds no room gets a gap, and a warning is logged.
+    pub fn spool_bytes_max(mut self, bytes: u64) -> Self {
+        self.spool.bytes_max = bytes;
+        self
+    }
+
+    /// Sets the directory of the [spool](Self::spool_bytes_max), whose files have no name. The
+    /// default is the first of `$TMPDIR`, `/var/tmp` and `/tmp` that is writable and not in memory.
+    pub fn spool_dir(mut self, path: impl Into<PathBuf>) -> Self {
+        self.spool.dir = Some(path.into());
+        self
+    }
+
     /// Shifts the node's wall clock, to test how an application copes with a wrong one.
     pub fn clock_skew_secs(self, seconds: i32) -> Self {
         Self { clock: Clock { skew_ns: i64::from(seconds) * 1_000_000_000 }, ..self }
@@ -509,6 +528,7 @@ impl Builder {
         if !self.tags.is_empty() {
             runtime.node.replace_tags(self.tags.clone()).map_err(SpawnError::Tags)?;
         }
+        runtime.readers.spool = self.spool.clone();
         runtime.set_offload(self.has_offload);
         runtime.set_handover_timeout(self.handover_timeout);
         Ok(runtime)

@@ -15,10 +15,12 @@ use gossip_protocol::{
 
 use crate::catch_up_goal::Goal;
 use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
+use crate::reader::Reader;
 use crate::retained;
+use crate::runtime::caller::Caller;
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
-use crate::runtime::readers::Reader;
+use crate::runtime::readers::StoreReader;
 use crate::runtime::shutdown::ShutdownError;
 use crate::runtime::{self, Runtime, Stopper};
 use crate::subscription::Subscription;
@@ -26,7 +28,7 @@ use crate::subscription::Subscription;
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
 mod sending;
-mod serving;
+pub(crate) mod serving;
 
 use sending::{BATCH_MESSAGES_MIN, Pace};
 
@@ -109,6 +111,14 @@ struct Shared {
     /// Disconnects when the loop's thread ends. The thread sets `result` first, unless it panics.
     ended: Receiver<Infallible>,
     result: Arc<OnceLock<Result<(), ShutdownError>>>,
+}
+
+/// What a subscription selects.
+#[derive(Clone, Copy)]
+enum Topics<'a> {
+    /// One topic, or with `None` all.
+    Exact(Option<&'a str>),
+    Prefix(&'a str),
 }
 
 impl Runtime {
@@ -425,15 +435,14 @@ impl Handle {
         Subscription::new(self.reader(topic, start)?).map_err(Error::Thread)
     }
 
-    /// Like [`Handle::subscribe_from`], without a thread or a channel. Use it to save a
+    /// Like [`Handle::subscribe_from`], without a channel. Use it to save a
     /// [`Cursor`](crate::Cursor), because its batches also say what a topic filter has skipped.
     ///
     /// # Errors
     ///
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        let topic = topic.map(str::parse).transpose()?;
-        Ok(self.0.queue.block(|it| Reader::new(it, &self.0.queue, topic, start, None))?)
+        self.0.queue.block(|it| self.open_reader(it, Topics::Exact(topic), start))
     }
 
     /// Like [`Handle::subscribe_from`], for the topics that begin with `prefix`.
@@ -451,9 +460,24 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn prefix_reader(&self, prefix: &str, start: StartAt) -> Result<Reader, Error> {
-        let mut reader = self.reader(Some(prefix), start)?;
-        reader.match_prefix();
-        Ok(reader)
+        self.0.queue.block(|it| self.open_reader(it, Topics::Prefix(prefix), start))
+    }
+
+    async fn open_reader(
+        &self,
+        caller: Caller<'_>,
+        topics: Topics<'_>,
+        start: StartAt,
+    ) -> Result<Reader, Error> {
+        let topic = match topics {
+            Topics::Exact(topic) => topic.map(str::parse).transpose()?,
+            Topics::Prefix(prefix) => Some(prefix.parse()?),
+        };
+        let mut store = StoreReader::new(caller, &self.0.queue, topic, start, None).await?;
+        if matches!(topics, Topics::Prefix(_)) {
+            store.match_prefix();
+        }
+        Ok(Reader::new(caller, store).await?)
     }
 
     /// Returns a copy of the member table, without asking any other node.

@@ -48,13 +48,14 @@
 //!
 //! # Receiving
 //!
-//! A [`Subscription`] is a cursor over the node's store, not a queue. It includes the node's own
+//! A [`Subscription`] reads from the node's store. It includes the node's own
 //! messages, and begins with those that are retained, in the order of their [`Stamp`]s and marked as
 //! [replayed](Message::replayed). After that, messages of different senders may come in a different
 //! order on each node. Stamps are the same everywhere, so "highest stamp wins" converges.
 //!
-//! A [`Gap`] names messages that were evicted before they were read, or that no peer could supply
-//! within the [gap timeout](Builder::gap_timeout). They may have had any topic.
+//! A subscription that falls behind [spools](Builder::spool_bytes_max) to disk. A [`Gap`] names
+//! messages that were evicted before they were read or spooled, or that no peer could supply within
+//! the [gap timeout](Builder::gap_timeout). They may have had any topic.
 //!
 //! To continue after your program restarts, save a [`Cursor`] and pass it in [`StartAt::Cursor`].
 //! Delivery is then at least once, and ids tell duplicates apart.
@@ -120,9 +121,13 @@ mod key;
 mod listener;
 mod payload_pool;
 mod raw_batch;
+mod reader;
 mod requester;
 mod retained;
 pub mod runtime;
+#[doc(hidden)]
+pub mod spool;
+mod spool_files;
 #[cfg(feature = "storage")]
 mod storage;
 mod subscription;
@@ -140,17 +145,19 @@ pub use gossip_protocol::{
 };
 #[cfg(feature = "async")]
 pub use handle::asynchronous::{AsyncHandle, Update};
+#[doc(hidden)]
+pub use handle::serving::Lifetime;
 pub use handle::{Error, Handle};
 #[doc(hidden)]
 pub use key::shown_key_path;
 pub use key::{read_keys, read_keys_from};
 #[doc(hidden)]
 pub use payload_pool::{PayloadPool, SharedPayload, SharedPayloads};
+pub use reader::Reader;
 #[doc(hidden)]
 pub use requester::{HANG_UP_INTERVAL, Requester};
 #[doc(hidden)]
 pub use retained::SeenValues;
-pub use runtime::readers::Reader;
 pub use runtime::shutdown::ShutdownError;
 #[cfg(feature = "storage")]
 pub use storage::StorageError;

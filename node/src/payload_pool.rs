@@ -4,10 +4,13 @@
 //! pool *revokes* the oldest copies of messages that the node has evicted.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 
 use gossip_protocol::{MessageId, Node, Stamp};
 
+use crate::spool_files::Extent;
 use crate::sync::lock;
 
 /// Shorter payloads are copied for each reader.
@@ -19,15 +22,82 @@ const SWEEP_BYTES: usize = 4 << 20;
 /// API.
 pub type SharedPayloads = BTreeMap<Stamp, Arc<SharedPayload>>;
 
-/// A payload in a [`PayloadPool`]. Not a stable API.
+/// A payload in a [`PayloadPool`], or in a reader's spool. Not a stable API.
 #[derive(Debug)]
-pub struct SharedPayload(Mutex<Option<Arc<[u8]>>>);
+pub struct SharedPayload {
+    bytes: usize,
+    place: Place,
+}
+
+#[derive(Debug)]
+enum Place {
+    /// `None` once it is revoked.
+    Pool(Mutex<Option<Arc<[u8]>>>),
+    Spool {
+        extent: Extent,
+        is_text: bool,
+    },
+}
 
 impl SharedPayload {
-    /// Returns the bytes, unless they were revoked. Drop them before any wait.
-    pub fn get(&self) -> Option<Arc<[u8]>> {
-        lock(&self.0).clone()
+    /// Copies a payload.
+    #[must_use]
+    pub fn new(payload: &[u8]) -> Self {
+        Self { bytes: payload.len(), place: Place::Pool(Mutex::new(Some(payload.into()))) }
     }
+
+    pub(crate) fn spooled(extent: Extent, bytes: usize, is_text: bool) -> Self {
+        Self { bytes, place: Place::Spool { extent, is_text } }
+    }
+
+    pub(crate) fn revoked() -> Self {
+        Self { bytes: 0, place: Place::Pool(Mutex::new(None)) }
+    }
+
+    /// Returns its length.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns whether it is UTF-8.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it was revoked.
+    pub fn is_text(&self) -> io::Result<bool> {
+        match &self.place {
+            Place::Pool(_) => Ok(str::from_utf8(&self.in_memory().ok_or_else(too_slow)?).is_ok()),
+            Place::Spool { is_text, .. } => Ok(*is_text),
+        }
+    }
+
+    /// Copies a piece of it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it was revoked, or the spool cannot be read.
+    pub fn read(&self, range: Range<usize>) -> io::Result<Vec<u8>> {
+        match &self.place {
+            Place::Pool(_) => Ok(self.in_memory().ok_or_else(too_slow)?[range].to_vec()),
+            Place::Spool { extent, .. } => extent.read(range),
+        }
+    }
+
+    /// Returns the bytes, if they are in the pool. Drop them before any wait.
+    pub(crate) fn in_memory(&self) -> Option<Arc<[u8]>> {
+        if let Place::Pool(payload) = &self.place { lock(payload).clone() } else { None }
+    }
+
+    fn revoke(&self) {
+        if let Place::Pool(payload) = &self.place {
+            lock(payload).take();
+        }
+    }
+}
+
+fn too_slow() -> io::Error {
+    io::Error::other("the client is too slow")
 }
 
 /// The payloads that readers hold. Not a stable API.
@@ -82,7 +152,7 @@ impl PayloadPool {
         if copies.bytes_since_sweep >= SWEEP_BYTES {
             copies.sweep(self.bytes_max.saturating_sub(payload.len()), is_stored);
         }
-        let copy = Arc::new(SharedPayload(Mutex::new(Some(payload.into()))));
+        let copy = Arc::new(SharedPayload::new(payload));
         copies.by_stamp.insert(stamp, Arc::downgrade(&copy));
         copy
     }
@@ -90,13 +160,14 @@ impl PayloadPool {
 
 impl Copies {
     fn sweep(&mut self, bytes_max: usize, is_stored: impl Fn(MessageId) -> bool) {
-        let held = self.by_stamp.values().filter_map(|copy| copy.upgrade()?.get());
+        let held = self.by_stamp.values().filter_map(|copy| copy.upgrade()?.in_memory());
         let mut bytes: usize = held.map(|payload| payload.len()).sum();
         self.by_stamp.retain(|stamp, copy| {
             let Some(copy) = copy.upgrade() else { return false };
             let is_kept = bytes <= bytes_max || is_stored(stamp.id);
             if !is_kept {
-                bytes -= lock(&copy.0).take().map_or(0, |payload| payload.len());
+                bytes -= copy.bytes;
+                copy.revoke();
             }
             is_kept
         });
@@ -120,7 +191,7 @@ mod tests {
         };
         let held = [1, 2, 3, 3, 4].map(share);
         assert!(Arc::ptr_eq(&held[2], &held[3]));
-        assert_eq!(held.map(|copy| copy.get().is_some()), [true, false, true, true, true]);
+        assert_eq!(held.map(|copy| copy.in_memory().is_some()), [true, false, true, true, true]);
         share(5);
         assert_eq!(lock(&pool.copies).by_stamp.len(), 1);
     }

@@ -170,7 +170,7 @@ pub struct Runtime {
     pub(crate) queue: Arc<CommandQueue>,
     commands: Commands,
     subscribers: Subscribers,
-    readers: Readers,
+    pub(crate) readers: Readers,
     /// The callers that wait for other nodes to confirm a message.
     replica_waits: ReplicaWaits,
     /// The callers that wait for a change to the member table.

@@ -16,9 +16,9 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounde
 use gossip_protocol::Item;
 use gossip_protocol::members::Event;
 
+use crate::reader::Reader;
 use crate::runtime::command_queue::CommandQueue;
 use crate::runtime::members::MemberReader;
-use crate::runtime::readers::Reader;
 
 /// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
 /// on a busy machine the subscription falls behind the node.
@@ -40,9 +40,9 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// [`crossbeam_channel::select!`]. Both end once the node has stopped and all that it stored has
 /// been received.
 ///
-/// A subscription that is not read never slows the node, and holds at most 1,024 items or about
-/// 4 MiB, plus one batch. If the node evicts messages before they are read, a gap takes their
-/// place.
+/// A subscription that is not read never slows the node. Its channel holds at most 1,024 items or
+/// about 4 MiB, and the rest is [spooled](crate::Builder::spool_bytes_max). If the spool is full and
+/// the node evicts messages before they are read, a gap takes their place.
 ///
 /// A `Subscription<members::Event>` from [`Handle::follow_members`](crate::Handle::follow_members)
 /// holds one copy of the member table. If it is not read for a while, it first yields the events

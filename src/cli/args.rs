@@ -21,6 +21,7 @@ pub(crate) mod network_choice;
 pub(crate) mod node_choice;
 pub(crate) mod node_options;
 pub(crate) mod security;
+pub(crate) mod spool;
 pub(crate) mod strategy_options;
 pub(crate) mod timeout;
 pub(crate) mod topics;

@@ -210,19 +210,6 @@ fn long_error_does_not_wait_for_its_reader() {
 }
 
 #[test]
-fn overwriting_the_retention_warns_once_and_only_on_stderr() {
-    let lab = Lab::new();
-    lab.start("circular -n 1 --limit messages-max=100");
-    for (lines, options, warnings) in [(100, "", 0), (350, "", 1), (350, "-q", 0)] {
-        let run = pipe(&lab, &format!("1 - --json {options}"), &"apple\n".repeat(lines));
-        assert_eq!(run.stderr.matches("messages-max").count(), warnings, "{run:?}");
-
-        let summary = parse(&run.ok("the import"));
-        assert!(summary["count"] == lines && summary.get("warning").is_none(), "{summary}");
-    }
-}
-
-#[test]
 fn closed_stdout_does_not_hide_missing_replicas() {
     let lab = Lab::new();
     lab.start("circular -n 1");

@@ -36,6 +36,7 @@ mod retained;
 mod service;
 mod shared_state;
 mod slow_peers;
+mod spool;
 mod stdin_lines;
 mod trace;
 mod waits;

@@ -9,11 +9,11 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use gossip_protocol::{Batch, Connectivity, Gap, Item, Message, MessageId, StartAt, members};
 
-use super::{Error, Handle, panicked};
+use super::{Error, Handle, Topics, panicked};
 use crate::catch_up_goal::Goal;
+use crate::reader::Reader;
 use crate::runtime::caller::Caller;
 use crate::runtime::members::MemberReader;
-use crate::runtime::readers::Reader;
 use crate::runtime::shutdown::ShutdownError;
 use crate::runtime::{self, Runtime};
 
@@ -53,7 +53,8 @@ pub enum Update {
     /// Messages that the subscription will not get.
     Gap(Gap),
     /// Whether the node is cut off or has caught up: once at the start, and then at each change.
-    /// `CaughtUp` comes after the messages and gaps of the catch-up.
+    /// `CaughtUp` comes after the messages and gaps of the catch-up, while `CutOff` overtakes those
+    /// that are spooled.
     Connectivity(Connectivity),
 }
 
@@ -158,9 +159,7 @@ impl AsyncHandle {
         prefix: &str,
         start: StartAt,
     ) -> Result<BoxStream<'static, Update>, Error> {
-        let mut reader = self.reader(Some(prefix), start).await?;
-        reader.match_prefix();
-        Ok(updates(batches(reader)))
+        self.reader(Topics::Prefix(prefix), start).await.map(batches).map(updates)
     }
 
     /// Like [`Handle::reader`], for a consumer that saves a [`Cursor`](crate::Cursor).
@@ -169,12 +168,11 @@ impl AsyncHandle {
         topic: Option<&str>,
         start: StartAt,
     ) -> Result<BoxStream<'static, Batch>, Error> {
-        self.reader(topic, start).await.map(batches)
+        self.reader(Topics::Exact(topic), start).await.map(batches)
     }
 
-    async fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        let topic = topic.map(str::parse).transpose()?;
-        Ok(Reader::new(self.caller(), &self.0.handle.0.queue, topic, start, None).await?)
+    async fn reader(&self, topics: Topics<'_>, start: StartAt) -> Result<Reader, Error> {
+        self.0.handle.open_reader(self.caller(), topics, start).await
     }
 
     /// See [`Handle::follow_members`].
@@ -198,12 +196,10 @@ impl AsyncHandle {
     }
 }
 
-/// The stream owns the read in progress, so a cancelled `next` leaves it to the next one.
+/// The reader owns the read in progress, so a cancelled `next` leaves it to the next one.
 fn batches(mut reader: Reader) -> BoxStream<'static, Batch> {
     reader.report_connectivity();
-    stream::unfold(reader, |mut reader| async { Some((reader.read_async().await?, reader)) })
-        .fuse()
-        .boxed()
+    stream::poll_fn(move |context| reader.poll_read(context.waker())).fuse().boxed()
 }
 
 fn updates(batches: BoxStream<'static, Batch>) -> BoxStream<'static, Update> {

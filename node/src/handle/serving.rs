@@ -11,12 +11,13 @@ use super::sending::{BATCH_MESSAGES, Pace};
 use super::{Error, Handle};
 use crate::catch_up_goal::{Goal, Outcome};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
+use crate::reader::Reader;
 use crate::requester::Requester;
 use crate::retained;
 use crate::runtime::caller::Caller;
 use crate::runtime::catch_up;
 use crate::runtime::clock;
-use crate::runtime::readers::Reader;
+use crate::runtime::readers::StoreReader;
 
 /// One of the payloads in a request's body. The loop copies it, because glibc would keep the memory
 /// of such copies in the arena of each client's thread.
@@ -35,6 +36,15 @@ impl From<Slice> for Vec<u8> {
     fn from(slice: Slice) -> Self {
         slice.as_ref().to_vec()
     }
+}
+
+/// For how long a server keeps a reader. Not a stable API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Until its first items.
+    Request,
+    /// For as long as its client follows.
+    Stream,
 }
 
 impl Handle {
@@ -122,7 +132,7 @@ impl Handle {
     }
 
     /// Returns a reader for [`Reader::read_shared`], which skips the messages sent before the host
-    /// had the uptime `since`. Not a stable API.
+    /// had the uptime `since`. It [spools](Lifetime) only for a stream. Not a stable API.
     #[doc(hidden)]
     pub fn shared_reader(
         &self,
@@ -131,14 +141,19 @@ impl Handle {
         is_prefix: bool,
         start: StartAt,
         since: Option<Duration>,
+        lifetime: Lifetime,
     ) -> Result<Reader, Error> {
         let queue = &self.0.queue;
-        let mut reader = queue.block(|caller| Reader::new(caller, queue, topic, start, since))?;
-        reader.pool = Some(Arc::clone(pool));
+        let mut store =
+            queue.block(|caller| StoreReader::new(caller, queue, topic, start, since))?;
+        store.pool = Some(Arc::clone(pool));
         if is_prefix {
-            reader.match_prefix();
+            store.match_prefix();
         }
-        Ok(reader)
+        if lifetime == Lifetime::Request {
+            store.spool = None;
+        }
+        Ok(queue.block(|caller| Reader::new(caller, store))?)
     }
 
     /// Returns the part of [`Handle::retained`] that comes next `after` a topic, which is empty at

@@ -24,7 +24,7 @@ use super::activity::Recorder;
 use super::admission::{Admitted, Submission, WaitPolicy};
 use super::catch_up;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
-use super::readers::{ItemFormat, Reader};
+use super::readers::{ItemFormat, StoreReader};
 use super::subscribers::{Queued, Subscriber, Told as Notification};
 use super::{Error, Runtime, State, bind_error, members, replicas};
 use crate::catch_up_goal::{Goal, Outcome};
@@ -193,14 +193,14 @@ impl PayloadService for ControlPort {
         start: StartAt,
         options: &FollowOptions,
     ) -> Result<ReadBatch<'_>, Unanswered> {
-        let subscribe = |caller| Reader::new(caller, &self.queue, topic, start, options.since);
+        let subscribe = |caller| StoreReader::new(caller, &self.queue, topic, start, options.since);
         let mut reader = self.queue.block(subscribe)?;
         reader.reports_unknown = options.reports_unknown;
         if options.is_prefix {
             reader.match_prefix();
         }
         if options.reports_connectivity {
-            reader.report_connectivity();
+            reader.remote().report_connectivity();
         }
 
         // Return the first batch without waiting, because the client needs it to save its position.

@@ -1,10 +1,15 @@
 //! Subscriptions that other threads read, one batch at a time.
 //!
 //! A [`Subscription`] is a position in the node's store, which only the socket loop may access. A
-//! [`Reader`] therefore lends its subscription to the loop, and the loop returns it with a batch as
+//! [`StoreReader`] therefore lends its subscription to the loop, and the loop returns it with a batch as
 //! soon as there is something to read. Nothing is queued for a reader that does not ask.
 
-use std::sync::{Arc, Weak};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+#[cfg(feature = "async")]
+use std::task::Poll;
+use std::task::Waker;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -17,24 +22,39 @@ use crate::control::Unanswered;
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::raw_batch::RawBatch;
 use crate::retained::SeenValues;
+use crate::spool;
+use crate::sync::lock;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
 pub(super) const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: Wall(0) };
 
-/// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
+/// The loop checks the [`Watched`] followers this often while it is awake, and whenever this fraction
+/// of the store is new.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+const CHECKS_PER_RETENTION: u64 = 16;
+/// One turn of the loop can store many batches, and a reader may miss every other turn. To keep
+/// pace, it gets up to this many times what the turn has stored, in a bounded number of batches.
+const PACE_FACTOR: usize = 2;
+const FURTHER_BATCHES_MAX: usize = 32;
+/// What a batch that skips messages counts as, because it does not say how many.
+const SKIPPING_BATCH_MESSAGES: usize = 512;
+
+/// A subscription that is read straight from the store.
 #[derive(Debug)]
-pub struct Reader {
+pub(crate) struct StoreReader {
     queue: Arc<CommandQueue>,
     /// `None` while the subscription is lent to the loop. The loan continues after a read times
     /// out, so that no batch is lost.
     subscription: Option<Subscription>,
+    /// The batches that came back along with the last one.
+    further: VecDeque<RawBatch>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
     /// For [`StartAt::Retained`], the values returned so far, used to filter out stale ones.
     seen: Option<SeenValues>,
-    /// Set by `report_connectivity`, and applied to the subscription when it is next lent.
-    reports_connectivity: bool,
+    /// `None` if it should not spool. Of retained values, a slow consumer wants only the latest.
+    pub(crate) spool: Option<spool::Options>,
     /// Whether batches say which retained values are unknown.
     pub(super) reports_unknown: bool,
     /// Where long payloads go, if they are shared.
@@ -43,7 +63,36 @@ pub struct Reader {
     return_to: Sender<Returned>,
     returned: Receiver<Returned>,
     /// The loop holds a weak reference to this, to detect that the reader has been dropped.
-    alive: Arc<()>,
+    signals: Arc<Signals>,
+}
+
+/// What a reader and the loop share, also during a loan.
+#[derive(Debug, Default)]
+struct Signals {
+    reports_connectivity: AtomicBool,
+    /// The task that waits for the loan's return.
+    waker: Mutex<Option<Waker>>,
+}
+
+/// Changes the settings of a [`StoreReader`] that another thread may be using.
+#[derive(Debug)]
+pub(crate) struct Remote {
+    queue: Arc<CommandQueue>,
+    signals: Arc<Signals>,
+}
+
+impl Remote {
+    /// See [`Reader::report_connectivity`](crate::Reader::report_connectivity).
+    pub(crate) fn report_connectivity(&self) {
+        self.signals.reports_connectivity.store(true, Ordering::Release);
+        self.queue.wake();
+    }
+}
+
+/// A follower that the loop checks on, because it cannot see by itself that it falls behind.
+pub(crate) trait Watched: std::fmt::Debug + Send + Sync {
+    /// Begins to spool if the consumer is busy. This must not block.
+    fn check(self: Arc<Self>);
 }
 
 /// How the loop returns the items of a batch.
@@ -58,6 +107,7 @@ pub(crate) enum ItemFormat {
 struct Returned {
     subscription: Subscription,
     raw: RawBatch,
+    further: VecDeque<RawBatch>,
 }
 
 /// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.
@@ -69,9 +119,28 @@ struct Loan {
     reports_unknown: bool,
     /// The batch that is returned with the subscription.
     raw: RawBatch,
+    further: VecDeque<RawBatch>,
     return_to: Sender<Returned>,
-    /// Refers to `Reader::alive`.
-    reader: Weak<()>,
+    reader: Weak<Signals>,
+}
+
+impl Loan {
+    /// Reads on after the first batch, in a turn in which `arrived` messages were stored.
+    fn keep_pace(&mut self, now: Now, node: &Node, arrived: usize) {
+        let messages = |raw: &RawBatch| match raw.batch.skipped.is_empty() {
+            true => raw.batch.items.len(),
+            false => SKIPPING_BATCH_MESSAGES,
+        };
+
+        let mut last = messages(&self.raw);
+        let mut read = last;
+        while last > 0 && read < PACE_FACTOR * arrived && self.further.len() < FURTHER_BATCHES_MAX {
+            let next = RawBatch::read(now, node, &mut self.subscription, None);
+            last = messages(&next);
+            read += last;
+            self.further.extend(Some(next).filter(|next| !next.is_empty()));
+        }
+    }
 }
 
 impl Drop for Loan {
@@ -79,13 +148,17 @@ impl Drop for Loan {
         let returned = Returned {
             subscription: std::mem::take(&mut self.subscription),
             raw: std::mem::take(&mut self.raw),
+            further: std::mem::take(&mut self.further),
         };
         // The reader may have been dropped.
         let _ = self.return_to.try_send(returned);
+
+        let waker = self.reader.upgrade().and_then(|reader| lock(&reader.waker).take());
+        waker.into_iter().for_each(Waker::wake);
     }
 }
 
-impl Reader {
+impl StoreReader {
     /// Subscribes. If `since` is given, messages sent before the host reached that uptime are
     /// skipped.
     pub(crate) async fn new(
@@ -110,22 +183,24 @@ impl Reader {
 
             let read = || runtime.node.read(now, &mut subscription);
             let first_batch = is_from_now.then(read);
-            (Some(subscription), first_batch)
+            (Some(subscription), first_batch, runtime.readers.spool.clone())
         });
-        let (subscription, first_batch) = subscribed.await?;
+        let (subscription, first_batch, spool) = subscribed.await?;
+        let spool = Some(spool).filter(|spool| spool.bytes_max > 0 && seen.is_none());
 
         let (return_to, returned) = bounded(1);
         Ok(Self {
             queue: Arc::clone(queue),
             subscription,
+            further: VecDeque::new(),
             start: first_batch,
             seen,
-            reports_connectivity: false,
+            spool,
             reports_unknown: false,
             pool: None,
             return_to,
             returned,
-            alive: Arc::new(()),
+            signals: Arc::default(),
         })
     }
 
@@ -134,10 +209,17 @@ impl Reader {
         self.subscription.iter_mut().for_each(Subscription::match_prefix);
     }
 
-    /// Makes [`Batch::connectivity`] report whether the node is cut off or has caught up: first the
-    /// current state, and then its changes.
-    pub fn report_connectivity(&mut self) {
-        self.reports_connectivity = true;
+    pub(crate) fn remote(&self) -> Remote {
+        Remote { queue: Arc::clone(&self.queue), signals: Arc::clone(&self.signals) }
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.queue.is_stopped()
+    }
+
+    /// Whether the loop has been asked for a batch, and has had nothing to return.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.subscription.is_none() && self.returned.is_empty()
     }
 
     /// Returns the first batch of [`StartAt::Now`] without waiting, even if it is empty.
@@ -145,29 +227,27 @@ impl Reader {
         self.start.take()
     }
 
-    /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
-    /// the node has stopped and everything that it stored has been read.
-    pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
-        self.read_raw(timeout, ItemFormat::Plain).map(|raw| self.filtered(raw.batch))
-    }
-
-    /// Like [`Reader::read`], for a reader with a pool. Not a stable API.
-    #[doc(hidden)]
-    pub fn read_shared(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
+    /// See [`Reader::read_shared`](crate::Reader::read_shared).
+    pub(crate) fn read(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
         self.read_raw(timeout, ItemFormat::Plain).map(|raw| (self.filtered(raw.batch), raw.shared))
     }
 
-    /// Like [`Reader::read`], for a task. The reader is unusable if the future is dropped.
+    /// Like [`StoreReader::read`], for a task.
     #[cfg(feature = "async")]
-    pub(crate) async fn read_async(&mut self) -> Option<Batch> {
+    pub(crate) fn poll_read(&mut self, waker: &Waker) -> Poll<Option<Batch>> {
         if let Some(batch) = self.take_start() {
-            return Some(batch);
+            return Poll::Ready(Some(batch));
         }
-        let loan = self.lend(ItemFormat::Plain)?;
-        let caller = Caller::Task(&self.queue);
-        let returned =
-            caller.run(|it| it.readers.0.push(loan), &self.returned, Duration::MAX).await;
-        self.on_returned(returned.ok()?).map(|raw| self.filtered(raw.batch))
+        if let Some(raw) = self.further.pop_front() {
+            return Poll::Ready(Some(self.filtered(raw.batch)));
+        }
+
+        *lock(&self.signals.waker) = Some(waker.clone());
+        if let Some(loan) = self.lend(ItemFormat::Plain) {
+            self.queue.submit_call(Box::new(|runtime| runtime.readers.loans.push(loan)));
+        }
+        let Ok(returned) = self.returned.try_recv() else { return Poll::Pending };
+        Poll::Ready(self.on_returned(returned).map(|raw| self.filtered(raw.batch)))
     }
 
     fn filtered(&mut self, mut batch: Batch) -> Batch {
@@ -177,26 +257,27 @@ impl Reader {
 
     /// Takes the subscription, unless it is lent already.
     fn lend(&mut self, format: ItemFormat) -> Option<Loan> {
-        let mut subscription = self.subscription.take()?;
-        if self.reports_connectivity {
-            subscription.report_connectivity();
-        }
+        let subscription = self.subscription.take()?;
         let return_to = self.return_to.clone();
-        let reader = Arc::downgrade(&self.alive);
+        let reader = Arc::downgrade(&self.signals);
         let reports_unknown = self.reports_unknown;
         let raw = RawBatch::default();
+        let further = VecDeque::new();
         let pool = self.pool.clone();
-        Some(Loan { subscription, format, pool, reports_unknown, raw, return_to, reader })
+        Some(Loan { subscription, format, pool, reports_unknown, raw, further, return_to, reader })
     }
 
-    /// Like [`Reader::read`], with the items in `format`, which must not change between calls.
+    /// Like [`StoreReader::read`], with the items in `format`, which must not change between calls.
     pub(crate) fn read_raw(&mut self, timeout: Duration, format: ItemFormat) -> Option<RawBatch> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
+        if let Some(raw) = self.further.pop_front() {
+            return Some(raw);
+        }
         if let Some(loan) = self.lend(format) {
             // If this fails, the loan is dropped, which returns the subscription at once.
-            let _ = self.queue.submit(|runtime| runtime.readers.0.push(loan));
+            let _ = self.queue.submit(|runtime| runtime.readers.loans.push(loan));
         }
         let returned = match self.queue.wait(&self.returned, timeout) {
             Ok(returned) => returned,
@@ -209,7 +290,8 @@ impl Reader {
     }
 
     fn on_returned(&mut self, returned: Returned) -> Option<RawBatch> {
-        let Returned { subscription, raw } = returned;
+        let Returned { subscription, raw, further } = returned;
+        self.further = further;
         let subscription = self.subscription.insert(subscription);
         if !raw.is_empty() || !self.queue.is_stopped() {
             return Some(raw);
@@ -221,26 +303,112 @@ impl Reader {
     }
 }
 
-/// The lent subscriptions, whose readers are waiting for a batch.
+/// The loop's side of all readers.
 #[derive(Debug, Default)]
-pub(super) struct Readers(Vec<Loan>);
+pub(crate) struct Readers {
+    /// The lent subscriptions, whose readers are waiting for a batch.
+    loans: Vec<Loan>,
+    pub(crate) spool: spool::Options,
+    watched: Vec<Weak<dyn Watched>>,
+    /// The time and the end of the store at their last check.
+    checked_at: Monotonic,
+    checked_end: u64,
+    /// The end of the store in the last turn.
+    served_end: u64,
+}
 
 impl Readers {
+    pub(crate) fn watch(&mut self, follower: Weak<impl Watched + 'static>) {
+        self.watched.push(follower);
+    }
+
+    /// Checks the watched followers, if that is due.
+    fn check_watched(&mut self, now: Monotonic, node: &Node) {
+        if self.watched.is_empty() {
+            return;
+        }
+
+        let stored = node.stored();
+        let arrived = stored.end.saturating_sub(self.checked_end);
+        let has_turned_over = arrived * CHECKS_PER_RETENTION > stored.end - stored.start;
+        if has_turned_over || now.since(self.checked_at) >= CHECK_INTERVAL {
+            self.checked_at = now;
+            self.checked_end = stored.end;
+            self.watched.retain(|follower| follower.upgrade().map(Watched::check).is_some());
+        }
+    }
+
     /// Answers the readers that have something to read.
     pub(super) fn serve(&mut self, now: Now, node: &mut Node) {
-        self.0.retain_mut(|loan| {
+        // This comes first, because a reader that has just been answered would seem busy.
+        self.check_watched(now.monotonic, node);
+
+        let end = node.stored().end;
+        let arrived = end.saturating_sub(std::mem::replace(&mut self.served_end, end)) as usize;
+        self.loans.retain_mut(|loan| {
+            let Some(reader) = loan.reader.upgrade() else { return false };
+            if reader.reports_connectivity.load(Ordering::Acquire) {
+                loan.subscription.report_connectivity();
+            }
+
             loan.raw = if loan.format == ItemFormat::Encoded {
                 let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
                 RawBatch { encoded_items, ..batch.into() }
             } else {
                 RawBatch::read(now, node, &mut loan.subscription, loan.pool.as_deref())
             };
+            // Only a sender in this process is that fast, and a server has too many readers for it.
+            if loan.format == ItemFormat::Plain && loan.pool.is_none() {
+                loan.keep_pace(now, node, arrived);
+            }
+
             node.count_losses(&mut loan.subscription);
             if loan.reports_unknown {
                 loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);
             }
             // Keep the loan while its reader still waits. Dropping it delivers the batch.
-            loan.raw.is_empty() && loan.reader.strong_count() > 0
+            loan.raw.is_empty()
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Config, Key, NodeId};
+
+    use super::*;
+
+    /// Returns how many items one turn of the loop gives a new subscription.
+    fn serve_one(readers: &mut Readers, node: &mut Node) -> usize {
+        let signals = Arc::default();
+        let (return_to, returned) = bounded(1);
+        readers.loans.push(Loan {
+            subscription: node.subscribe(None, StartAt::Beginning),
+            format: ItemFormat::Plain,
+            pool: None,
+            reports_unknown: false,
+            raw: RawBatch::default(),
+            further: VecDeque::new(),
+            return_to,
+            reader: Arc::downgrade(&signals),
+        });
+        readers.serve(END_OF_TIME, node);
+
+        let Returned { raw, further, .. } = returned.try_recv().unwrap();
+        further.iter().chain([&raw]).map(|raw| raw.batch.items.len()).sum()
+    }
+
+    #[test]
+    fn reader_keeps_pace_with_a_burst_but_gets_history_in_single_batches() {
+        let now = Now { monotonic: Monotonic(0), wall: Wall(0) };
+        let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
+        for number in 0..2_000 {
+            node.send_retained(now, &number.to_string().parse().unwrap(), b"x", 1).unwrap();
+        }
+
+        let mut readers = Readers::default();
+        assert_eq!(serve_one(&mut readers, &mut node), 2_000);
+        assert!(serve_one(&mut readers, &mut node) <= 512);
     }
 }

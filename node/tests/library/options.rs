@@ -55,7 +55,8 @@ fn extreme_durations_are_accepted() {
     let mut reader = node.reader(None, gossip_node::StartAt::Beginning).unwrap();
     node.send_timeout("", "one", long).unwrap();
     node.send_confirmed("", "two", 1, long).unwrap();
-    assert_eq!(reader.read(long).unwrap().items.len(), 2);
+    let items = std::iter::from_fn(|| reader.read(long)).flat_map(|batch| batch.items);
+    assert_eq!(items.take(2).count(), 2);
     node.shutdown().unwrap();
 }
 

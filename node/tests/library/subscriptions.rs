@@ -95,8 +95,8 @@ fn stalled_subscriber_gets_retained_messages() {
 }
 
 #[test]
-fn stalled_subscriber_gets_gap() {
-    let node = builder().limits(retaining(1_000)).spawn().unwrap();
+fn stalled_subscriber_without_spool_gets_gap() {
+    let node = builder().limits(retaining(1_000)).spool_bytes_max(0).spawn().unwrap();
     let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
     node.send_all("t", &numbered(5_000), &mut ids).unwrap();
     // The node evicts 4,000, but the subscription may have fetched some of them first: a batch of

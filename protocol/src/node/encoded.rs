@@ -6,7 +6,7 @@
 use crate::broadcast::Broadcast;
 use crate::datagram::codec::{self, put_bytes, put_id, put_u64, take_bytes, take_u32, take_u64};
 use crate::ids::MessageId;
-use crate::report::delivery::{Item, Message, Stamp};
+use crate::report::delivery::{Gap, Item, Message, Stamp};
 use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription, content};
 use crate::time::{Now, Wall};
 
@@ -68,6 +68,13 @@ impl Subscription {
 }
 
 impl Batch {
+    /// Returns an unnamed gap, in the place of a batch that a driver has lost. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lost() -> Self {
+        Self { items: vec![Item::Gap(Gap::unnamed())], ..Self::default() }
+    }
+
     /// Like [`codec::decode`], but faster. Returns `None` if the bytes are invalid.
     #[doc(hidden)]
     #[must_use]

@@ -9,6 +9,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt, Topic};
 
 use crate::cli::args::node_choice::{self, NodeChoice};
+use crate::cli::args::spool::SpoolChoice;
 use crate::cli::args::topics::Topics;
 use crate::cli::args::{self, timeout};
 use crate::cli::follow::{Handler, Stop, shell_command};
@@ -23,7 +24,7 @@ pub(crate) mod job;
 mod source;
 
 use cursor_file::CursorFile;
-use source::Source;
+use source::{Event, Source};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -35,8 +36,8 @@ Examples:
 
 Prints one line per message, with its time, id, topic and text: first those that the node retains,
 in stamp order, then new ones. Each sender's messages come in order, and any that can no longer be
-had are reported as a gap. A slow reader loses nothing that the node retains. With --json, a payload
-that is not UTF-8 is in `payload_base64`.
+had are reported as a gap. What a slow reader has yet to take is spooled to disk, up to
+--spool-bytes-max. With --json, a payload that is not UTF-8 is in `payload_base64`.
 
 --from retained prints only retained values: the current ones, then their changes, and never an
 older value after a newer one. --connectivity adds an event when the node is cut off or
@@ -56,10 +57,10 @@ is on stdin, and the rest is in the environment:
   GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
   GOSSIP_GAP_*       FIRST, LAST, COUNT and UNNAMED (true if the ids and count are unknown)
 
-GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC and
-GOSSIP_EXEC_TIMEOUT set those options.";
+GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC,
+GOSSIP_EXEC_TIMEOUT, GOSSIP_SPOOL_BYTES_MAX and GOSSIP_SPOOL_DIR set those options.";
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(mut_args(with_variable))]
 pub(crate) struct Args {
     /// Node to follow: its number, its name, or `local`
@@ -88,6 +89,8 @@ pub(crate) struct Args {
     /// Exit after this time, with 1 if --count was not reached
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
+    #[command(flatten)]
+    spool: SpoolChoice,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -100,9 +103,8 @@ enum Beginning {
 /// Only the options that a service would set have a variable.
 fn with_variable(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
-        "topic" | "topic_prefix" | "from" | "connectivity" | "cursor" | "exec" | "exec_timeout" => {
-            args::with_variable(arg)
-        }
+        "topic" | "topic_prefix" | "from" | "connectivity" | "cursor" | "exec" | "exec_timeout"
+        | "spool_bytes_max" | "spool_dir" => args::with_variable(arg),
         _ => arg,
     }
 }
@@ -181,17 +183,32 @@ struct Consumer<'a> {
 
 impl Consumer<'_> {
     fn follow(&mut self) -> Result<(), Error> {
-        let mut source = Source::connect(self.global, self.args, &self.start(), self.since)?;
+        let mut source = Source::connect(self.global, self.args, self.start(), self.since)?;
         // A file that cannot be written fails before anything is delivered.
         self.save()?;
 
         let mut is_announced = false;
         while !self.is_done() {
-            let Some(batch) = source.next(self.stop, &|| self.start())? else {
-                self.seen.on_disconnect();
+            let batch = match source.next(self.stop)? {
+                Some(Event::Batch(batch)) => batch,
+                Some(Event::Disconnected) => {
+                    self.seen.on_disconnect();
+                    self.report(Connectivity::CutOff)?;
+                    continue;
+                }
+                None => continue,
+            };
+
+            // A cut-off may overtake the batch that says where "now" is.
+            let awaits_start = self.cursor.is_none() && self.args.from == Beginning::Now;
+            if awaits_start
+                && batch.items.is_empty()
+                && batch.skipped.is_empty()
+                && batch.connectivity == Some(Connectivity::CutOff)
+            {
                 self.report(Connectivity::CutOff)?;
                 continue;
-            };
+            }
 
             // Once this is announced, nothing is missed even if the process is killed.
             if !std::mem::replace(&mut is_announced, true) {
@@ -327,15 +344,10 @@ impl Consumer<'_> {
         if !output::result_unless(lines, &|| self.stop.is_requested())? {
             return Ok(false);
         }
-        let cursor = self.cursor.get_or_insert_default();
-        for (at, item) in items.iter().enumerate() {
-            // Only the last of a sender's consecutive items sets its position.
-            let is_last = items.get(at + 1).is_none_or(|next| sender(next) != sender(item));
-            if is_last && self.args.from != Beginning::Retained {
-                cursor.advance(item);
-            }
-            self.delivered += u64::from(is_message(item));
+        if self.args.from != Beginning::Retained {
+            advance(self.cursor.get_or_insert_default(), items);
         }
+        self.delivered += items.iter().filter(|item| is_message(item)).count() as u64;
         Ok(true)
     }
 
@@ -353,6 +365,13 @@ impl Consumer<'_> {
     fn is_done(&self) -> bool {
         self.args.count == Some(self.delivered) || self.stop.is_requested()
     }
+}
+
+/// Moves `cursor` past `items`.
+fn advance(cursor: &mut Cursor, items: &[Item]) {
+    // Only the last of a sender's consecutive items sets its position.
+    let runs = items.chunk_by(|item, next| sender(item) == sender(next));
+    runs.filter_map(<[Item]>::last).for_each(|item| cursor.advance(item));
 }
 
 fn sender(item: &Item) -> Origin {

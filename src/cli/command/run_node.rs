@@ -117,6 +117,8 @@ pub(crate) struct Args {
     /// File with the API's bearer token, which `gossip new-key` can create
     #[arg(long, value_name = "FILE")]
     api_token_file: Option<PathBuf>,
+    #[command(flatten)]
+    spool: args::spool::SpoolChoice,
     /// Print events and texts [default: on for a terminal or with --json]
     #[arg(long, value_name = "on|off", value_enum)]
     events: Option<OnOff>,
@@ -337,6 +339,9 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     builder = args.links.into_iter().fold(builder, Builder::links);
     builder = args.metrics.into_iter().fold(builder, Builder::metrics);
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
+    let spool = args.spool.options();
+    builder =
+        spool.dir.into_iter().fold(builder.spool_bytes_max(spool.bytes_max), Builder::spool_dir);
     builder = args.handover_timeout.into_iter().fold(builder, Builder::handover_timeout);
     Ok((builder, keys, stop_timeout))
 }

@@ -11,7 +11,6 @@ mod options;
 mod replicas;
 mod restart;
 mod stdin_lines;
-mod turnover;
 mod unconfirmed;
 mod wait_note;
 mod window;

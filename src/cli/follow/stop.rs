@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, never, select};
+use crossbeam_channel::{Receiver, RecvError, never, select};
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
@@ -44,16 +44,25 @@ impl Stop {
 
     /// Waits for a value. Returns `None` after `timeout`, or once the command should stop.
     pub(crate) fn receive<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Option<T> {
+        self.receive_or_end(channel, timeout).ok()?
+    }
+
+    /// Like [`Stop::receive`], but fails if the channel is disconnected.
+    pub(crate) fn receive_or_end<T>(
+        &self,
+        channel: &Receiver<T>,
+        timeout: Duration,
+    ) -> Result<Option<T>, RecvError> {
         if self.is_requested() {
-            return None;
+            return Ok(None);
         }
         let left = self.deadline.map_or(timeout, |deadline| deadline.since(clock::monotonic()));
         select! {
-            recv(channel) -> value => return value.ok(),
+            recv(channel) -> value => return value.map(Some),
             recv(self.interrupt.signals) -> _ => {}
             recv(self.reader_left) -> _ => self.has_reader_left.set(true),
             default(timeout.min(left)) => {}
         }
-        None
+        Ok(None)
     }
 }

@@ -11,6 +11,8 @@ use crate::cli::render::{escape, item};
 
 /// A multiple of three, so that only the last piece of Base64 has padding.
 const PIECE_BYTES: usize = 6 << 10;
+/// A piece of text goes on to the end of its last character.
+const CONTINUATION_BYTES_MAX: usize = 3;
 /// The fields of the pool's placeholder. No string can contain this, because its quotes are escaped.
 const PLACEHOLDER: &str = r#""text":"?","text_exact":true,"payload_bytes":1"#;
 
@@ -49,27 +51,20 @@ pub(super) fn write(
     json: &[u8],
     shared: Option<&SharedPayload>,
 ) -> io::Result<()> {
-    let Some(shared) = shared else { return to.write_all(json) };
-    write_with(to, json, || shared.get().ok_or_else(|| io::Error::other("the client is too slow")))
-}
+    let Some(payload) = shared else { return to.write_all(json) };
 
-/// Calls `payload` for each piece, and does not hold the result during a write.
-fn write_with<P: AsRef<[u8]>>(
-    to: &mut dyn Write,
-    json: &[u8],
-    payload: impl Fn() -> io::Result<P>,
-) -> io::Result<()> {
     let parts = str::from_utf8(json).ok().and_then(|json| json.split_once(PLACEHOLDER));
     let (before, after) = parts.ok_or(io::ErrorKind::InvalidData)?;
-    let bytes = payload()?.as_ref().len();
-    let is_text = str::from_utf8(payload()?.as_ref()).is_ok();
+    let bytes = payload.bytes();
+    let is_text = payload.is_text()?;
     let text_end = if is_text { bytes } else { bytes.min(EXCERPT_BYTES_MAX) };
 
     write!(to, r#"{before}"text":""#)?;
     let mut start = 0;
     while start < text_end {
         let mut quoted = Vec::new();
-        start += quote_piece(&mut quoted, &payload()?.as_ref()[start..text_end]);
+        let end = text_end.min(start + PIECE_BYTES + CONTINUATION_BYTES_MAX);
+        start += quote_piece(&mut quoted, &payload.read(start..end)?);
         to.write_all(&quoted[1..quoted.len() - 1])?;
     }
     write!(to, r#"","text_exact":{is_text},"payload_bytes":{bytes}"#)?;
@@ -78,7 +73,7 @@ fn write_with<P: AsRef<[u8]>>(
         to.write_all(br#","payload_base64":""#)?;
         for start in (0..bytes).step_by(PIECE_BYTES) {
             let end = bytes.min(start + PIECE_BYTES);
-            let encoded = BASE64_STANDARD.encode(&payload()?.as_ref()[start..end]);
+            let encoded = BASE64_STANDARD.encode(payload.read(start..end)?);
             to.write_all(encoded.as_bytes())?;
         }
         to.write_all(b"\"")?;
@@ -90,8 +85,7 @@ fn write_with<P: AsRef<[u8]>>(
 /// Appends the first piece of `text` as a JSON string, and returns the piece's length.
 fn quote_piece(to: &mut Vec<u8>, text: &[u8]) -> usize {
     let cut = text.len().min(PIECE_BYTES);
-    // A character has up to three continuation bytes.
-    let end = cut + text[cut..].iter().take(3).take_while(|byte| *byte & 0xc0 == 0x80).count();
+    let end = cut + text[cut..].iter().take_while(|byte| *byte & 0xc0 == 0x80).count();
     escape::push_json_string(to, &String::from_utf8_lossy(&text[..end]));
     end
 }
@@ -127,7 +121,8 @@ mod tests {
                 (0..rng.random_range(1..60_000)).map(|_| *alphabet.choose(&mut rng).unwrap());
             let payload = Vec::from_iter(parts).concat();
             let mut written = Vec::new();
-            write_with(&mut written, &line_of(PayloadPool::PLACEHOLDER), || Ok(&payload)).unwrap();
+            let shared = SharedPayload::new(&payload);
+            write(&mut written, &line_of(PayloadPool::PLACEHOLDER), Some(&shared)).unwrap();
             assert!(written == line_of(&payload), "seed {seed}");
         }
     }

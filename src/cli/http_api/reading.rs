@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_node::http::Request;
 use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
-use gossip_node::{Error, HANG_UP_INTERVAL, Reader};
+use gossip_node::{Error, HANG_UP_INTERVAL, Lifetime, Reader};
 use gossip_protocol::{Connectivity, Cursor, StartAt};
 use schemars::JsonSchema;
 use serde_json::json;
@@ -47,6 +47,7 @@ fn reader(
     topics: &Topics,
     start: StartAt,
     since: Option<&Since>,
+    lifetime: Lifetime,
 ) -> Result<Reader, Error> {
     // The uptime of another host or boot means nothing here.
     let since = since
@@ -54,8 +55,9 @@ fn reader(
         .map(|since| Duration::from_micros(since.uptime_us))
         .filter(|uptime| *uptime <= clock::uptime());
     let is_prefix = topics.topic_prefix.is_some();
+    let topic = topics.start().cloned();
     let mut reader =
-        api.node.shared_reader(&api.payloads, topics.start().cloned(), is_prefix, start, since)?;
+        api.node.shared_reader(&api.payloads, topic, is_prefix, start, since, lifetime)?;
     if query.connectivity {
         reader.report_connectivity();
     }
@@ -68,7 +70,7 @@ fn connectivity_line(is_caught_up: bool) -> String {
 
 pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     let start = query.from.clone().unwrap_or(StartAt::Beginning);
-    let mut reader = reader(api, query, &query.topics, start, None)?;
+    let mut reader = reader(api, query, &query.topics, start, None, Lifetime::Stream)?;
     Reply::stream(request, query.timeout, |to, wait| {
         let (batch, shared) = reader.read_shared(wait).ok_or(Error::Stopped)?;
         for item in &batch.items {
@@ -91,7 +93,7 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     };
     let mut cursor =
         if let StartAt::Cursor(saved) = &start { saved.clone() } else { Cursor::default() };
-    let mut reader = reader(api, query, &topics, start, since.as_ref())?;
+    let mut reader = reader(api, query, &topics, start, since.as_ref(), Lifetime::Request)?;
 
     let began = clock::monotonic();
     let deadline = began + timeout.max(READ_TIME_MIN);

@@ -413,3 +413,27 @@ fn documented_consumer_resumes_from_its_cursor() {
         assert!(printed.lines().count() == 1 && printed.contains(text), "{printed}");
     }
 }
+
+/// The import is four times the retention, and more than the sockets hold.
+#[test]
+fn stalled_stream_loses_nothing() {
+    let lab = lab();
+    let _node = serve(&lab, &format!("{} --events off --spool-dir .", crate::spool::RETENTION));
+    let mut stream = open(&lab, "GET /v1/messages", AUTHORIZED, "");
+    stream.read_exact(&mut [0; 1]).unwrap();
+    let count = crate::spool::import(&lab);
+
+    // JSON has no CR, so sizes and chunks alternate after the head.
+    let parts = std::io::BufRead::split(std::io::BufReader::new(stream), b'\r').map(Result::unwrap);
+    let mut chunks = parts.skip_while(|part| part != b"\n").skip(2).step_by(2);
+    let mut text = Vec::new();
+    for number in 1..=count {
+        while !text.contains(&b'\n') {
+            text.extend(&chunks.next().unwrap()[1..]);
+        }
+        let end = text.iter().position(|byte| *byte == b'\n').unwrap();
+        let event: Value = serde_json::from_slice(text.drain(..=end).as_slice()).unwrap();
+        assert_eq!(event["id"], format!("1.{number}"));
+        assert_eq!(event["text"].as_str().unwrap().len(), 4_000);
+    }
+}

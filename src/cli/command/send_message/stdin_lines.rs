@@ -17,7 +17,6 @@ use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 use super::backlog::Backlog;
 use super::limit::Limit;
 use super::restart::{self, Restart};
-use super::turnover::Turnover;
 use super::unconfirmed::Unconfirmed;
 use super::wait_note::WaitNote;
 use super::{Options, error, replicas};
@@ -51,7 +50,6 @@ struct Sending<'a> {
     node: NodeId,
     limit: Limit,
     wait_note: WaitNote,
-    turnover: Turnover,
     warning: Option<&'static str>,
     options: &'a Options,
     interrupt: &'a Interrupt,
@@ -100,7 +98,6 @@ pub(super) fn run(
         node,
         limit,
         wait_note: WaitNote::default(),
-        turnover: Turnover::default(),
         warning: None,
         options,
         interrupt: &interrupt,
@@ -336,15 +333,9 @@ impl Sending<'_> {
             Err(_) => return Err(Error::unexpected_response(self.node)),
         };
 
-        let now = clock::monotonic();
-        let lines = backlog.lines().take(ids.len());
-        if let Some(warning) = self.turnover.on_accepted(now, &self.limit.limits, lines) {
-            output::warn(&warning);
-        }
-
         self.accepted += ids.len() as u64;
         if self.is_pipelined {
-            self.unconfirmed.extend(now, &ids, backlog.lines());
+            self.unconfirmed.extend(clock::monotonic(), &ids, backlog.lines());
         }
         self.last_line = backlog.on_accepted(ids.len(), offered).unwrap_or(self.last_line);
         Ok(Some((ids, refused)))

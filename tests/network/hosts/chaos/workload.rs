@@ -155,9 +155,8 @@ impl Worker<'_> {
 
     /// Runs one `send-message` process, until it fails or the workload stops.
     fn run_pipe(&mut self) {
-        let mut command = self.host.command(&format!(
-            "send-message local - --replicas {REPLICAS} --timeout 8s"
-        ));
+        let mut command =
+            self.host.command(&format!("send-message local - --replicas {REPLICAS} --timeout 8s"));
         let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
         let ids = BufReader::new(child.stdout.take().unwrap()).lines();
         let (written, serials) = unbounded();
