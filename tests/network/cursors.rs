@@ -5,6 +5,7 @@
 //! range of messages that the follower can no longer get.
 
 use std::fs;
+use std::io::Read;
 
 use rustix::process::Signal;
 
@@ -20,21 +21,54 @@ fn killed_follower_resumes() {
     let mut follower = Background::follow(&lab, "2 --from now --cursor cursor");
     assert!(lab.fails("follow-messages 1 --cursor cursor").contains("another follower"));
     let mut lines = follower.lines();
-    send_numbers(&lab, "1", 1..=10);
+    let mut sent = 0;
     let cursor = || fs::read_to_string(lab.directory().join("cursor")).unwrap();
-    wait_for("the cursor to advance", || cursor().contains("\"1.10\""));
-    send_numbers(&lab, "1", 11..=3_000);
+    wait_for("the cursor to advance", || {
+        // A line counts once the reader has taken a later one.
+        sent += 1;
+        send_numbers(&lab, "1", sent..=sent);
+        cursor().contains("\"id\"")
+    });
+    send_numbers(&lab, "1", sent + 1..=3_000);
     follower.end(Signal::KILL);
     let printed = lines.rest().len();
 
     let id = parse(&cursor())["positions"][0]["id"].as_str().unwrap().to_owned();
     let saved: usize = id.strip_prefix("1.").unwrap().parse().unwrap();
-    assert!((10..=printed).contains(&saved), "{saved} saved, {printed} printed");
+    assert!((1..=printed).contains(&saved), "{saved} saved, {printed} printed");
     send_numbers(&lab, "1", 3_001..=3_010);
     // The cursor takes precedence over --from, and is valid at any node.
     let rest = followed(&lab, &format!("1 --from now --cursor cursor -n {}", 3_010 - saved));
     assert_eq!(texts(&rest), Vec::from_iter((saved + 1..=3_010).map(|it| it.to_string())));
     assert_eq!(lab.ok("follow-messages 2 --cursor cursor --timeout 100ms"), "");
+}
+
+/// The reader handles some lines and takes one more. The pipe then still has others.
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's pipes")]
+fn cursor_stays_behind_the_reader_of_a_pipe() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=2_000);
+    let first = |options: &str| {
+        let items = followed(&lab, &format!("1 --cursor cursor {options}"));
+        texts(&items)[0].parse::<u32>().unwrap()
+    };
+
+    let mut follower = Background::follow(&lab, "1 --cursor cursor");
+    let mut stdout = follower.child.stdout.take().unwrap();
+    let mut taken = 0;
+    while taken < 1_001 {
+        let mut byte = [0];
+        stdout.read_exact(&mut byte).unwrap();
+        taken += u32::from(byte == *b"\n");
+    }
+    assert_eq!(follower.end(Signal::TERM), Some(0));
+
+    // `--count` saves all lines, although their reader has not read again.
+    let resumed = first("-n 5");
+    assert!((2..=1_001).contains(&resumed), "{resumed}");
+    assert_eq!(first("-n 1"), resumed + 5);
 }
 
 /// The node keeps 1,000 messages, so 1,800 messages on topic `b` evict many of the first 900. The

@@ -21,9 +21,11 @@ use crate::cli::{Error, Global, output, stopping};
 
 mod cursor_file;
 pub(crate) mod job;
+mod pipe;
 mod source;
 
 use cursor_file::CursorFile;
+use pipe::Pipe;
 use source::{Event, Source};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -46,7 +48,8 @@ A value that the node lacks causes a warning, and counts as being cut off. If th
 a value in a restart, it is cleared once the node has caught up, and its topic starts afresh.
 
 If the node goes away, the command waits for it and continues where it was. With --cursor, it also
-continues after its own restart. A message may then come twice, with the same id.
+continues after its own restart, with the lines that the reader of its pipe may not have handled.
+A message may then come twice, with the same id.
 
 --exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
 A run that fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The payload
@@ -137,6 +140,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         lines: Lines::new(global.json, TimeZone::system()),
         cursor: saved.or((args.from == Beginning::Start).then(Cursor::default)),
         since,
+        pipe: Pipe::of_stdout().filter(|_| file.is_some() && args.exec.is_none()),
         file,
         delivered: 0,
         seen: SeenValues::default(),
@@ -145,6 +149,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     };
 
     let followed = consumer.follow();
+    // After a planned end, the reader goes on to the end of its input.
+    let is_planned = args.count == Some(consumer.delivered) || stop.has_timed_out();
+    if followed.is_ok() && is_planned {
+        consumer.release_pipe();
+    }
     // Also after a failure, so that what was delivered is not repeated.
     consumer.save()?;
     followed?;
@@ -166,11 +175,13 @@ struct Consumer<'a> {
     args: &'a Args,
     stop: &'a Stop,
     lines: Lines,
-    /// What has been delivered; `None` until the node has said where "now" is.
+    /// What has been handled; `None` until the node has said where "now" is.
     cursor: Option<Cursor>,
     /// For `--from now`, the uptime of the host when it first began.
     since: Option<Duration>,
     file: Option<CursorFile>,
+    /// Present if printed lines do not count as handled at once.
+    pipe: Option<Pipe>,
     /// The number of messages delivered.
     delivered: u64,
     /// For `--from retained`, the values delivered. They replace the cursor.
@@ -249,7 +260,11 @@ impl Consumer<'_> {
             return Ok(());
         }
 
-        self.cursor.get_or_insert_default().extend(batch.skipped);
+        let cursor = self.cursor.get_or_insert_default();
+        match &mut self.pipe {
+            Some(pipe) => pipe.on_skipped(batch.skipped, cursor),
+            None => cursor.extend(batch.skipped),
+        }
         // Traffic on other topics must not cost a sync per message.
         if !batch.items.is_empty() || self.file.as_ref().is_some_and(CursorFile::is_due) {
             self.save()?;
@@ -275,7 +290,7 @@ impl Consumer<'_> {
 
         let mut line = Vec::new();
         self.lines.push_connectivity(&mut line, state);
-        output::result_unless(&line, &|| self.stop.is_requested()).map(drop)
+        self.write_bytes(&line).map(drop)
     }
 
     fn handler<'b>(&self, command: &'b str) -> Handler<'b> {
@@ -339,19 +354,52 @@ impl Consumer<'_> {
         Ok(!self.stop.is_requested() && self.write(&text, &items[first..])?)
     }
 
-    /// Writes the lines of `items`, and then moves the cursor past them.
+    /// Writes the lines of `items`, and then moves the cursor past them or leaves that to the pipe.
     fn write(&mut self, lines: &[u8], items: &[Item]) -> Result<bool, Error> {
-        if !output::result_unless(lines, &|| self.stop.is_requested())? {
+        if !self.write_bytes(lines)? {
             return Ok(false);
         }
-        if self.args.from != Beginning::Retained {
+
+        if let Some(pipe) = &mut self.pipe {
+            pipe.on_lines(lines, items.iter().map(Position::after));
+        } else if self.args.from != Beginning::Retained {
             advance(self.cursor.get_or_insert_default(), items);
         }
         self.delivered += items.iter().filter(|item| is_message(item)).count() as u64;
         Ok(true)
     }
 
+    /// Returns `false` if the command was stopped while stdout was blocked.
+    fn write_bytes(&mut self, mut bytes: &[u8]) -> Result<bool, Error> {
+        while !bytes.is_empty() {
+            self.look_at_pipe();
+            let written = output::result_in_part(bytes)?;
+            if written == 0 && self.stop.is_requested() {
+                return Ok(false);
+            }
+
+            if let Some(pipe) = &mut self.pipe {
+                pipe.on_written(written);
+            }
+            bytes = &bytes[written..];
+        }
+        Ok(true)
+    }
+
+    fn look_at_pipe(&mut self) {
+        if let Some((pipe, cursor)) = self.pipe.as_mut().zip(self.cursor.as_mut()) {
+            pipe.look(cursor);
+        }
+    }
+
+    fn release_pipe(&mut self) {
+        if let Some((pipe, cursor)) = self.pipe.take().zip(self.cursor.as_mut()) {
+            pipe.release(cursor);
+        }
+    }
+
     fn save(&mut self) -> Result<(), Error> {
+        self.look_at_pipe();
         self.file.as_mut().zip(self.cursor.as_ref()).map_or(Ok(()), |(file, at)| file.save(at))
     }
 
