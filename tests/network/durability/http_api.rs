@@ -232,9 +232,9 @@ fn long_answers_match_the_commands() {
 
 #[test]
 #[ignore = "slow"]
-fn stalled_follower_holds_up_nobody_and_gets_a_gap() {
+fn stalled_follower_without_spool_holds_up_nobody_and_gets_a_gap() {
     let lab = lab();
-    let _node = serve(&lab, "--events off --limit messages-max=16");
+    let _node = serve(&lab, "--events off --limit messages-max=16 --spool-bytes-max 0");
     let mut stalled = open(&lab, "GET /v1/messages", AUTHORIZED, "");
     stalled.read_exact(&mut [0]).unwrap();
     let cursor = ask(&lab, "POST /v1/reads?topic=&from=now", "", 200)["cursor"].to_string();
