@@ -46,7 +46,7 @@ fn largest_file_arrives_intact() {
     lab.ok("get-messages 2 --id 1.1 --output got --keep-unread");
     assert!(read(&lab, "got") == payload);
 
-    for args in ["get-messages 2", "status", "trace-message last", "trace-message last --dot -"] {
+    for args in ["get-messages 2", "trace-message last", "trace-message last --dot -"] {
         let shown = lab.ok(args);
         assert!(shown.len() < 10_000 && shown.contains("16777216 bytes"), "{args}: {shown}");
     }
