@@ -168,6 +168,8 @@ pub(crate) enum Refusal {
     Partners(&'static str),
     /// The default partners differ between the sizes of a sweep.
     PartnersAcrossSizes,
+    /// Nodes would use links that a file with latencies lacks, and no delay is given for those.
+    LinksWithoutLatency,
     /// A mesh cannot push a payload of this many bytes.
     PushedTooLarge(usize),
     /// A mesh pushes payloads of several packets over lossy links.

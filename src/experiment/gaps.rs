@@ -15,9 +15,12 @@ pub(crate) fn check(
     workload: &WorkloadSpec,
 ) -> Result<(), TopologyError> {
     let is_settled = |property| match property {
-        Property::Latency => timeline.has_delay() || workload.regions.is_some(),
-        Property::Jitter => timeline.0.iter().any(|entry| matches!(entry, Entry::Jitter(_))),
-        Property::Loss => timeline.0.iter().any(|entry| matches!(entry, Entry::Loss(_))),
+        Property::Latency => {
+            timeline.starts_with(|entry| matches!(entry, Entry::Delay(_)))
+                || workload.regions.is_some()
+        }
+        Property::Jitter => timeline.starts_with(|entry| matches!(entry, Entry::Jitter(_))),
+        Property::Loss => timeline.starts_with(|entry| matches!(entry, Entry::Loss(_))),
         // Without a size, a message is a few dozen bytes.
         Property::Bandwidth => workload.size.is_none() || workload.uplink.is_some(),
     };

@@ -25,7 +25,11 @@ pub(super) fn restore(cases: &mut [Case], runs: &[Run]) {
     for (case, releases) in cases.iter_mut().zip(releases) {
         let has_old_runs = releases.first().is_some_and(|first| *first < Release::Current);
         let lacked_latencies = has_old_runs && case.topology.has_new_latencies();
-        if releases.iter().any(|release| was_read_differently(&case.topology, *release))
+        // Up to 0.1.9, these options applied only to a table.
+        let ignored_options =
+            has_old_runs && case.scenario.link_options() != TableOptions::default();
+        if ignored_options
+            || releases.iter().any(|release| was_read_differently(&case.topology, *release))
             || (lacked_latencies && releases.contains(&Release::Current))
         {
             case.topology = Arc::new(BuiltTopology::unknown(&case.scenario.spreading));

@@ -108,6 +108,12 @@ impl Timeline {
         self.0.iter().any(|entry| matches!(entry, Entry::Delay(_)))
     }
 
+    /// Whether any entry that applies from the start is like this.
+    pub(super) fn starts_with(&self, is_like: impl Fn(&Entry) -> bool) -> bool {
+        let timed = self.timed().unwrap_or_default();
+        timed.into_iter().any(|(after, entry)| after.is_zero() && is_like(entry))
+    }
+
     /// The longest delay that links have at any time.
     pub(super) fn delay_max(&self) -> Duration {
         let delay = |entry: &Entry| if let Entry::Delay(delay) = entry { *delay } else { LATENCY };

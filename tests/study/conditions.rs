@@ -320,7 +320,7 @@ fn head_start_of_pulling_is_stated() {
     }
 }
 
-/// The text warns of lost packets exactly where coverage without repair suffers from them.
+/// Only a strategy that pushes payloads of several packets gets this condition.
 #[test]
 #[ignore = "slow"]
 fn pushed_payloads_state_the_cost_of_a_lost_packet() {

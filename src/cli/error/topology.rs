@@ -219,7 +219,7 @@ fn property_advice(error: &PropertyError) -> String {
              --regions add --latency-unit ms or {}",
             option("latency-unit", "s")
         ),
-        PropertyError::RoundTrip(_) => "name it `rtt` or `latency`, or in a study without --regions \
+        PropertyError::RoundTrip(_) => "name round trips `rtt`, or in a study without --regions \
             add --round-trip or --round-trip=no (in an experiment: round-trip = true or false)"
             .into(),
         _ => "correct that value".into(),

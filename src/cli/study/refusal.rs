@@ -45,6 +45,11 @@ impl From<Refusal> for Error {
                 format!("large=push and large=idontwant apply up to {PUSHED_BYTES_MAX} bytes"),
                 "lower --size, or use large=auto",
             ),
+            Refusal::LinksWithoutLatency => Self::usage(
+                "cannot give a latency to links that are not in the file",
+                "adding nodes, rewiring and --partners everybody use such links",
+                "set their latency with --delay (in an experiment: delay)",
+            ),
             Refusal::PushedUnderLoss => Self::usage(
                 "cannot model large=push or large=idontwant under loss",
                 "pushed copies are not retransmitted, so one lost packet would lose a whole \

@@ -31,8 +31,7 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "regions" => ("FILE.csv", "Table of latencies between regions, instead of --delay"),
         "round-trip" => (
             "yes|no",
-            "The table of --regions, or else the topology file, has round-trip times, so halve \
-             them [default: as its caption says]",
+            "Halve the times in --regions, or else in the topology file [default: detected]",
         ),
         "latency-unit" => (
             "UNIT",

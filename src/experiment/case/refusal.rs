@@ -24,6 +24,7 @@ pub(super) fn check(case: &Case) -> Result<(), Error> {
     check_hosts(case)?;
     check_crashes(case, &experiment)?;
     check_partners(case)?;
+    check_new_links(case)?;
     check_pushing(case)?;
     Ok(check_rounds(&case.scenario, &experiment)?)
 }
@@ -83,6 +84,23 @@ fn check_partners(case: &Case) -> Result<(), Refusal> {
         }
     };
     scenario.strategies().find(is_ambiguous).map_or(Ok(()), |it| Err(Refusal::Partners(it.name())))
+}
+
+/// A link that is not in a file with latencies would be a shortcut, with the default delay.
+fn check_new_links(Case { scenario, topology, .. }: &Case) -> Result<(), Refusal> {
+    let has_latencies = topology.particulars.links.iter().any(|(_, link)| link.latency.is_some());
+    let makes_links = topology.partners == PartnerChoice::Everybody
+        || scenario
+            .timeline
+            .incidents()
+            .any(|it| matches!(it, Incident::Add(1..) | Incident::Rewire(_)));
+    let has_delay = scenario.timeline.has_delay() || scenario.workload.regions.is_some();
+
+    if has_latencies && makes_links && !has_delay {
+        Err(Refusal::LinksWithoutLatency)
+    } else {
+        Ok(())
+    }
 }
 
 /// A pushed copy is one frame, which has a limit and is not retransmitted in parts.

@@ -90,6 +90,32 @@ fn missing_latency_needs_a_delay() {
 }
 
 #[test]
+fn caption_that_contradicts_the_reading_is_refused() {
+    Study::of_links("RTT in microseconds\nfrom,to,latency\na,b,40000\nb,c,20000\n")
+        .is_refused(&[], &["--latency-unit"])
+        .is_refused(&[("latency-unit", "us")], &["--round-trip"])
+        .takes(&[("latency-unit", "us"), ("round-trip", "yes")], 30);
+    Study::of_links("# round-trip times\nfrom,to,latency_ms\na,b,40\nb,c,20\n")
+        .is_refused(&[], &["--round-trip"])
+        .takes(&[("round-trip", "no")], 60);
+    Study::of_links("# RTT in ms\nfrom,to,rtt_ms\na,b,40\nb,c,20\n").takes(&[], 30);
+}
+
+#[test]
+fn links_outside_the_file_need_a_delay() {
+    let study = Study::of_links("from,to,latency_ms\na,b,100\nb,c,100\n");
+    study.is_refused(&[("partners", "everybody")], &["--delay"]);
+    study.lab.run("simulate file:input --add 1").fails_usage("adding a node");
+    study.lab.ok("simulate file:input --add 1 --delay 100ms");
+}
+
+#[test]
+fn later_delay_fills_no_gap() {
+    let study = Study::of_links("from,to,latency_ms\na,b,20\nb,c,n/a\n");
+    study.lab.run("simulate file:input --delay 50ms --at 5s").fails_usage("a later delay");
+}
+
+#[test]
 fn invalid_or_conflicting_latency_is_refused() {
     for rows in ["a,b,20\nb,c,timeout\n", "a,b,20\nb,a,80\n"] {
         Study::of_links(format!("from,to,latency_ms\n{rows}"))

@@ -16,7 +16,7 @@ const HINTS: [(Property, [&[&str]; 3]); 4] = [
     (Property::Loss, [&["packetloss"], &["loss"], &[]]),
     (
         Property::Latency,
-        [&["latency", "delay"], &["rtt", "ping"], &["ms", "msec", "millis", "milliseconds"]],
+        [&["latenc", "delay"], &["rtt", "ping"], &["ms", "msec", "millis", "milliseconds"]],
     ),
     (
         Property::Bandwidth,

@@ -66,6 +66,11 @@ pub(super) fn read(
     let mut index = 0;
     while rows.next(&mut row)? {
         reader.banner.on_comments(&row);
+        if index <= layout.titles {
+            let title = (index < layout.titles).then_some(row.line);
+            row.comments().chain(title).for_each(|text| reader.builder.attributes.on_caption(text));
+        }
+
         let is_size_row = index == 0 && reader.banner.has_size_row;
         if index >= layout.skipped && !is_size_row {
             reader.on_row(&row)?;

@@ -9,9 +9,11 @@ use indexmap::IndexMap;
 use super::attribute::{LinkAttributes, Meaning, Role};
 use super::error::PropertyError;
 use super::label::excerpt;
-use super::latency_name::{self, BareLatencies, Evidence, ROUND_TRIP_WORDS, has_word, is_blank};
+use super::latency_name::{
+    self, BareLatencies, Evidence, LATENCY_WORDS, ROUND_TRIP_WORDS, has_word, is_blank,
+};
 use super::limits::UNUSED_ATTRIBUTES_MAX;
-use super::link_traits::Property;
+use super::link_traits::{Property, parse_latency};
 use super::notice::{Warning, examples};
 use super::options::ImportOptions;
 
@@ -26,6 +28,11 @@ pub(super) struct Interpreter {
     /// The unit of bare latencies, which overrides that of `latency_ms`.
     latency_unit: Option<String>,
     is_round_trip: bool,
+    has_round_trip_option: bool,
+    /// A title or comment that speaks of round trips.
+    round_trip_caption: Option<String>,
+    /// Whether a title or comment gives the latencies another unit than the default.
+    has_unit_caption: bool,
     is_legacy: bool,
     has_latencies: bool,
     bare_latencies: BareLatencies,
@@ -47,6 +54,7 @@ impl Interpreter {
             source: source.map(String::from),
             latency_unit: options.latency_unit.map(String::from),
             is_round_trip: options.round_trip == Some(true),
+            has_round_trip_option: options.round_trip.is_some(),
             is_legacy: options.is_legacy,
             ..Self::default()
         };
@@ -76,6 +84,23 @@ impl Interpreter {
         self.latency_unit = unit.or_else(|| latency_name::unit(name));
         self.is_round_trip = options.round_trip.unwrap_or(says_round_trip);
         Ok(())
+    }
+
+    /// Records what a title or comment above the links says about their latencies. It is not applied,
+    /// but refuses a file that would otherwise be read against it.
+    pub(super) fn on_caption(&mut self, caption: &str) {
+        let caption = caption.trim_end_matches([',', ';', '\t', '\r', '\n', ' ']);
+        if !has_word(caption, &LATENCY_WORDS) {
+            return;
+        }
+
+        let is_other = |unit| parse_latency("1", unit) != parse_latency("1", "ms");
+        self.has_unit_caption |= latency_name::unit_in(caption).is_some_and(is_other);
+
+        let is_one_way = latency_name::says_one_way(caption) || latency_name::says_halved(caption);
+        if has_word(caption, &ROUND_TRIP_WORDS) && !is_one_way {
+            self.round_trip_caption = Some(excerpt(caption));
+        }
     }
 
     /// The attribute that holds the latencies, unless that is `latency`.
@@ -204,6 +229,18 @@ impl Interpreter {
             _ if !self.bare_latencies.is_empty() && self.unused.keys().any(is_unit) => {
                 Err(PropertyError::Unit("a separate attribute for units is not read"))
             }
+            _ if !self.bare_latencies.is_empty() && self.has_unit_caption => {
+                Err(PropertyError::Unit("a unit in a title or comment is not read"))
+            }
+            _ => self.check_direction(),
+        }
+    }
+
+    fn check_direction(&self) -> Result<(), PropertyError> {
+        let assumes_one_way =
+            self.has_latencies && !self.is_round_trip && !self.has_round_trip_option;
+        match &self.round_trip_caption {
+            Some(caption) if assumes_one_way => Err(PropertyError::RoundTrip(caption.clone())),
             _ => Ok(()),
         }
     }
