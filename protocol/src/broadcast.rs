@@ -43,3 +43,4 @@ pub(crate) use coordinator::{
     Broadcast, Draft, Members, Presence, RUN_MAX, Reachability, Run, describe_discovery,
 };
 pub(crate) use flow_control::send_window::window_max;
+pub(crate) use flow_control::only_copies::OnlyCopies;

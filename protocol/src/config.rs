@@ -8,7 +8,7 @@ use std::time::Duration;
 pub use cluster::{ClusterOptions, ClusterOptionsError};
 pub use keys::{Keys, ParseKeysError};
 pub(crate) use keys::{Wiped, scrubbed};
-pub use options::{DeliveryOptions, NodeOptions, SlowPeers};
+pub use options::{NodeOptions, SlowPeers};
 pub use security::{Encryption, Security, SecurityError};
 use serde::{Deserialize, Serialize};
 pub use spreading::{PARAMETERS_MAX, PartnerChoice, RoundPhase, Spreading, StrategyChoice};
@@ -657,6 +657,11 @@ table! {
 }
 
 impl Timing {
+    /// How long it takes until a neighbour's failure is listed: suspicion, the probes and the grace period.
+    pub(crate) fn detection_time(&self) -> Duration {
+        self.suspect_after * 5 / 2
+    }
+
     /// Checks the range of each interval, and that no `_min` exceeds its `_max`.
     ///
     /// # Errors

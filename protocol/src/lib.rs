@@ -211,7 +211,7 @@ pub use config::{
     BATCH_MAX, Encryption, Keys, NodeOptions, ParseKeysError, Security, SecurityError,
 };
 pub use config::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, DeliveryOptions, Key, Limits,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits,
     MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,
     Timing, UDP_PAYLOAD_BYTES_MAX,
 };

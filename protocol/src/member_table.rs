@@ -156,10 +156,8 @@ pub(crate) enum Linkage {
 pub(crate) enum Departure {
     /// A verdict that takes effect at this time.
     Failed(Monotonic),
-    /// It has left, or was replaced.
+    /// It has left, or was replaced or forgotten.
     Ended,
-    /// It was removed without either.
-    Forgotten,
 }
 
 impl MemberTable {
@@ -234,7 +232,6 @@ impl MemberTable {
                 let TableTime { value, advanced_at } = self.table_time;
                 Some(Departure::Failed(advanced_at + Duration::from_millis(at) - value))
             }
-            Status::Forgotten(_) if record.ending().is_none() => Some(Departure::Forgotten),
             Status::Left(_) | Status::Forgotten(_) => Some(Departure::Ended),
         }
     }

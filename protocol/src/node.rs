@@ -11,10 +11,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use isolation::Isolation;
 use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
-use crate::broadcast::{self, Broadcast, RUN_MAX, Run};
+use crate::broadcast::{self, Broadcast, OnlyCopies, RUN_MAX, Run};
 use crate::capabilities;
 use crate::config::{Config, MEDIUM_BYTES_MAX, NodeOptions, RELAYS_MAX, StrategyChoice};
 use crate::datagram::discovery;
@@ -44,6 +45,7 @@ mod cluster;
 mod delivery;
 mod driver_counts;
 mod encoded;
+mod isolation;
 mod members;
 mod options;
 mod persistence;
@@ -81,6 +83,9 @@ pub struct Node {
     clocks: Option<Box<clocks::Clocks>>,
     /// `None` while the table is off.
     pub(crate) member_table: Option<Box<MemberTable>>,
+    isolation: Isolation,
+    /// Allocated if the node sends while it is cut off.
+    only_copies: Option<Box<OnlyCopies>>,
     report_once: ReportOnce,
     last_was_in_session: bool,
     /// Whether running members may know the node's address from before its start.
@@ -120,6 +125,8 @@ impl Node {
             options: None,
             clocks: None,
             member_table: None,
+            isolation: Isolation::default(),
+            only_copies: None,
             report_once: ReportOnce::default(),
             last_was_in_session: false,
             may_be_known: true,
@@ -481,6 +488,7 @@ impl Node {
         for change in changes {
             self.report_link_to_table(change);
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
+                self.isolation = Isolation::Accounted;
                 self.compare_clock_with(node);
             }
         }
@@ -545,6 +553,7 @@ impl Node {
         self.tick_member_table(membership_ticked);
 
         if membership_ticked {
+            self.check_stranded();
             self.check_health(now);
         }
     }
@@ -583,6 +592,9 @@ impl Node {
         self.flush_member_table();
         self.broadcast.flush(&mut self.fx);
         self.update_catch_up();
+        if self.only_copies.is_some() {
+            self.hold_for_only_copies();
+        }
 
         self.broadcast.count_misses(&self.fx);
         self.report_outdated_peers();
@@ -747,7 +759,7 @@ impl Node {
     /// [`Node::has_left`] returns `true`, so that they get the messages they still lack.
     pub fn leave(&mut self, now: Now) {
         self.fx.set_time(now);
-        self.set_batch(Duration::ZERO);
+        self.set_options(NodeOptions { batch: Duration::ZERO, ..self.options().clone() });
         if let Some(table) = &mut self.member_table {
             table.leave(&mut self.fx);
         }

@@ -356,7 +356,7 @@ impl Subscription {
             let is_awaited = |id: &MessageId| {
                 self.next_value_slot.is_none()
                     && store.ledger.awaits_up_to(*id)
-                    && !broadcast.is_parked(id.origin)
+                    && !broadcast.is_gap_postponed(id.origin)
             };
             awaited.truncate(awaited.iter().rposition(is_awaited).map_or(0, |index| index + 1));
             if !self.is_drained || !awaited.is_empty() {
@@ -453,7 +453,10 @@ impl Subscription {
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
-        if self.skipped.positions().len() > 0 || broadcast.holds_subscriptions(now.monotonic) {
+        // Retained values are ordered by stamp anyway, so they wait only for the first catch-up.
+        let must_wait = (self.next_value_slot.is_none() || broadcast.history.is_open())
+            && broadcast.holds_subscriptions(now.monotonic);
+        if self.skipped.positions().len() > 0 || must_wait {
             self.is_drained = false;
         } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);

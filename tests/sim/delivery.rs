@@ -16,7 +16,9 @@ mod gaps;
 mod healing;
 mod holders;
 mod holes;
+mod only_copies;
 mod partitions;
+mod restarts;
 mod stamps;
 
 /// Gives a node a simulated application, which subscribes to the node and records the messages and

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{DeliveryOptions, Limits, PeerState};
+use gossip_protocol::{NodeOptions, Limits, PeerState};
 use gossip_sim::simulator::{Action, Application, Hosts, Life, Options, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -103,7 +103,7 @@ fn waiting_for_a_session_does_not_extend_the_gap_timeout() {
         let id = simulation.send(1, "early", RELAYS).unwrap();
         simulation.run_for(outage).unwrap();
         simulation.set_faults(vec![]);
-        let usual = DeliveryOptions::default().gap_timeout;
+        let usual = NodeOptions::default().gap_timeout;
         let is_extended = |s: &Simulation| s.node(1).unwrap().gap_timeout() > usual;
         let extended_after = simulation.run_until(secs(5), millis(1), is_extended).unwrap();
         assert_eq!((extended_after, simulation.reached(id)), (None, 2), "{outage:?}");

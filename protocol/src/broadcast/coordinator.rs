@@ -401,6 +401,7 @@ impl Broadcast {
         // If the summary matches, the peer knows all messages that arrived here before this time.
         let known_before = anti_entropy.on_summary(&mut cx, from.node, summary);
         if let Some(known_before) = known_before {
+            self.history.has_compared = true;
             self.holders.on_equal_summary(fx, &self.store, &mut self.links, from, known_before);
         }
         // A shuffle partner lists ids as recent for longer, so its summary does not show what this
@@ -415,10 +416,12 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
+        self.history.has_compared = true;
     }
 
     /// Handles the answer to one page of this node's listing.
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
+        self.history.has_compared = true;
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         if let Some((began, offered)) = anti_entropy.on_offer(&mut cx, from.node, offer) {
             self.on_compared(from.node, began, offered);

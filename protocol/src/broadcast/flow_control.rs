@@ -24,6 +24,7 @@ use crate::time::Monotonic;
 
 mod back_pressure;
 mod load;
+pub(crate) mod only_copies;
 pub(super) mod send_window;
 
 /// A lag that lasts this long gets fewer waves, which would otherwise fill a narrow uplink and

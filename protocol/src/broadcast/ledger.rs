@@ -152,6 +152,7 @@ impl Ledger {
     pub(crate) fn evict(&mut self, ids: IdRange, date: Date) {
         self.change(ids.origin, |entry| {
             entry.date.update(date);
+            entry.evicted = entry.evicted.max(date.sequence);
             entry.gone_version = entry.version;
             entry.held.remove_range(ids.first, ids.first + ids.more);
             entry.remove_slots(ids);
@@ -163,8 +164,17 @@ impl Ledger {
         self.change(id.origin, |entry| entry.remove_slots(IdRange::one(id)));
     }
 
-    /// Notes the date of a message that is not stored, if its sender has an entry.
+    /// Notes the date of a message that is too old to be stored, if its sender has an entry.
     pub(crate) fn set_date(&mut self, origin: Origin, date: Date) {
+        if let Some(entry) = self.entries.get_mut(origin) {
+            entry.date.update(date);
+            entry.evicted = entry.evicted.max(date.sequence);
+        }
+    }
+
+    /// Like [`Ledger::set_date`], for a message that is too large for this node. Others may still
+    /// hold it and all earlier ones.
+    pub(crate) fn set_date_of_oversize(&mut self, origin: Origin, date: Date) {
         if let Some(entry) = self.entries.get_mut(origin) {
             entry.date.update(date);
         }

@@ -96,6 +96,14 @@ pub(crate) struct Store {
     acknowledged_bytes: u64,
 }
 
+/// Why a node does not store a new message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Refusal {
+    /// It has expired, or lies behind the horizon.
+    TooOld,
+    TooLarge,
+}
+
 /// A range `first..end` of messages in arrival order. It also holds the total [`in_flight_bytes`]
 /// of all earlier messages, so that the bytes from `first` on are known without a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -359,10 +367,16 @@ impl Store {
 
     /// Records an unknown message without storing it, so that later copies are ignored, and reports
     /// it as a gap. If it is a new retained value, its topic becomes unknown.
-    pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>) {
+    pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>, why: Refusal) {
         let id = rumor.id;
         self.ledger.refuse(now, id, rumor.stamp());
-        self.ledger.set_date(id.origin, Date::new(id.sequence, rumor.sent_at, now, rumor.age()));
+
+        let date = Date::new(id.sequence, rumor.sent_at, now, rumor.age());
+        match why {
+            Refusal::TooOld => self.ledger.set_date(id.origin, date),
+            Refusal::TooLarge => self.ledger.set_date_of_oversize(id.origin, date),
+        }
+
         if let Some((topic, _)) = rumor.retained().filter(|_| self.is_new_value(rumor)) {
             self.refuse_value(topic, values::stamp_of(rumor));
         }

@@ -35,7 +35,9 @@ pub struct NodeOptions {
     /// otherwise evict the later messages.
     ///
     /// A shorter timeout reports gaps for messages that would still have arrived. The default is
-    /// 5 s, and values below 10 ms count as 10 ms.
+    /// 5 s, and values below 10 ms count as 10 ms. A timeout of 5 s or more is raised to 2.5 times
+    /// [`Timing::suspect_after`](crate::Timing::suspect_after), the time to notice a partition, unless
+    /// the partition wait is off.
     pub gap_timeout: Duration,
     /// The age at which a message is evicted, measured from when it was sent. Copies carry their
     /// age, and a message that is already too old on arrival becomes a gap. By default, only the
@@ -59,8 +61,8 @@ pub struct NodeOptions {
     /// caught up. Running members poll their seeds often enough for that, so all nodes of a network
     /// should have the same time. The default is 7.5 s, and times above an hour are capped.
     pub discovery_time: Duration,
-    /// The longest wait for a missing message after two or more members became unreachable together.
-    /// They may have it behind a partition, or may have crashed. Its sender's later messages are held
+    /// The longest wait for a missing message while a member that may hold it is unreachable. That
+    /// member may be behind a partition, or may have crashed. The sender's later messages are held
     /// back meanwhile.
     ///
     /// `None`, the default, means 60 [gap timeouts](NodeOptions::gap_timeout). Zero turns the wait
@@ -103,8 +105,9 @@ impl NodeOptions {
     #[doc(hidden)]
     pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
-    pub(crate) fn delivery(&self) -> DeliveryOptions {
-        DeliveryOptions { gap_timeout: self.gap_timeout, retention_age: self.retention_age }
+    /// The options that decide about gaps and expiry.
+    pub(crate) fn delivery(&self) -> (Duration, Option<Duration>, Option<Duration>) {
+        (self.gap_timeout, self.partition_wait, self.retention_age)
     }
 }
 
@@ -122,25 +125,10 @@ impl Default for NodeOptions {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub enum SlowPeers {
-    /// Hold all senders until the neighbour catches up or is declared dead.
+    /// Hold all senders until the neighbour catches up or is declared dead. A node that is cut off
+    /// likewise holds its senders before it evicts a message that only it has.
     #[default]
     Wait,
     /// Keep accepting messages. The neighbour misses those that are evicted before it has them.
     Skip,
-}
-
-/// The two [`NodeOptions`] that [`Node::set_delivery`](crate::Node::set_delivery) sets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct DeliveryOptions {
-    /// See [`NodeOptions::gap_timeout`].
-    pub gap_timeout: Duration,
-    /// See [`NodeOptions::retention_age`].
-    pub retention_age: Option<Duration>,
-}
-
-impl Default for DeliveryOptions {
-    fn default() -> Self {
-        NodeOptions::DEFAULT.delivery()
-    }
 }

@@ -15,13 +15,11 @@ const NAMED_SEEDS_MAX: usize = 4;
 
 impl Node {
     /// Starts the wait for running members at `now`, for a node that has read no datagram since its
-    /// creation, such as while it opened its data directory. Its options must be set by then, and may
-    /// cause a notice. Not a stable API.
+    /// creation, such as while it opened its data directory. Not a stable API.
     #[doc(hidden)]
     pub fn start_running(&mut self, now: Now) {
         self.fx.set_time(now);
         self.fx.running_since = now.monotonic;
-        self.check_gap_timeout();
     }
 
     /// Says that the system chose the node's port, so no running member is looking for it. Not a
@@ -113,7 +111,7 @@ impl Node {
     }
 
     /// The live members that the node knows of, itself included.
-    fn live_members(&self) -> usize {
+    pub(super) fn live_members(&self) -> usize {
         let neighbours = || 1 + self.broadcast.links.alive().count();
         self.member_table.as_ref().map_or_else(neighbours, |table| table.live_members())
     }

@@ -102,7 +102,7 @@ impl Node {
     /// Returns the subscription's next items. Call it until the batch is empty.
     ///
     /// Each sender's messages come in order, and each id is either delivered once or inside a gap.
-    /// Messages that are stored together come in stamp order. If a node that has just started has
+    /// Messages that are stored together come in stamp order. If a node that is catching up has
     /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         self.read_with(now, subscription, |_, payload| payload.to_vec())

@@ -1,10 +1,7 @@
 //! Applies [`NodeOptions`] to a node.
 
-use std::time::Duration;
-
 use super::Node;
-use crate::config::{BATCH_MAX, DeliveryOptions, NodeOptions, SlowPeers};
-use crate::time::Now;
+use crate::config::{BATCH_MAX, NodeOptions};
 
 impl Node {
     /// Returns the node's options.
@@ -21,14 +18,10 @@ impl Node {
             self.broadcast.links.batch_us = options.batch.as_micros() as u32;
         }
 
-        if options.delivery() != self.options().delivery() {
-            self.broadcast.set_delivery(&mut self.fx, options.delivery());
-        }
-
         options.partition_wait =
             options.partition_wait.map(|time| time.min(NodeOptions::PARTITION_WAIT_MAX));
-        if options.partition_wait != self.options().partition_wait {
-            self.broadcast.delivery.get_or_insert_default().partition_wait = options.partition_wait;
+        if options.delivery() != self.options().delivery() {
+            self.broadcast.set_delivery(&mut self.fx, &options);
         }
 
         self.broadcast.flow.slow_peers = options.slow_peers;
@@ -42,39 +35,5 @@ impl Node {
 
         // Default options are not stored, to keep simulated nodes small.
         self.options = (options != NodeOptions::DEFAULT).then(|| Box::new(options));
-    }
-
-    /// Sets [`NodeOptions::batch`]. [`Node::leave`] sets it to zero.
-    pub fn set_batch(&mut self, time: Duration) {
-        self.set_options(NodeOptions { batch: time, ..self.options().clone() });
-    }
-
-    /// Returns [`NodeOptions::batch`].
-    #[must_use]
-    pub fn batch(&self) -> Duration {
-        self.options().batch
-    }
-
-    /// Sets [`NodeOptions::relaying`].
-    pub fn set_relaying(&mut self, is_relaying: bool) {
-        self.set_options(NodeOptions { relaying: is_relaying, ..self.options().clone() });
-    }
-
-    /// Returns [`NodeOptions::relaying`].
-    #[must_use]
-    pub fn is_relaying(&self) -> bool {
-        self.options().relaying
-    }
-
-    /// Sets [`NodeOptions::slow_peers`].
-    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
-        self.set_options(NodeOptions { slow_peers, ..self.options().clone() });
-    }
-
-    /// Sets [`NodeOptions::gap_timeout`] and [`NodeOptions::retention_age`].
-    pub fn set_delivery(&mut self, now: Now, options: DeliveryOptions) {
-        self.fx.set_time(now);
-        let DeliveryOptions { gap_timeout, retention_age } = options;
-        self.set_options(NodeOptions { gap_timeout, retention_age, ..self.options().clone() });
     }
 }

@@ -32,7 +32,10 @@ impl Node {
 
     /// Returns how many more messages of `bytes` the node accepts now.
     pub(super) fn window_for(&mut self, bytes: usize) -> usize {
-        if self.holds_for_disk() { 0 } else { self.broadcast.send_window(&self.fx, bytes) }
+        if self.holds_for_disk() || self.hold_for_only_copies() {
+            return 0;
+        }
+        self.broadcast.send_window(&self.fx, bytes)
     }
 
     /// Records the age of the oldest unsaved message, and whether senders have to wait for the disk.

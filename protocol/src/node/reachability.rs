@@ -22,14 +22,6 @@ impl Node {
         waits.map(|wait| self.with_names(wait)).collect()
     }
 
-    /// Warns if the node's timings keep it from waiting through a partition.
-    pub(super) fn check_gap_timeout(&mut self) {
-        let needed = self.broadcast.needed_gap_timeout(&self.fx);
-        if let Some(needed) = needed.filter(|_| self.member_table.is_some()) {
-            self.report_once.on_short_gap_timeout(needed);
-        }
-    }
-
     pub(super) fn next_wait_notice(&mut self) -> Option<Notice> {
         // A driver asks after every input.
         if self.fx.counters.partition_waits == 0 {
@@ -73,12 +65,11 @@ impl Reachability for View<'_> {
         }
 
         match (self.table.departure(node), link) {
-            (Some(Departure::Failed(at)), _) => Presence::Failed(at),
+            (Some(Departure::Failed(at)), _) => Presence::Unreachable(at),
             (Some(Departure::Ended), _) => Presence::Ended,
-            (Some(Departure::Forgotten), _) => Presence::Forgotten,
             _ if self.table.incarnation_of(node).is_none() => Presence::Unknown,
-            (None, Some(PeerStatus::Lost { since, .. })) => Presence::Unlinked(since),
-            (None, Some(PeerStatus::Suspected { .. })) => Presence::Unlinked(self.now),
+            (None, Some(PeerStatus::Lost { since, .. })) => Presence::Unreachable(since),
+            (None, Some(PeerStatus::Suspected { .. })) => Presence::Unreachable(self.now),
             (None, _) => Presence::Listed,
         }
     }
@@ -90,48 +81,10 @@ impl Reachability for View<'_> {
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)> {
         let mut unreachable = Vec::new();
         for node in self.table.nodes() {
-            if let Some(since) = self.presence(node).unreachable_since() {
+            if let Presence::Unreachable(since) = self.presence(node) {
                 unreachable.push((node, since));
             }
         }
         unreachable
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-    use crate::testing::start;
-    use crate::{Config, Key, NodeOptions, Now, Timing};
-
-    /// Returns the seconds of gap timeout that a starting node asks for.
-    fn advice(suspect_after_secs: u64, change: fn(&mut NodeOptions)) -> Option<u64> {
-        let mut config = Config::new(NodeId(1), start(1), Key([1; 32]), 1);
-        let suspect_after = Duration::from_secs(suspect_after_secs);
-        config.timing = Timing { suspect_after, ..Timing::default() }.into();
-        let mut options = NodeOptions { member_table: Some(true), ..NodeOptions::default() };
-        change(&mut options);
-
-        let mut node = Node::new(&config, Now::default());
-        node.set_options(options);
-        node.start_running(Now::default());
-        match node.next_notice()? {
-            Notice::GapTimeoutTooShort { needed } => Some(needed.as_secs()),
-            other => panic!("{other:?}"),
-        }
-    }
-
-    #[test]
-    fn warns_only_if_a_raised_suspect_after_ends_the_wait() {
-        assert_eq!(advice(10, |_| ()), Some(25));
-        assert_eq!(advice(10, |it| it.gap_timeout = Duration::from_secs(24)), Some(25));
-
-        assert_eq!(advice(10, |it| it.gap_timeout = Duration::from_secs(25)), None);
-        assert_eq!(advice(10, |it| it.partition_wait = Some(Duration::ZERO)), None);
-        assert_eq!(advice(10, |it| it.member_table = Some(false)), None);
-        assert_eq!(advice(2, |_| ()), None);
-        assert_eq!(advice(2, |it| it.gap_timeout = Duration::from_secs(1)), None);
     }
 }

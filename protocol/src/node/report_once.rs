@@ -36,7 +36,6 @@ enum Condition {
     NoClocks(SocketAddr),
     StampsAhead,
     NoMemberTable(SocketAddr),
-    ShortGapTimeout,
 }
 
 impl ReportOnce {
@@ -136,9 +135,10 @@ impl ReportOnce {
         }
     }
 
-    pub(super) fn on_short_gap_timeout(&mut self, needed: Duration) {
-        if self.reported.insert(Condition::ShortGapTimeout) {
-            self.notices.insert(0, Notice::GapTimeoutTooShort { needed });
+    /// The caller reports each hold once.
+    pub(super) fn on_senders_held(&mut self) {
+        if !self.notices.contains(&Notice::HoldsOnlyCopies) {
+            self.notices.insert(0, Notice::HoldsOnlyCopies);
         }
     }
 

@@ -65,7 +65,8 @@ impl Node {
             slow_peers: broadcast.flow.slow_peers,
             senders_held: !waiting_for.is_empty()
                 || broadcast.holds_large_messages(fx)
-                || self.holds_for_disk(),
+                || self.holds_for_disk()
+                || self.holds_for_only_copies(),
             waiting_for,
             message_bytes_max: fx.config.limits.message_bytes_max() as u64,
             incomplete_messages: used.messages as u64,

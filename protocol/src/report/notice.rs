@@ -131,13 +131,9 @@ pub enum Notice {
     },
     /// The node has waited through a partition for two gap timeouts. Reported once per wait.
     PartitionWait(PartitionWait),
-    /// `suspect_after` is raised so far that a gap comes before the node notices a partition, so it
-    /// cannot wait through one. A driver reports this once, as the node starts.
-    #[non_exhaustive]
-    GapTimeoutTooShort {
-        /// The shortest gap timeout with which the node would wait.
-        needed: Duration,
-    },
+    /// The node holds its senders, because it is cut off and more messages would evict some that only
+    /// it has. Reported once per outage.
+    HoldsOnlyCopies,
 }
 
 /// Each text is a sentence without its subject, which is the reporting node.
@@ -151,12 +147,10 @@ impl fmt::Display for Notice {
                 if *is_ahead { "ahead of" } else { "behind" }
             ),
             Self::PartitionWait(wait) => wait.fmt(f),
-            Self::GapTimeoutTooShort { needed } => write!(
-                f,
-                "can skip confirmed messages in a partition, because it reports a gap before its \
-                 raised suspect-after lets it notice one; set --gap-timeout={}s, or \
-                 --partition-wait=off if such gaps are acceptable",
-                needed.as_secs_f64().ceil()
+            Self::HoldsOnlyCopies => f.write_str(
+                "holds its senders, because it is cut off and its retention is full of messages that \
+                 no other node has; restore its network, run `gossip forget-member` for members that \
+                 are gone for good, or restart it with --slow-peers skip",
             ),
             Self::StampsAhead { by } => write!(
                 f,

@@ -17,8 +17,8 @@ const NAMED_MAX: usize = 8;
 pub struct PartitionWait {
     /// The sender of the missing message.
     pub sender: Origin,
-    /// The unreachable members that may have the message: the sender's node, unless that has
-    /// restarted, and up to 32 others. The wait ends once they are back or forgotten.
+    /// The unreachable members that may have the message: the sender's node first, if that is
+    /// one of them, and up to 32 others. The wait ends once they are back or forgotten.
     pub absent: Vec<NodeId>,
     /// The time after which the node reports a gap in any case.
     pub time_left: Duration,

@@ -78,6 +78,8 @@ with_statistics! {
         pub partition_waits: u64 as Gauge,
         /// 1 while senders are held because the disk is too far behind the commit interval.
         pub senders_held_for_disk: u64 as Gauge,
+        /// 1 while senders are held because the node is or was cut off, and only it has most of its messages.
+        pub senders_held_for_only_copies: u64 as Gauge,
         /// The age of the oldest message that is not in the data directory yet; 0 if there is none.
         pub unsaved_age_us: u64 as Gauge,
         /// The commit interval; 0 if each send waits for the disk, or there is no data directory.

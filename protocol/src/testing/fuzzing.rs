@@ -516,11 +516,8 @@ impl Harness {
                 let _ = self.node.send_anyway(self.now, &vec![input.byte(); length], 1);
             }
             95..100 => {
-                self.node.set_slow_peers(if input.flag() {
-                    SlowPeers::Skip
-                } else {
-                    SlowPeers::Wait
-                });
+                let slow_peers = if input.flag() { SlowPeers::Skip } else { SlowPeers::Wait };
+                self.node.set_options(crate::NodeOptions { slow_peers, ..self.node.options().clone() });
                 let _ = self.node.send(self.now, b"x", 1);
             }
             100..140 => {

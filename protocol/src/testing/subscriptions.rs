@@ -11,7 +11,7 @@ use crate::datagram::extension::{HEADS, SUPPORTED};
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Cursor, DeliveryOptions, Item, MessageId, NodeId, Now, StartAt, Wall};
+use crate::{Cursor, NodeOptions, Item, MessageId, NodeId, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -143,9 +143,9 @@ fn gap_timeout_follows_farthest_neighbour() {
 fn clock_step_back_expires_nothing() {
     let mut network = pair(100);
     network.run(SECOND * 10);
-    let (now, mut options) = (network.now(), DeliveryOptions::default());
+    let (now, mut options) = (network.now(), NodeOptions::default());
     options.retention_age = Some(SECOND);
-    network.node(1).set_delivery(now, options);
+    network.node(1).set_options(options);
     network.node(1).tick(now);
     let id = network.node(1).send(Now { wall: Wall(1), ..now }, b"banana", 1).unwrap();
     assert!(network.node(1).holds(id));
@@ -244,4 +244,22 @@ fn clock_jump_during_restart_skips_nothing() {
     network.run(SECOND * 10);
     let now = network.now();
     assert_eq!(describe(&network.node(2).read(now, &mut subscription).items), ["new"]);
+}
+
+#[test]
+fn gap_timeout_follows_a_raised_suspect_after() {
+    let timeout_secs = |suspect_after_secs: u32, options: NodeOptions| {
+        let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+            let suspect_after = SECOND * suspect_after_secs;
+            config.timing = crate::Timing { suspect_after, ..Default::default() }.into();
+        });
+        network.node(1).set_options(options);
+        network.node(1).gap_timeout().as_secs()
+    };
+    let with_timeout = |secs| NodeOptions { gap_timeout: SECOND * secs, ..NodeOptions::default() };
+    let off = NodeOptions { partition_wait: Some(Default::default()), ..NodeOptions::default() };
+
+    assert_eq!([1, 2, 10].map(|it| timeout_secs(it, NodeOptions::default())), [5, 5, 25]);
+    assert_eq!([1, 24, 60].map(|it| timeout_secs(10, with_timeout(it))), [1, 25, 60]);
+    assert_eq!(timeout_secs(10, off), 5);
 }

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Config, DeliveryOptions, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now,
-    SlowPeers, Start, StrategyChoice, Timing, fresh_incarnation,
+    Config, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now,
+    Start, StrategyChoice, Timing, fresh_incarnation,
 };
 use rand::Rng;
 
@@ -371,7 +371,7 @@ impl Simulation {
     }
 
     /// Applies `change` to the options of all nodes, including those that start later.
-    fn change_options(&mut self, change: impl FnOnce(&mut NodeOptions)) {
+    pub fn change_options(&mut self, change: impl FnOnce(&mut NodeOptions)) {
         change(&mut self.node_options);
         for member in &mut self.members {
             if let Some(node) = &mut member.node {
@@ -382,22 +382,6 @@ impl Simulation {
         for node in self.living() {
             self.ask(node, |_, _| ());
         }
-    }
-
-    /// Sets [`NodeOptions::slow_peers`] for all nodes.
-    pub fn set_slow_peers(&mut self, slow_peers: SlowPeers) {
-        self.change_options(|options| options.slow_peers = slow_peers);
-    }
-
-    /// Sets [`NodeOptions::batch`] for all nodes.
-    pub fn set_batch(&mut self, batch: Duration) {
-        self.change_options(|options| options.batch = batch);
-    }
-
-    /// Sets [`NodeOptions::gap_timeout`] and [`NodeOptions::retention_age`] for all nodes.
-    pub fn set_delivery(&mut self, options: DeliveryOptions) {
-        let new = (options.gap_timeout, options.retention_age);
-        self.change_options(|options| (options.gap_timeout, options.retention_age) = new);
     }
 
     /// Sets whether a node passes on the messages of others, from its next start on: see

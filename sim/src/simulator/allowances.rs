@@ -31,7 +31,7 @@ macro_rules! allowances {
 allowances! {
     /// delivery.md, of gaps: "their holders had evicted them, had crashed or were cut off".
     /// [`evictions`](super::evictions) checks that they had to evict them.
-    /// Neither this nor the next covers a confirmed message that [a partition](super::outages) explains.
+    /// Neither this nor the next covers a message that [a partition](super::outages) explains.
     NoHolder,
     /// tests/README.md: "A gap is accepted if no holder was connected to the node by working links
     /// throughout the wait."
@@ -52,7 +52,7 @@ allowances! {
     /// delivery.md: "If nobody can supply it, the wait ends early, before the node would evict the
     /// messages behind it."
     EarlyGap,
-    /// delivery.md: "If two or more members become unreachable together, the node waits for them".
+    /// delivery.md: "A gap waits while a member that may hold the message is unreachable".
     PartitionWait,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
@@ -166,7 +166,9 @@ impl Simulation {
         // An acknowledgement of chunks may be delayed.
         let rtt = self.checker.observed.transit_max * 2 + Duration::from_millis(25);
         let pauses = if self.checker.is_flood { Duration::ZERO } else { self.pauses_max };
-        options.gap_timeout.max(rtt * 8) + pauses
+        let detection = self.checker.suspect_after * 5 / 2;
+        let is_derived = options.gap_timeout >= NodeOptions::default().gap_timeout;
+        options.gap_timeout.max(detection * u32::from(is_derived)).max(rtt * 8) + pauses
     }
 
     /// Whether a member may report a gap for a message that it can get.

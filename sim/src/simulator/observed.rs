@@ -13,7 +13,7 @@ use gossip_protocol::{
 use super::member::Member;
 use super::nanos;
 
-/// protocol.md: "While a node first catches up and has messages to fetch, subscriptions wait for
+/// protocol.md: "While a node catches up and has messages to fetch, subscriptions wait for
 /// them, for at most 5 s from its first link or fetch."
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 

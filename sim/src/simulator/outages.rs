@@ -1,12 +1,12 @@
 //! Which members the scenario has taken away from each other, and what that means for gaps.
 //!
-//! A node must wait through a partition for a confirmed message, and must not wait after one crash.
+//! A gap must wait while the sender or a replica is unreachable, and must not wait if nobody is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_protocol::members::State;
-use gossip_protocol::{MessageId, NodeId, NodeOptions};
+use gossip_protocol::{MessageId, NodeId, NodeOptions, Origin};
 
 use super::member::{Life, Member};
 use super::observed::GRACE;
@@ -15,14 +15,14 @@ use super::{Checks, Simulation, nanos};
 /// delivery.md: "60 gap timeouts, or 5 minutes by default".
 const PARTITION_TIMEOUTS: u32 = 60;
 /// protocol.md: "Verdicts can take up to 20 s".
-const VERDICTS_MAX: Duration = Duration::from_secs(20);
+pub(super) const VERDICTS_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Outages {
-    /// For each member with a table and each other one, since when their direct path has not worked.
-    impaired: BTreeMap<(NodeId, NodeId), u64>,
-    /// For each such member, whose paths have ever been impaired, and from when.
-    losses: BTreeMap<NodeId, BTreeSet<(NodeId, u64)>>,
+    /// The pairs of a member with a table and another one whose direct path does not work.
+    impaired: BTreeSet<(NodeId, NodeId)>,
+    /// For each member that has left, whether all running members could hear of that.
+    left: BTreeMap<NodeId, bool>,
     /// The pairs for which no chain of running members connects the two in both directions, and the
     /// last such separation of the others.
     separated: BTreeMap<(NodeId, NodeId), Separation>,
@@ -52,7 +52,13 @@ impl Simulation {
         }
 
         let mut outages = std::mem::take(&mut self.checker.outages);
-        let impaired = std::mem::take(&mut outages.impaired);
+        outages.left.retain(|node, _| self.member(*node).is_some_and(|it| it.life == Life::Left));
+        for gone in self.members.iter().filter(|member| member.life == Life::Left) {
+            let is_heard = |other: &Member| other.life == Life::Up && self.loss(gone.id, other.id) == 0.0;
+            outages.left.entry(gone.id).or_insert_with(|| self.alive().all(is_heard));
+        }
+
+        outages.impaired.clear();
         let separated = std::mem::take(&mut outages.separated);
         for member in self.alive() {
             let Some(Ok(table)) = member.node.as_ref().map(|node| node.member_table()) else {
@@ -63,9 +69,7 @@ impl Simulation {
             for other in self.members.iter().filter(|other| !matches!(other.life, Life::Waiting)) {
                 let pair = (member.id, other.id);
                 if other.id != member.id && !self.path_works(member.id, other.id) {
-                    let since = impaired.get(&pair).copied().unwrap_or(self.at);
-                    outages.impaired.insert(pair, since);
-                    outages.losses.entry(member.id).or_default().insert((other.id, since));
+                    outages.impaired.insert(pair);
                 }
 
                 let before = separated.get(&pair).copied();
@@ -114,69 +118,69 @@ impl Simulation {
         side
     }
 
-    /// Returns a holder of a confirmed message that `member` has lost together with the sender, if it
-    /// therefore has to wait. It cannot tell a crash from a partition. Once they are back, they get one
-    /// gap timeout to answer.
+    /// Has a node forget a member, as an operator would. Nobody has to wait for that member any more.
+    pub fn forget_member(&mut self, node: u32, member: u32) {
+        if self.ask(node, |node, now| node.forget_member(now, NodeId(member))) == Some(Ok(())) {
+            let separations = self.checker.outages.separated.iter_mut();
+            for (_, separation) in separations.filter(|((_, other), _)| other.0 == member) {
+                separation.is_noticeable = false;
+            }
+        }
+    }
+
+    /// Returns the sender of a message, or a replica in its place, if `member` has lost it and therefore
+    /// has to wait. It cannot tell a crash from a partition. One that is back gets a gap timeout to answer.
     pub(super) fn separated_holder(&self, member: &Member, id: MessageId) -> Option<NodeId> {
         let Outages { separated, confirmed, .. } = &self.checker.outages;
         let observed = &self.checker.observed;
         let options = member.node.as_ref()?.options();
         let timeout = options.gap_timeout;
-        if !confirmed.contains(&id)
-            || !self.config.spreading.repair
+        if !self.config.spreading.repair
             || timeout < NodeOptions::default().gap_timeout
             || observed.has_any_evicted_from(id)
         {
             return None;
         }
 
-        let separated_at = |other: NodeId| {
-            let separation = separated.get(&(member.id, other))?;
-            let is_same_start = self.member(other)?.starts == separation.starts;
-            let is_recent = separation.healed_at.is_none_or(|at| self.at < at + nanos(timeout));
-            (separation.is_noticeable && is_same_start && is_recent).then_some(separation.at)
-        };
-        let since = separated_at(id.origin.node)?;
-        let lasted = Duration::from_nanos(self.at - since);
         // The gap timer may have been running at the fault, and its last search with it.
         let wait = partition_wait(options).saturating_sub(timeout * 2);
-        if !(GRACE..wait).contains(&lasted) {
-            return None;
-        }
+        let is_awaited = |other: &NodeId| {
+            separated.get(&(member.id, *other)).is_some_and(|separation| {
+                separation.is_noticeable
+                    && self.member(*other).is_some_and(|it| it.starts == separation.starts)
+                    && separation.healed_at.is_none_or(|at| self.at < at + nanos(timeout))
+                    && (GRACE..wait).contains(&Duration::from_nanos(self.at - separation.at))
+            })
+        };
 
-        let mut holders = observed.holders(id).map(|(holder, _)| holder);
-        holders.find(|holder| *holder != id.origin.node && separated_at(*holder) == Some(since))
+        let has_replicas = confirmed.contains(&id) && self.has_ended(id.origin);
+        let holders = observed.holders(id).map(|(holder, _)| holder);
+        holders.filter(|holder| *holder == id.origin.node || has_replicas).find(is_awaited)
     }
 
-    /// Whether a member may be waiting for a partition to heal: it cannot reach the sender, nor another
-    /// member that was there at about the time of the send, and that it did not lose alone.
+    /// Whether a member may be waiting for a partition to heal: it cannot reach the start that sent the
+    /// message, and some member has vanished without a word.
     pub(super) fn may_wait_for_partition(&self, member: &Member, id: MessageId) -> bool {
-        let Some(sent) = self.checker.sent.get(&id) else { return false };
-        if member.node.as_ref().is_some_and(|node| partition_wait(node.options()).is_zero()) {
-            return false;
-        }
+        let Outages { impaired, left, .. } = &self.checker.outages;
+        let mut out_of_reach = impaired.range((member.id, NodeId(0))..=(member.id, NodeId(u32::MAX)));
 
-        let pairs = (member.id, NodeId(0))..=(member.id, NodeId(u32::MAX));
-        let Outages { impaired, losses, separated, .. } = &self.checker.outages;
-
-        // A member behind a lossy path is usually still there until it crashes or is cut off.
-        let standing = separated.range(pairs.clone()).filter(|(_, it)| it.healed_at.is_none());
-        let separations = standing.map(|(&(_, other), it)| (other, it.at));
-        let impairments = impaired.range(pairs).map(|(&(_, other), &since)| (other, since));
-
-        let has_lost_another = impairments.chain(separations.clone()).any(|(other, since)| {
-            let earlier = losses.get(&member.id).into_iter().flatten().copied();
-            other != id.origin.node
-                && since + nanos(VERDICTS_MAX) >= sent.at
-                && earlier
-                    .chain(separations.clone())
-                    .any(|(third, at)| third != other && at.abs_diff(since) <= nanos(VERDICTS_MAX))
-        });
-
-        let reaches_sender = self.path_works(member.id, id.origin.node)
-            && self
-                .member(id.origin.node)
-                .is_some_and(|sender| sender.incarnation == id.origin.incarnation);
-        has_lost_another && !reaches_sender
+        waits_for_partitions(member)
+            && (self.has_ended(id.origin) || !self.path_works(member.id, id.origin.node))
+            && out_of_reach.any(|(_, other)| left.get(other) != Some(&true))
     }
+
+    /// Whether a member may be waiting to learn if a replica of an ended sender's message is unreachable.
+    pub(super) fn may_await_verdicts(&self, member: &Member, id: MessageId) -> bool {
+        waits_for_partitions(member) && self.has_ended(id.origin)
+    }
+
+    fn has_ended(&self, origin: Origin) -> bool {
+        let is_running = |it: &Member| it.is_alive() && it.incarnation == origin.incarnation;
+        !self.member(origin.node).is_some_and(is_running)
+    }
+}
+
+fn waits_for_partitions(member: &Member) -> bool {
+    let options = member.node.as_ref().map(|node| node.options());
+    options.is_some_and(|it| it.member_table == Some(true) && !partition_wait(it).is_zero())
 }

@@ -20,6 +20,7 @@ use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
 use super::observed::GRACE;
+use super::outages::VERDICTS_MAX;
 use super::{Simulation, nanos};
 
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
@@ -418,13 +419,18 @@ impl Subscriber {
                 simulation.allowances.grant(Allowance::PartitionWait, waited > usual + GRACE);
                 delay.extended_at = at;
             }
-            if since(delay.extended_at) > usual + GRACE {
+
+            let mut limit = usual + GRACE;
+            if simulation.may_await_verdicts(member, id) {
+                limit = limit.max(VERDICTS_MAX + self.timeout + GRACE);
+            }
+            if since(delay.extended_at) > limit {
                 delay.extended_at = delay.extended_at.max(simulation.turn_began_at(member, id));
             }
-            if since(delay.extended_at) > usual + GRACE {
+            if since(delay.extended_at) > limit {
                 let needless = since(delay.extended_at);
                 let what = format!("has waited for {id} for {needless:?} without a holder");
-                on_exceeded(needless, usual + GRACE, what)?;
+                on_exceeded(needless, limit, what)?;
             }
 
             delay.had_neighbour |= !simulation.neighbours(member.id.0).is_empty();

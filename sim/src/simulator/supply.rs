@@ -38,7 +38,7 @@ impl Simulation {
         let error = if waited < gap_timeout(member) && !is_costly() {
             format!("gave up {id} after at most {waited:?}")
         } else if let Some(holder) = self.separated_holder(member, id).filter(|_| !is_costly()) {
-            format!("gave up the confirmed {id}, although node {holder} was lost with its sender")
+            format!("gave up {id}, although its holder, node {holder}, was unreachable")
         } else {
             match self.supplier(member, id) {
                 Ok(holder) => format!("gave up {id}, which node {holder} could supply"),

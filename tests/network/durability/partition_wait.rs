@@ -47,9 +47,3 @@ fn wait_for_two_dead_members_shows_until_they_are_forgotten() {
     lab.until("status", |it| it["networks"][0]["waiting_nodes"] == json!([]));
 }
 
-#[test]
-fn raised_suspect_after_names_the_gap_timeout_to_set() {
-    let lab = lab();
-    let mut node = start(&lab, 1, "--timing suspect-after=10s");
-    node.log.until("the warning", |line| line.contains("--gap-timeout=25s"));
-}

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use gossip_protocol::{DeliveryOptions, Gap, MessageId};
+use gossip_protocol::{NodeOptions, Gap, MessageId};
 use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -142,7 +142,7 @@ fn lost_message_blocks_until_gap_timeout() {
     let lost = simulation.send(1, "lost", RELAYS).unwrap();
     simulation.set_faults(vec![]);
     simulation.send(1, "later", RELAYS).unwrap();
-    let timeout = DeliveryOptions::default().gap_timeout;
+    let timeout = NodeOptions::default().gap_timeout;
     simulation.run_for(timeout).unwrap();
     assert_eq!(simulation.take_items(2), []);
     simulation.run_for(millis(10)).unwrap();
@@ -155,9 +155,7 @@ fn message_behind_a_lost_one_survives_other_traffic() {
     let mut simulation = started_with(Kind::Full, 3, 1, |options| {
         Arc::make_mut(&mut options.limits).messages_max = 100;
     });
-    let mut options = DeliveryOptions::default();
-    options.gap_timeout = secs(20);
-    simulation.set_delivery(options);
+    simulation.change_options(|options| options.gap_timeout = secs(20));
     set_application(&mut simulation, 2, |_| ());
     simulation.set_faults(loss(1.0));
     let lost = simulation.send(1, "lost", RELAYS).unwrap();
@@ -176,9 +174,7 @@ fn message_behind_a_lost_one_survives_other_traffic() {
 #[test]
 fn expired_messages_become_gaps() {
     let mut simulation = started(Kind::Full, 3, 1);
-    let mut options = DeliveryOptions::default();
-    options.retention_age = Some(secs(20));
-    simulation.set_delivery(options);
+    simulation.change_options(|options| options.retention_age = Some(secs(20)));
     set_application(&mut simulation, 2, |it| it.save_interval = Some(secs(0)));
     set_application(&mut simulation, 3, |_| ());
 

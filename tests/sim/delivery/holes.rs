@@ -1,6 +1,6 @@
 //! With default limits, a follower loses no message that waits behind a lost one.
 
-use gossip_protocol::{DeliveryOptions, Item};
+use gossip_protocol::{Item};
 use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -24,9 +24,7 @@ fn stream(simulation: &mut Simulation, from: u32, count: usize) -> u64 {
 
 fn with_gap_timeout(seconds: u64) -> Simulation {
     let mut simulation = started(Kind::Full, 3, 1);
-    let mut options = DeliveryOptions::default();
-    options.gap_timeout = secs(seconds);
-    simulation.set_delivery(options);
+    simulation.change_options(|options| options.gap_timeout = secs(seconds));
     set_application(&mut simulation, 3, |_| ());
     simulation
 }

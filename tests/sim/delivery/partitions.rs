@@ -1,5 +1,4 @@
-//! With default settings, a follower waits through a partition for a confirmed message, but not
-//! after a single crash.
+//! With default settings, a gap waits while a member that may hold the message is unreachable.
 
 use std::time::Duration;
 
@@ -133,20 +132,50 @@ fn confirmed_message_outlasts_any_kind_of_partition() {
 }
 
 #[test]
-fn one_crash_beside_an_earlier_one_postpones_no_gap() {
-    for earlier in [secs(7), secs(60)] {
-        let [with_table, without] = [true, false].map(|has_table| {
-            let mut simulation = cluster(Kind::Full, 5, 1);
-            keep_tables(&mut simulation, has_table);
-            simulation.crash(2);
-            simulation.run_for(earlier).unwrap();
+fn plain_message_outlasts_an_outage_of_its_sender() {
+    for seconds in [7, 12, 200] {
+        let mut simulation = cluster(Kind::Full, 5, 1);
+        simulation.set_faults(partition(&[(1, 1)], &[(2, 2)]));
+        send_both(&mut simulation);
+        simulation.set_faults(partition(&[(1, 1)], &[(2, 5)]));
+        simulation.run_for(secs(seconds)).unwrap();
+        simulation.set_faults(Vec::new());
+        simulation.run_for(secs(40)).unwrap();
 
-            send_both(&mut simulation);
-            simulation.crash(1);
-            time_to_gap(&mut simulation)
-        });
-        assert!(with_table.abs_diff(without) <= millis(400), "{with_table:?}, {without:?}");
+        let (messages, gaps) = take_delivered(&mut simulation, 3);
+        assert_eq!((messages.len(), gaps), (2, vec![]), "{seconds} s");
     }
+}
+
+/// The sender restarts without its disk, long before or after the loss of its replica is noticed.
+#[test]
+fn confirmed_message_outlasts_a_restart_of_its_sender_in_a_partition() {
+    for down_for in [millis(100), secs(30)] {
+        let mut simulation = cluster(Kind::Full, 5, 1);
+        send_confirmed(&mut simulation);
+        simulation.set_faults(partition(&[(2, 2)], &[(1, 1), (3, 5)]));
+        simulation.crash(1);
+        simulation.run_for(down_for).unwrap();
+        simulation.start(1);
+        simulation.run_for(secs(60)).unwrap();
+        simulation.set_faults(Vec::new());
+        simulation.run_for(secs(40)).unwrap();
+
+        let (messages, gaps) = take_delivered(&mut simulation, 3);
+        assert_eq!((messages.len(), gaps), (2, vec![]), "{down_for:?}");
+    }
+}
+
+#[test]
+fn gap_comes_once_all_possible_holders_are_back() {
+    let mut simulation = after_double_crash(|_| ());
+    simulation.run_for(secs(30)).unwrap();
+    simulation.start(1);
+    simulation.run_for(secs(30)).unwrap();
+    assert_eq!(simulation.take_items(3), []);
+
+    simulation.start(2);
+    assert!(time_to_gap(&mut simulation) < secs(7));
 }
 
 #[test]
@@ -256,9 +285,10 @@ fn healing_ends_the_report() {
 }
 
 #[test]
-fn single_crash_and_brief_partition_are_not_reported() {
+fn crash_without_a_hole_and_brief_partition_are_not_reported() {
     let crash: fn(&mut Simulation) = |simulation| {
         send_both(simulation);
+        simulation.run_for(secs(10)).unwrap();
         simulation.crash(1);
     };
     let brief_partition: fn(&mut Simulation) = |simulation| {
@@ -281,18 +311,20 @@ fn single_crash_and_brief_partition_are_not_reported() {
 fn member_can_be_forgotten_after_its_record_has_expired() {
     let mut simulation = after_double_crash(|it| set_partition_wait(it, secs(900)));
     simulation.run_for(secs(400)).unwrap();
-    simulation.ask(4, |node, now| node.forget_member(now, NodeId(2)).unwrap());
+    [1, 2].into_iter().for_each(|member| simulation.forget_member(4, member));
     assert!(time_to_gap(&mut simulation) < secs(6));
 }
 
 #[test]
-fn forgetting_either_member_ends_the_wait() {
-    for member in [1, 2] {
+fn forgetting_both_members_ends_the_wait() {
+    for [first, second] in [[1, 2], [2, 1]] {
         let mut simulation = after_double_crash(|_| ());
+        simulation.run_for(secs(30)).unwrap();
+        simulation.forget_member(4, first);
         simulation.run_for(secs(30)).unwrap();
         assert_eq!(simulation.take_items(3), []);
 
-        simulation.ask(4, |node, now| node.forget_member(now, NodeId(member)).unwrap());
+        simulation.forget_member(4, second);
         assert!(time_to_gap(&mut simulation) < secs(6));
     }
 }
@@ -300,11 +332,13 @@ fn forgetting_either_member_ends_the_wait() {
 #[test]
 fn crash_loop_does_not_prolong_the_wait() {
     let mut simulation = after_double_crash(|_| ());
-    simulation.run_for(secs(30)).unwrap();
-    simulation.start(2);
-    simulation.run_for(secs(2)).unwrap();
-    simulation.crash(2);
-    assert!(time_to_gap(&mut simulation) < secs(6));
+    for _ in 0..9 {
+        simulation.run_for(secs(28)).unwrap();
+        simulation.start(2);
+        simulation.run_for(secs(2)).unwrap();
+        simulation.crash(2);
+    }
+    assert!(time_to_gap(&mut simulation) < secs(40));
 }
 
 #[test]

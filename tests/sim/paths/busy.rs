@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_protocol::{DeliveryOptions, Item, Limits, Topic};
+use gossip_protocol::{Item, Limits, Topic};
 use gossip_sim::simulator::{Application, Checks, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 
@@ -78,9 +78,7 @@ fn distant_backlog_causes_no_gap_behind_a_relay() {
     let mut setup = Setup::line(4, LAN).behind(1, SLOW);
     setup.hosts.exceptions.entry(1).or_default().delay = millis(1_100);
     let mut simulation = setup.start();
-    let mut options = DeliveryOptions::default();
-    options.gap_timeout = secs(1);
-    simulation.set_delivery(options);
+    simulation.change_options(|options| options.gap_timeout = secs(1));
     simulation.run_for(secs(20)).unwrap();
     for bytes in [200_000, 100].into_iter().chain([20_000; 40]) {
         send(&mut simulation, 1, bytes);
@@ -98,9 +96,7 @@ fn values_of_many_senders_cause_no_gaps_behind_a_relay() {
     setup.options.checks = Checks::Deliveries;
     setup.hosts.exceptions.entry(3).or_default().downlink = Some(SLOW);
     let mut simulation = setup.start();
-    let mut options = DeliveryOptions::default();
-    options.retention_age = Some(secs(1));
-    simulation.set_delivery(options);
+    simulation.change_options(|options| options.retention_age = Some(secs(1)));
     [3, 4].into_iter().for_each(|node| simulation.crash(node));
     for number in 0..SENDERS {
         simulation.start(1);

@@ -30,7 +30,7 @@ fn retaining_2000(slow_peers: SlowPeers) -> Simulation {
     let mut setup = Setup::new(Kind::Full, 5, LAN).uplinks(FAST).behind(5, SLOW);
     Arc::make_mut(&mut setup.options.limits).messages_max = 2_000;
     let mut simulation = setup.start();
-    simulation.set_slow_peers(slow_peers);
+    simulation.change_options(|options| options.slow_peers = slow_peers);
     simulation
 }
 

@@ -14,7 +14,11 @@ fn on_loopback() -> Vec<Hazard> {
 }
 
 fn run_on_trees(seed: u64) {
-    let mut plan = plan::random(seed, &[&ALL, &BUSY[..7]].concat());
+    run_on_trees_with(seed, &[&ALL, &BUSY[..7]].concat());
+}
+
+fn run_on_trees_with(seed: u64, hazards: &[Hazard]) {
+    let mut plan = plan::random(seed, hazards);
     plan.options.spreading.strategy = plan::strategy_named("tree:roots=separate");
     plan.run_traced().1.unwrap();
 }
@@ -490,4 +494,32 @@ fn listing_replaces_a_crashed_source() {
 #[ignore = "slow"]
 fn forgotten_messages_await_no_verdict() {
     run(1_008_791, &[&ALL, &BUSY[..12]].concat());
+}
+
+/// A message that was refused for its size was taken for evicted, which ended the wait for earlier ones.
+#[test]
+#[ignore = "slow"]
+fn refusal_for_size_ends_no_partition_wait() {
+    run(8_842_000_415, &[&ALL, &BUSY[..13]].concat());
+}
+
+/// The verdict on a replica came after the gap timeout.
+#[test]
+#[ignore = "slow"]
+fn late_verdict_on_a_replica_causes_no_gap() {
+    run_on_trees_with(8_842_000_791, &[&ALL, &BUSY[..13]].concat());
+}
+
+/// A burst before the node's first link evicted messages that only it had.
+#[test]
+#[ignore = "slow"]
+fn burst_before_the_first_link_keeps_its_only_copies() {
+    run(8_842_000_858, &[&ALL, &BUSY[..13]].concat());
+}
+
+/// An early gap's search missed a holder.
+#[test]
+#[ignore = "slow"]
+fn early_gap_finds_every_holder() {
+    run_on_trees_with(8_842_000_971, &[&ALL, &BUSY[..13]].concat());
 }

@@ -6,7 +6,8 @@
 //! retransmitted, because a lost one costs only an unnecessary gap, or a later one.
 //!
 //! **A date is also the news of an eviction.** The peer stops waiting through a partition for that
-//! message and all earlier ones, so a node never sends the date of a message that it can supply.
+//! message and all earlier ones, so a node never sends the date of a message that it can supply,
+//! or that was only too large for it.
 //!
 //! Not every release understands dates, so they wait until a *capability probe* has revealed the
 //! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
@@ -188,7 +189,11 @@ impl Context<'_> {
 
 fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
     let date = |range: &IdRange| Some((range.origin, store.date_near(range.last_id()?)?));
-    evicted.iter().filter_map(date).collect()
+    let is_eviction = |(origin, date): &(Origin, Date)| {
+        let id = MessageId { origin: *origin, sequence: date.sequence };
+        id.sequence <= store.ledger.last_evicted(id.origin) || store.slot(id).is_some()
+    };
+    evicted.iter().filter_map(date).filter(is_eviction).collect()
 }
 
 fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {

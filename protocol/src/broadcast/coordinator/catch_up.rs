@@ -66,6 +66,7 @@ impl Broadcast {
         self.history.was_alone = self.links.alive().next().is_none();
         if !self.history.was_alone {
             self.history.end.get_or_insert(self.store.messages.end);
+            self.history.end_wait();
         }
 
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Broadcast;
 use crate::broadcast::store::RestoreError;
-use crate::config::DeliveryOptions;
+use crate::config::NodeOptions;
 use crate::effects::Effects;
 use crate::time::Wall;
 use crate::time::timers::Due;
@@ -20,29 +20,36 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Allocated on first use, to keep simulated nodes small.
 #[derive(Debug, Default)]
 pub(crate) struct Delivery {
-    pub(crate) options: DeliveryOptions,
-    /// See [`NodeOptions::partition_wait`](crate::NodeOptions::partition_wait).
-    pub(crate) partition_wait: Option<Duration>,
+    options: NodeOptions,
     pub(super) expiry: Due,
     /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
     pub(crate) storage: Option<Result<(), String>>,
 }
 
 impl Broadcast {
-    pub(crate) fn set_delivery(&mut self, fx: &mut Effects, options: DeliveryOptions) {
+    pub(crate) fn set_delivery(&mut self, fx: &mut Effects, options: &NodeOptions) {
         let delivery = self.delivery.get_or_insert_default();
-        delivery.options = options;
+        delivery.options = options.clone();
         delivery.expiry.at(fx.now);
     }
 
     /// Returns how long a missing message is awaited before it is reported as a gap.
     pub(crate) fn gap_timeout(&self, fx: &Effects) -> Duration {
-        let timeout = self.configured_gap_timeout().max(self.gap_timeout_min(fx));
+        let timeout = self.configured_gap_timeout(fx).max(self.gap_timeout_min(fx));
         timeout.saturating_add(self.strategy_delay(fx))
     }
 
-    pub(super) fn configured_gap_timeout(&self) -> Duration {
-        self.delivery.as_ref().map(|it| it.options).unwrap_or_default().gap_timeout
+    pub(super) fn delivery_options(&self) -> &NodeOptions {
+        self.delivery.as_ref().map_or(&NodeOptions::DEFAULT, |delivery| &delivery.options)
+    }
+
+    /// A gap must not come before the node has noticed a partition, unless the options ask for quick gaps.
+    fn configured_gap_timeout(&self, fx: &Effects) -> Duration {
+        let NodeOptions { gap_timeout, partition_wait, .. } = *self.delivery_options();
+        if gap_timeout < NodeOptions::DEFAULT.gap_timeout || partition_wait == Some(Duration::ZERO) {
+            return gap_timeout;
+        }
+        gap_timeout.max(fx.config.timing.detection_time())
     }
 
     /// Returns the shortest timeout that the RTTs allow.
@@ -66,7 +73,7 @@ impl Broadcast {
     }
 
     pub(super) fn retention_age(&self) -> Option<Duration> {
-        self.delivery.as_ref()?.options.retention_age
+        self.delivery_options().retention_age
     }
 
     pub(super) fn tick_expiry(&mut self, fx: &mut Effects) {

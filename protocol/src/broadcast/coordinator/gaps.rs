@@ -14,13 +14,12 @@
 //! | Rule | File |
 //! |---|---|
 //! | A live peer's offer, or an answer to a search, supplies the message. Offers lapse | `search.rs` |
-//! | Behind a long queue, a relay also promises what its source is still receiving | `search.rs` |
 //! | A strategy that expects the message from another peer supplies it too | `anti_entropy.rs` |
 //! | Being supplied stops counting once the transfer has stalled | `ledger/gaps.rs` |
 //! | Silence does not count while an answer may be in a queue | `search.rs` |
 //! | Nor does it while the node is suspended, or has no neighbour to ask | `search.rs` |
-//! | The gap waits for members that were lost together, and then for one more search | `partition_wait.rs` |
-//! | It also waits for the verdicts that would show such a loss | `partition_wait.rs` |
+//! | The gap waits while a member that may hold the message is unreachable, and then for one more search | `partition_wait.rs` |
+//! | It also waits for the verdicts that would show that | `partition_wait.rs` |
 //!
 //! **What makes it shorter**
 //!

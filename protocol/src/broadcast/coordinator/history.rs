@@ -1,4 +1,7 @@
 //! The node's *history*: the messages that it fetches while it first catches up.
+//!
+//! In each catch-up, subscriptions wait for what the node fetches, to yield it in stamp order. A node
+//! is a new sender after a restart, so its newer messages could otherwise overtake its older ones.
 
 use std::time::Duration;
 
@@ -19,8 +22,12 @@ pub(crate) struct History {
     pub(crate) knows_stamps: bool,
     /// Whether it last caught up by taking itself for the whole cluster.
     pub(crate) was_alone: bool,
-    /// When the node first had a live neighbour or something to fetch, and the end of its store then.
+    /// When the current catch-up had a live neighbour or something to fetch, and the end of the store then.
     began: Option<(Monotonic, Mark)>,
+    /// When the current attempt to catch up began, if there is one.
+    attempt: Option<Monotonic>,
+    /// Whether a peer has shown, since the wait began, which messages the node lacks.
+    pub(super) has_compared: bool,
     /// Whether new messages may soon evict what subscriptions are waiting to read.
     is_crowded: bool,
     /// The store's index when it had first caught up with a neighbour.
@@ -28,6 +35,17 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// Ends the wait of subscriptions, until the next catch-up.
+    pub(super) fn end_wait(&mut self) {
+        self.began = None;
+        self.is_crowded = false;
+    }
+
+    /// Whether the node has yet to catch up with a neighbour for the first time.
+    pub(crate) fn is_open(&self) -> bool {
+        self.end.is_none()
+    }
+
     /// Returns whether a repaired message belongs to it.
     pub(crate) fn contains(&self, slot: Slot) -> bool {
         self.end.is_none_or(|end| slot.0 < end)
@@ -37,6 +55,12 @@ impl History {
 impl Broadcast {
     /// Call this after each flush until the node has caught up.
     pub(super) fn update_history(&mut self, fx: &Effects) {
+        // The node may have been cut off for long, so each attempt of a later catch-up waits anew.
+        let attempt = self.catch_up.attempt().map(|attempt| attempt.began);
+        if std::mem::replace(&mut self.history.attempt, attempt) != attempt && !self.history.is_open() {
+            self.history.end_wait();
+        }
+
         if let Some((_, start)) = self.history.began {
             // A store that was empty has a whole retention of room. Any other is only sure to keep
             // its recent arrivals. Half of either remains as a margin, and at least room for the
@@ -50,19 +74,30 @@ impl Broadcast {
 
             self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
                 || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
-        } else if self.links.alive().next().is_some() || self.has_messages_to_fetch() {
-            // A joiner fetches from its seed before it has a link.
+        } else if self.has_contact(fx) {
             self.history.began = Some((fx.now, self.store.next()));
+            self.history.has_compared = self.history.is_open();
         }
+    }
+
+    /// Whether the messages of a catch-up may be arriving. The first ones can precede the first link.
+    fn has_contact(&self, fx: &Effects) -> bool {
+        let is_linked = self.links.alive().next().is_some();
+        if self.history.is_open() {
+            return is_linked || self.has_messages_to_fetch();
+        }
+
+        let newest = self.store.messages.newest();
+        let has_received = newest.is_some_and(|record| !record.is_own() && record.arrived == fx.now);
+        self.history.attempt.is_some() || (has_received && !is_linked)
     }
 
     /// Returns whether subscriptions have to wait for the history.
     pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
         let wait_max = || self.retention_age().map_or(WAIT_MAX, |age| WAIT_MAX.min(age / 2));
-        self.history.end.is_none()
-            && !self.history.is_crowded
+        !self.history.is_crowded
             && self.history.began.is_some_and(|(began, _)| now.since(began) < wait_max())
-            && self.has_messages_to_fetch()
+            && (self.has_messages_to_fetch() || !self.history.has_compared)
     }
 
     fn has_messages_to_fetch(&self) -> bool {

@@ -46,6 +46,8 @@ pub(crate) struct Entry {
     pub(super) horizon: Option<u64>,
     /// The date of the last message that this node or a peer has evicted or refused.
     pub(crate) date: Date,
+    /// The number of the last such message that was not merely too large for this node.
+    pub(super) evicted: u64,
     /// The ledger's version at the last change of this entry.
     pub(crate) version: u64,
     /// The version at which a message last left, which decides whether an idle sender is listed.

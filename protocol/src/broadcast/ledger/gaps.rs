@@ -64,6 +64,8 @@ pub(super) struct Timer {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuietSender {
     pub(crate) origin: Origin,
+    /// The sequence number of the first of them.
+    pub(crate) first: u64,
     pub(crate) since: Monotonic,
     pub(crate) has_timed_out: bool,
     /// Whether they may have been evicted so long ago that no node remembers them.
@@ -122,6 +124,7 @@ impl Ledger {
 
             Some(QuietSender {
                 origin,
+                first: ids.first,
                 since: timer.quiet_since,
                 has_timed_out: ids.first <= timer.timed_out,
                 may_be_forgotten: !knows_earlier && self.horizon_of(origin).is_some(),
@@ -131,7 +134,7 @@ impl Ledger {
 
     /// Returns the last sequence number that this node or a peer is known to have evicted, or 0.
     pub(crate) fn last_evicted(&self, origin: Origin) -> u64 {
-        self.entry(origin).map_or(0, |entry| entry.date.sequence)
+        self.entry(origin).map_or(0, |entry| entry.evicted)
     }
 
     fn timers(&self) -> impl Iterator<Item = &Timer> {

@@ -15,7 +15,7 @@ const STRATEGIES: [&str; 6] = ["flood", "push", "mongering", "push-pull", "tree"
 /// Two linked nodes that batch for 100 ms, after their first heartbeats.
 fn batching_pair() -> TestNetwork {
     let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-    (1..=2).for_each(|node| network.node(node).set_batch(100 * MS));
+    (1..=2).for_each(|node| set_batch(network.node(node), 100 * MS));
     network.run(10_000 * MS);
     network
 }
@@ -59,7 +59,7 @@ fn only_the_first_probe_waits_for_batches() {
 fn early_heartbeats_do_not_end_a_batch() {
     for batch in [100 * MS, BATCH_MAX / 2] {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-        (1..=2).for_each(|node| network.node(node).set_batch(batch));
+        (1..=2).for_each(|node| set_batch(network.node(node), batch));
         // The very first heartbeats measure the RTT, which does end a batch.
         network.run(5 * MS);
         network.send(1, "banana");
@@ -100,7 +100,7 @@ fn leaving_or_disabling_batching_flushes_batch() {
         if leaves {
             network.node(1).leave(now)
         } else {
-            network.node(1).set_batch(Duration::ZERO)
+            set_batch(network.node(1), Duration::ZERO)
         }
         network.run(2 * MS);
         assert_eq!(network.stored_count(2), 1);
@@ -110,8 +110,8 @@ fn leaving_or_disabling_batching_flushes_batch() {
 #[test]
 fn the_longest_batch_causes_no_repair_and_no_suspicion() {
     let mut network = TestNetwork::ring(6);
-    (1..=6).for_each(|node| network.node(node).set_batch(Duration::MAX));
-    assert_eq!(network.node(1).batch(), BATCH_MAX);
+    (1..=6).for_each(|node| set_batch(network.node(node), Duration::MAX));
+    assert_eq!(network.node(1).options().batch, BATCH_MAX);
     network.run(5_000 * MS);
     for round in 0..100 {
         network.send(1 + round % 6, "banana");
@@ -127,7 +127,7 @@ fn with_free_rider(nodes: u32, links: &[(u32, u32)], strategy: &str) -> TestNetw
     let mut network = TestNetwork::with(nodes, links, |config| {
         Arc::make_mut(&mut config.spreading).strategy = strategy.parse().unwrap();
     });
-    network.node(2).set_relaying(false);
+    network.node(2).set_options(crate::NodeOptions { relaying: false, ..Default::default() });
     network.run(1_000 * MS);
     network
 }
@@ -206,4 +206,8 @@ fn pushed_payload_is_repaired_in_chunks_if_it_is_lost() {
         assert_eq!(network.stored_count(2), 1);
         assert_eq!(network.node(2).transport_status().counters.chunk_bytes_received, chunk_bytes);
     }
+}
+
+fn set_batch(node: &mut crate::Node, batch: Duration) {
+    node.set_options(crate::NodeOptions { batch, ..node.options().clone() });
 }

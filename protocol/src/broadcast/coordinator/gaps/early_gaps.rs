@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::Entry;
 use crate::broadcast::store::{Usage, held_back_share};
-use crate::config::DeliveryOptions;
+use crate::config::NodeOptions;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
@@ -136,7 +136,7 @@ impl Broadcast {
         }
 
         if let Some(age_max) = self.retention_age() {
-            let time_to_read = (age_max / 4).min(DeliveryOptions::default().gap_timeout);
+            let time_to_read = (age_max / 4).min(NodeOptions::DEFAULT.gap_timeout);
             for MessageId { origin, .. } in
                 self.store.held_back_beyond(fx.now, age_max - time_to_read)
             {

@@ -1,11 +1,11 @@
-//! Waits through a partition for a message that may have been confirmed.
+//! **A gap waits while a member that may hold the message is unreachable,** be it only the sender.
 //!
-//! A confirmed message has at least two holders. If it goes missing as one member fails, it had no
-//! other holder, and its gap is due. But if two or more members become unreachable *together*, they
-//! may be running behind a partition. The gap is then postponed until they are back or forgotten, plus
-//! one gap timeout for the search, within [`NodeOptions::partition_wait`](crate::NodeOptions).
+//! A node cannot tell a crash from a partition, so it presumes a partition. The gap is postponed until
+//! the absent members are back or forgotten, plus one gap timeout for the search, within
+//! [`NodeOptions::partition_wait`](crate::NodeOptions).
 //!
-//! A node that has no member table cannot tell, and postpones nothing.
+//! A reachable sender answers for its messages, so no other member matters then. A node that has no
+//! member table does not know who is absent, and postpones nothing.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -13,9 +13,11 @@ use std::time::Duration;
 
 use crate::broadcast::Broadcast;
 use crate::broadcast::ledger::{Ledger, QuietSender};
-use crate::config::Timing;
+use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
-use crate::ids::{NodeId, Origin};
+use crate::ids::set::IdRange;
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::PartitionWait;
 use crate::time::Monotonic;
 
@@ -23,17 +25,10 @@ use crate::time::Monotonic;
 pub(super) const TIMEOUTS_DEFAULT: u32 = 60;
 /// A wait is reported after this many gap timeouts, which any missing message may take.
 const UNREPORTED_TIMEOUTS: u32 = 2;
-/// The most absent members that one wait remembers. One is enough to continue it.
+/// The most absent members besides the sender that one wait remembers. One is enough to continue it.
 const ABSENT_MAX: usize = 32;
 /// A failure that only the roll call or a cut link reveals takes up to this many detection times.
 const SLOW_DETECTIONS: u32 = 4;
-/// Members count as lost together if that was noticed within this many detection times. One fault
-/// shows first on the node's own link, after `suspect-after`, and then in the verdicts of others.
-const TOGETHER_DETECTIONS: f64 = 0.5;
-/// A crash is listed within this many detection times of the silence: one, and a margin for the
-/// offers that were still trusted and for the verdict's way. A later verdict points to a one-way
-/// partition, whose other verdicts may be later still.
-const CRASH_DETECTIONS: f64 = 1.5;
 
 /// What membership and the member table know about other members.
 pub(crate) trait Reachability {
@@ -50,54 +45,19 @@ pub(crate) enum Presence {
     Linked,
     /// It is listed as alive, which may be out of date.
     Listed,
-    /// It is listed as alive, but this node's link to it has not worked since this time.
-    Unlinked(Monotonic),
-    /// It has a verdict, which takes effect at this time.
-    Failed(Monotonic),
-    /// It has left, or was replaced.
+    /// Since this time, it has had a verdict, or this node's link to it has not worked.
+    Unreachable(Monotonic),
+    /// It has left, was replaced, or an operator has removed it.
     Ended,
-    /// An operator has removed it.
-    Forgotten,
     /// Its record has expired, or never arrived.
     Unknown,
-}
-
-impl Presence {
-    pub(crate) fn unreachable_since(self) -> Option<Monotonic> {
-        match self {
-            Self::Unlinked(at) | Self::Failed(at) => Some(at),
-            _ => None,
-        }
-    }
-
-    /// Whether a member can be asked again, after it was in the state `before`.
-    fn is_back(self, before: Self) -> bool {
-        self == Self::Linked || (self == Self::Listed && before.unreachable_since().is_some())
-    }
-
-    /// Whether a member that was unreachable still is. Its record may expire meanwhile.
-    fn is_still_absent(self) -> bool {
-        self.unreachable_since().is_some() || self == Self::Unknown
-    }
 }
 
 impl Broadcast {
     /// Returns the longest wait through a partition, which is zero if that is turned off.
     pub(super) fn partition_wait(&self, fx: &Effects) -> Duration {
-        let configured = self.delivery.as_ref().and_then(|delivery| delivery.partition_wait);
+        let configured = self.delivery_options().partition_wait;
         configured.unwrap_or_else(|| self.gap_timeout(fx).saturating_mul(TIMEOUTS_DEFAULT))
-    }
-
-    fn waits_for_partitions(&self, fx: &Effects) -> bool {
-        fx.config.spreading.repair && !self.partition_wait(fx).is_zero()
-    }
-
-    /// Returns the gap timeout that the waits need, if a raised `suspect_after` has left the configured
-    /// one too short. A lowered gap timeout alone is a choice of quick gaps.
-    pub(crate) fn needed_gap_timeout(&self, fx: &Effects) -> Option<Duration> {
-        let is_raised = fx.config.timing.suspect_after > Timing::default().suspect_after;
-        let is_too_short = self.gap_timeout(fx) < detection_time(fx);
-        (self.waits_for_partitions(fx) && is_raised && is_too_short).then(|| detection_time(fx))
     }
 
     /// Begins and ends the waits. Call this in each round of the search.
@@ -106,18 +66,28 @@ impl Broadcast {
         fx: &mut Effects,
         members: Option<&dyn Reachability>,
     ) {
-        let members = members.filter(|_| self.waits_for_partitions(fx));
         let times = Times {
             now: fx.now,
             gap_timeout: self.gap_timeout(fx),
             wait_max: self.partition_wait(fx),
-            detection: detection_time(fx),
+            detection: fx.config.timing.detection_time(),
         };
+        let members = members.filter(|_| fx.config.spreading.repair && !times.wait_max.is_zero());
 
         let waits = &mut self.search.get_or_insert_default().partition_waits;
-        waits.update(times, &self.store.ledger, members);
+        let newly_postponed = waits.update(times, &self.store.ledger, members);
         fx.counters.partition_waits =
             waits.active.values().filter(|wait| wait.is_long).count() as u64;
+
+        self.ask_for_dates(fx, newly_postponed);
+    }
+
+    /// The date of an evicted message ends its wait, but may have been lost. A request for the message
+    /// brings it again.
+    fn ask_for_dates(&self, fx: &mut Effects, ids: Vec<IdRange>) {
+        for link in self.links.alive().take(GAP_NEIGHBOURS_MAX).filter(|_| !ids.is_empty()) {
+            fx.send_ids(link.node, Frame::Want, ids.clone());
+        }
     }
 
     /// Iterates over the long waits, without the names of their members.
@@ -135,16 +105,18 @@ impl Broadcast {
     }
 
     /// Whether a whole search has failed, and only a member's return can bring a sender's messages.
-    pub(crate) fn is_parked(&self, origin: Origin) -> bool {
-        let wait =
-            self.search.as_ref().and_then(|search| search.partition_waits.active.get(&origin));
-        wait.is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
+    pub(super) fn is_parked(&self, origin: Origin) -> bool {
+        self.wait_for(origin).is_some_and(|wait| wait.has_timed_out && !wait.absent.is_empty())
     }
-}
 
-/// How long it takes until a neighbour's failure is listed: suspicion, the probes and the grace period.
-fn detection_time(fx: &Effects) -> Duration {
-    fx.config.timing.suspect_after * 5 / 2
+    /// Whether a sender's messages would be a gap by now, if it were not for absent members.
+    pub(crate) fn is_gap_postponed(&self, origin: Origin) -> bool {
+        self.wait_for(origin).is_some_and(|wait| wait.has_timed_out)
+    }
+
+    fn wait_for(&self, origin: Origin) -> Option<&Wait> {
+        self.search.as_ref()?.partition_waits.active.get(&origin)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -164,73 +136,17 @@ pub(super) struct PartitionWaits {
     interrupted: BTreeMap<Origin, Wait>,
 }
 
-#[derive(Debug, Default)]
-struct Wait {
-    /// The possible holders besides the sender that have yet to return.
-    absent: Vec<NodeId>,
-    /// The end of the last search: one gap timeout after a possible holder was last known to be away.
-    until: Monotonic,
-    /// The sender's presence in the last round, if that round awaited verdicts.
-    pending: Option<Presence>,
-    /// When the sender became unreachable. A node that joins later waits no longer than the others.
-    sender_lost_at: Option<Monotonic>,
-    is_sender_absent: bool,
-    /// When the wait ends at the latest, if members are absent.
-    deadline: Monotonic,
-    has_timed_out: bool,
-    /// Whether members are absent, and the wait has outlasted an ordinary one.
-    is_long: bool,
-    is_reported: bool,
-}
-
-impl Wait {
-    /// Takes in what this round knows. `unreachable` is listed only if it is needed.
-    fn update(
-        &mut self,
-        silence: &Silence,
-        members: &dyn Reachability,
-        unreachable: &LazyCell<Vec<(NodeId, Monotonic)>, impl FnOnce() -> Vec<(NodeId, Monotonic)>>,
-    ) {
-        let Silence { times, sender, presence } = *silence;
-        self.has_timed_out = sender.has_timed_out;
-        self.is_sender_absent = presence.is_still_absent();
-        self.sender_lost_at = presence.unreachable_since().or(self.sender_lost_at);
-        self.deadline = silence.deadline(self.sender_lost_at);
-
-        self.absent.retain(|node| members.presence(*node).is_still_absent());
-        if !silence.may_be_partition(self.deadline) {
-            self.absent.clear();
-        } else if self.absent.is_empty() {
-            self.absent = silence.lost_together(unreachable);
-        }
-
-        // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
-        let has_sender_returned = self.pending.is_some_and(|before| presence.is_back(before));
-        if !self.absent.is_empty() || has_sender_returned {
-            self.until = times.now + times.gap_timeout;
-        }
-        self.pending = silence.awaits_verdicts().then_some(presence);
-
-        let long_from = sender.since + times.gap_timeout.saturating_mul(UNREPORTED_TIMEOUTS);
-        self.is_long = !self.absent.is_empty() && times.now >= long_from;
-    }
-
-    fn report(&self, sender: Origin, now: Monotonic) -> PartitionWait {
-        let senders_node = self.is_sender_absent.then_some(sender.node);
-        let absent = senders_node.into_iter().chain(self.absent.iter().copied()).collect();
-        PartitionWait { sender, absent, time_left: self.deadline.since(now), names: Vec::new() }
-    }
-}
-
 impl PartitionWaits {
     pub(super) fn postpones(&self, origin: Origin) -> bool {
         self.active.contains_key(&origin)
     }
 
-    fn update(&mut self, times: Times, ledger: &Ledger, members: Option<&dyn Reachability>) {
+    /// Returns the first missing message of each sender whose gap has just become due, and is postponed.
+    fn update(&mut self, times: Times, ledger: &Ledger, members: Option<&dyn Reachability>) -> Vec<IdRange> {
         let mut waits = std::mem::take(&mut self.active);
         waits.append(&mut self.interrupted);
-        let Some(members) = members else { return };
+        let Some(members) = members else { return Vec::new() };
+        let mut newly_postponed = Vec::new();
         let unreachable = LazyCell::new(|| members.unreachable());
 
         for sender in ledger.quiet_senders() {
@@ -240,21 +156,96 @@ impl PartitionWaits {
                 }
                 presence => presence,
             };
+            let silence = Silence { times, sender, presence };
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
-            wait.update(&Silence { times, sender, presence }, members, &unreachable);
-            let is_needed = times.now < wait.until || wait.pending.is_some();
-            if is_needed && times.now < sender.since + times.wait_max {
+            if matches!(presence, Presence::Linked | Presence::Listed) {
+                wait.absent.clear();
+            } else {
+                wait.add_absent(&silence, &unreachable);
+                wait.drop_returned(times, members);
+            }
+
+            let has_just_timed_out = sender.has_timed_out && !wait.has_timed_out;
+            if wait.goes_on(&silence) {
+                let first = MessageId { origin: sender.origin, sequence: sender.first };
+                newly_postponed.extend(has_just_timed_out.then(|| IdRange::one(first)));
                 self.active.insert(sender.origin, wait);
             }
         }
 
         waits.retain(|origin, wait| {
-            wait.absent.retain(|node| members.presence(*node).is_still_absent());
-            let is_awaited = ledger.awaited(*origin, 1, u64::MAX).next().is_some();
-            is_awaited && !wait.absent.is_empty() && times.now < wait.deadline
+            wait.drop_returned(times, members);
+            !wait.absent.is_empty() && ledger.awaited(*origin, 1, u64::MAX).next().is_some()
         });
         self.interrupted = waits;
+
+        newly_postponed
+    }
+}
+
+#[derive(Debug, Default)]
+struct Wait {
+    /// The possible holders that have yet to return, and until when each is awaited.
+    absent: BTreeMap<NodeId, Monotonic>,
+    /// The end of the last search: one gap timeout after a possible holder was last known to be away.
+    until: Monotonic,
+    /// Whether the sender was a live neighbour in the last round, if there was one.
+    was_linked: Option<bool>,
+    has_timed_out: bool,
+    /// Whether members are absent, and the wait has outlasted an ordinary one.
+    is_long: bool,
+    is_reported: bool,
+}
+
+impl Wait {
+    /// A member is awaited from its loss, so a node that joins later waits no longer than the others.
+    fn add_absent(&mut self, silence: &Silence, unreachable: &[(NodeId, Monotonic)]) {
+        let Silence { times, sender, .. } = *silence;
+        let others = unreachable.iter().copied().filter(|(node, _)| *node != sender.origin.node);
+        let own = unreachable.iter().copied().find(|(node, _)| *node == sender.origin.node);
+
+        for (node, lost_at) in own.into_iter().chain(others) {
+            let deadline = lost_at.min(sender.since) + times.wait_max;
+            if self.absent.len() <= ABSENT_MAX && times.now + times.gap_timeout < deadline {
+                self.absent.entry(node).or_insert(deadline);
+            }
+        }
+    }
+
+    /// Also drops the members whose time is up. Its last gap timeout is left for the search.
+    fn drop_returned(&mut self, times: Times, members: &dyn Reachability) {
+        self.absent.retain(|node, deadline| {
+            // The record of an absent member may expire meanwhile.
+            matches!(members.presence(*node), Presence::Unreachable(_) | Presence::Unknown)
+                && times.now + times.gap_timeout < *deadline
+        });
+    }
+
+    /// Ends a round, and returns whether the gap is still postponed.
+    fn goes_on(&mut self, silence: &Silence) -> bool {
+        let Silence { times, sender, presence } = *silence;
+        let is_linked = presence == Presence::Linked;
+        let has_sender_returned = self.was_linked.replace(is_linked) == Some(false) && is_linked;
+
+        // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
+        if !self.absent.is_empty() || has_sender_returned {
+            self.until = times.now + times.gap_timeout;
+        }
+
+        let long_from = sender.since + times.gap_timeout.saturating_mul(UNREPORTED_TIMEOUTS);
+        self.is_long = !self.absent.is_empty() && times.now >= long_from;
+        self.has_timed_out = sender.has_timed_out;
+
+        let is_needed = times.now < self.until || silence.awaits_verdicts();
+        is_needed && times.now < sender.since + times.wait_max
+    }
+
+    fn report(&self, sender: Origin, now: Monotonic) -> PartitionWait {
+        let mut absent = Vec::from_iter(self.absent.keys().copied());
+        absent.sort_by_key(|node| *node != sender.node);
+        let deadline = self.absent.values().copied().max().unwrap_or(now);
+        PartitionWait { sender, absent, time_left: deadline.since(now), names: Vec::new() }
     }
 }
 
@@ -266,62 +257,16 @@ struct Silence {
 }
 
 impl Silence {
-    /// By this time, any failure that caused the silence is listed.
-    fn verdicts_due(&self) -> Monotonic {
-        self.sender.since + self.times.detection * SLOW_DETECTIONS
-    }
-
-    /// When the wait for absent members ends at the latest.
-    fn deadline(&self, sender_lost_at: Option<Monotonic>) -> Monotonic {
-        let began = sender_lost_at.map_or(self.sender.since, |at| at.min(self.sender.since));
-        began + self.times.wait_max
-    }
-
-    /// The last gap timeout before the `deadline` is left for the search.
-    fn may_be_partition(&self, deadline: Monotonic) -> bool {
-        let Times { now, gap_timeout, .. } = self.times;
-        let may_be_away = match self.presence {
-            Presence::Linked | Presence::Forgotten => false,
-            Presence::Listed => now < self.verdicts_due(),
-            _ => true,
-        };
-        may_be_away && now + gap_timeout < deadline
-    }
-
-    /// Returns the members besides the sender that were lost with it, or as the silence began.
-    fn lost_together(&self, unreachable: &[(NodeId, Monotonic)]) -> Vec<NodeId> {
-        let together = self.times.detection.mul_f64(TOGETHER_DETECTIONS);
-        let mut group = Vec::new();
-        for &(node, at) in unreachable {
-            // The node may have learned of the message only later.
-            let is_with_sender = matches!(self.presence.unreachable_since(), Some(sender_at)
-                if at.since(sender_at).max(sender_at.since(at)) <= together);
-            if is_with_sender
-                || (self.sender.since..=self.verdicts_due()).contains(&at.min(self.times.now))
-            {
-                group.push(node);
-            }
-        }
-        if group.len() < 2 {
-            return Vec::new();
-        }
-
-        group.into_iter().filter(|node| *node != self.sender.origin.node).take(ABSENT_MAX).collect()
-    }
-
-    /// A reachable sender would have answered, so its verdict is on the way, and others may come with
-    /// it. A timeout below the detection time asks for gaps that do not wait for verdicts.
+    /// Whether it is too early to say that nobody is absent. A timeout below the detection time asks
+    /// for gaps that do not wait for verdicts.
     fn awaits_verdicts(&self) -> bool {
-        let Times { now, gap_timeout, detection, .. } = self.times;
-        let may_be_pending = match self.presence {
+        let may_be_recent = match self.presence {
+            Presence::Linked | Presence::Unknown => false,
             // A reachable sender is silent too about the messages that it has forgotten.
-            Presence::Listed => !self.sender.may_be_forgotten,
-            Presence::Unlinked(_) => true,
-            Presence::Failed(at) => {
-                now <= at || at > self.sender.since + detection.mul_f64(CRASH_DETECTIONS)
-            }
-            _ => false,
+            _ => !self.sender.may_be_forgotten,
         };
-        may_be_pending && gap_timeout >= detection && now < self.verdicts_due()
+        let Times { now, gap_timeout, detection, .. } = self.times;
+        let verdicts_due = self.sender.since + detection * SLOW_DETECTIONS;
+        may_be_recent && gap_timeout >= detection && now < verdicts_due
     }
 }

@@ -8,6 +8,7 @@ use crate::broadcast::Broadcast;
 use crate::broadcast::receive_window::ReceiveWindow;
 use crate::broadcast::recovery::Recovery;
 use crate::broadcast::recovery::repair::Requested;
+use crate::broadcast::store::Refusal;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
@@ -129,7 +130,8 @@ impl Broadcast {
         }
 
         self.stamps.observe(fx.now, rumor.stamp());
-        self.store.refuse(fx.now, rumor);
+        let why = if is_behind_horizon || is_expired { Refusal::TooOld } else { Refusal::TooLarge };
+        self.store.refuse(fx.now, rumor, why);
         if is_behind_horizon {
             self.give_up_before(rumor.id);
         }

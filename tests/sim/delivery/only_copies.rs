@@ -1,0 +1,114 @@
+//! A node that is cut off holds its senders before it evicts a message that only it has.
+
+use std::sync::Arc;
+
+use gossip_protocol::{Limits, Notice, SlowPeers};
+use gossip_sim::simulator::{Action, Options, Simulation};
+use gossip_sim::topology::Kind;
+
+use super::{set_application, take_delivered};
+use crate::harness::{graph, millis, partition, secs};
+use crate::members::keep_tables;
+
+const RETAINED: u32 = 1_000;
+const SENT: u32 = RETAINED * 3;
+
+/// Three hosts that have joined through the first two. Node 3 is the sender.
+fn cluster(running: &[u32]) -> Simulation {
+    let mut options = Options::new(&graph(Kind::Line, 3, 1), 1);
+    options.neighbours.iter_mut().for_each(Vec::clear);
+    options.latency = millis(15);
+    let mut limits = Limits::default();
+    limits.messages_max = RETAINED as usize;
+    options.limits = Arc::new(limits);
+
+    let mut simulation = Simulation::waiting(options);
+    keep_tables(&mut simulation, true);
+    simulation.set_seeds(&[1, 2]);
+    set_application(&mut simulation, 1, |_| ());
+    running.iter().for_each(|node| simulation.start(*node));
+    simulation.run_for(secs(15)).unwrap();
+    simulation
+}
+
+/// Offers more than the retention at node 3, and returns how many messages it accepts.
+fn import(simulation: &mut Simulation) -> u32 {
+    simulation.feed(3, SENT);
+    accepted_after(simulation, 60)
+}
+
+fn accepted_after(simulation: &mut Simulation, seconds: u64) -> u32 {
+    simulation.run_for(secs(seconds)).unwrap();
+    simulation.node(3).unwrap().status().counters.accepted as u32
+}
+
+fn is_held(simulation: &Simulation) -> bool {
+    let node = simulation.node(3).unwrap();
+    let is_counted = node.statistics().get("senders_held_for_only_copies") == Some(1);
+    assert_eq!(node.transport_status().senders_held, is_counted);
+    is_counted
+}
+
+fn assert_all_read(simulation: &mut Simulation) {
+    assert_eq!(accepted_after(simulation, 60), SENT);
+    let (messages, gaps) = take_delivered(simulation, 1);
+    assert_eq!((messages.len() as u32, gaps, is_held(simulation)), (SENT, vec![], false));
+}
+
+#[test]
+fn import_waits_through_an_outage_and_loses_nothing() {
+    // The node notices the outage before the import, or during it.
+    for noticed_for in [secs(8), secs(0)] {
+        let mut simulation = cluster(&[1, 2, 3]);
+        simulation.set_faults(partition(&[(3, 3)], &[(1, 2)]));
+        simulation.run_for(noticed_for).unwrap();
+
+        let accepted = import(&mut simulation);
+        assert!((RETAINED * 3 / 4..RETAINED).contains(&accepted), "{accepted}");
+        // The records of the failed members expire meanwhile.
+        assert_eq!((accepted_after(&mut simulation, 400), is_held(&simulation)), (accepted, true));
+        let notices = std::iter::from_fn(|| simulation.ask(3, |node, _| node.next_notice())?);
+        assert_eq!(notices.filter(|notice| *notice == Notice::HoldsOnlyCopies).count(), 1);
+
+        simulation.set_faults(Vec::new());
+        assert_all_read(&mut simulation);
+    }
+}
+
+#[test]
+fn import_waits_for_the_first_link() {
+    let mut simulation = cluster(&[3]);
+    assert!(import(&mut simulation) < RETAINED);
+
+    [1, 2].into_iter().for_each(|node| simulation.start(node));
+    assert_all_read(&mut simulation);
+}
+
+#[test]
+fn forgetting_all_lost_members_ends_the_hold() {
+    let mut simulation = cluster(&[1, 2, 3]);
+    [1, 2].into_iter().for_each(|node| simulation.crash(node));
+    import(&mut simulation);
+
+    for member in [1, 2] {
+        assert!(is_held(&simulation));
+        simulation.forget_member(3, member);
+        simulation.run_for(secs(1)).unwrap();
+    }
+    assert_eq!(accepted_after(&mut simulation, 60), SENT);
+}
+
+#[test]
+fn node_that_skips_slow_peers_is_not_held() {
+    let mut simulation = cluster(&[3]);
+    simulation.change_options(|options| options.slow_peers = SlowPeers::Skip);
+    assert_eq!(import(&mut simulation), SENT);
+}
+
+#[test]
+fn node_whose_peers_have_left_is_not_held() {
+    let mut simulation = cluster(&[1, 2, 3]);
+    [1, 2].into_iter().for_each(|node| simulation.act(&Action::Leave(node)));
+    simulation.run_for(secs(1)).unwrap();
+    assert_eq!(import(&mut simulation), SENT);
+}
