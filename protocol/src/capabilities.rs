@@ -1,18 +1,17 @@
-//! Which peers understand extension frames.
+//! Finds out whether a peer's release is recent enough.
 //!
-//! A node of release 0.1.0 (577b404) drops any datagram that has an unknown frame. Before a node
-//! sends an extension, it therefore asks the peer with a *capability probe*. This is a liveness
-//! probe whose `on_behalf_of` field names the sender itself. Every release can decode it, and it
-//! has no other use, because that field normally names a third node. An old node sends the usual
-//! answer to a probe, and a newer one sends [`Extension::Capabilities`].
+//! Before a node sends an extension frame, it asks the peer with a *capability probe*. This is a
+//! liveness probe whose `on_behalf_of` field names the sender itself, and not a third node. The peer
+//! replies with [`Extension::Capabilities`]. One that lacks a feature, or sends the usual answer to a
+//! probe, is too old: the node reports it once and drops its datagrams, so that it is declared dead.
 //!
-//! Either reply holds until the peer restarts, and is stored with its session. Nodes that were
+//! The reply holds until the peer restarts, and is stored with its session. Nodes that were
 //! launched together (see `datagram::sessions`) run the same program, and need not ask.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::datagram::extension::Extension;
+use crate::datagram::extension::{Extension, FEATURES};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
@@ -25,11 +24,20 @@ const QUEUED_MAX: usize = 16;
 /// The maximum number of peers in the table. Beyond that, the least recently probed is dropped.
 const PEERS_MAX: usize = 512;
 
-/// The peer lacks a feature.
-#[derive(Debug)]
-pub(crate) struct Unsupported;
+/// What a peer's reply shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    Compatible,
+    TooOld,
+}
 
-/// The frames that wait until the features of their receivers are known.
+impl Release {
+    pub(crate) fn with(features: u64) -> Self {
+        if features & FEATURES == FEATURES { Self::Compatible } else { Self::TooOld }
+    }
+}
+
+/// The frames that wait until their receivers have answered.
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
     peers: BTreeMap<NodeId, Peer>,
@@ -38,8 +46,7 @@ pub(crate) struct Capabilities {
 #[derive(Debug, Default)]
 struct Peer {
     probed_at: Option<Monotonic>,
-    /// Frames that wait for the reply, each with the feature it needs.
-    queued: Vec<(u16, Extension)>,
+    queued: Vec<Extension>,
 }
 
 /// Whether a probe or answer with this `on_behalf_of` field belongs to a capability probe by
@@ -49,25 +56,18 @@ pub(crate) fn is_probe_by(prober: NodeId, on_behalf_of: Option<PeerAddr>) -> boo
 }
 
 impl Capabilities {
-    /// Sends a frame that needs `feature`, as soon as the peer is known to support it.
-    pub(crate) fn send(
-        &mut self,
-        fx: &mut Effects,
-        to: PeerAddr,
-        feature: u16,
-        extension: Extension,
-    ) -> Result<(), Unsupported> {
-        match fx.sessions.supports(to.node, feature) {
-            Some(false) => return Err(Unsupported),
-            Some(true) => fx.send_extension(to, &extension),
-            None => self.queue(fx, to, feature, extension),
+    /// Sends a frame as soon as the peer has answered.
+    pub(crate) fn send(&mut self, fx: &mut Effects, to: PeerAddr, extension: Extension) {
+        if fx.sessions.has_answered(to.node) {
+            fx.send_extension(to, &extension);
+        } else {
+            self.queue(fx, to, extension);
         }
-        Ok(())
     }
 
-    /// Queues a frame until the peer's features are known, and probes the peer if a probe is due. A
-    /// new probe discards the frames that waited for the previous one.
-    fn queue(&mut self, fx: &mut Effects, to: PeerAddr, feature: u16, extension: Extension) {
+    /// Queues a frame, and probes the peer if a probe is due. A new probe discards the frames that
+    /// waited for the previous one.
+    fn queue(&mut self, fx: &mut Effects, to: PeerAddr, extension: Extension) {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&to.node) {
             let oldest = self.peers.iter().min_by_key(|(_, peer)| peer.probed_at);
             if let Some(node) = oldest.map(|(node, _)| *node) {
@@ -83,17 +83,13 @@ impl Capabilities {
         }
 
         if peer.queued.len() < QUEUED_MAX {
-            peer.queued.push((feature, extension));
+            peer.queued.push(extension);
         }
     }
 
-    /// Sends the queued frames that a peer supports, now that its features are known.
+    /// Sends the frames that have waited for a peer's reply.
     pub(crate) fn on_reply(&mut self, fx: &mut Effects, from: PeerAddr) {
         let Some(peer) = self.peers.remove(&from.node) else { return };
-        for (feature, extension) in peer.queued {
-            if fx.sessions.supports(from.node, feature) == Some(true) {
-                fx.send_extension(from, &extension);
-            }
-        }
+        peer.queued.iter().for_each(|extension| fx.send_extension(from, extension));
     }
 }

@@ -17,7 +17,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use crate::config::Config;
 use crate::datagram::batches::Batches;
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CHUNKS, Extension, HEADS, PARTS, Verdict};
+use crate::datagram::extension::{Extension, Verdict};
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Encoded, FRAME_BYTES_MAX, Outbox, Outputs, is_loopback};
 use crate::datagram::parts::joiner::Joiner;
@@ -178,7 +178,7 @@ impl Effects {
         self.transport_counters.get_or_insert_default()
     }
 
-    /// Returns the frame that asks a peer for its features; see `capabilities`.
+    /// Returns the frame that asks a peer whether its release is recent enough; see `capabilities`.
     pub(crate) fn capability_probe(&self) -> Frame<'static> {
         // Naming this node itself marks the probe as a capability probe. The address is a filler.
         let addr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
@@ -192,14 +192,14 @@ impl Effects {
 
     /// Tells a peer for how long this host held the datagram that the next frame answers.
     pub(crate) fn send_ack_delay(&mut self, to: NodeId, delay: Duration) {
-        if delay >= ACK_DELAY_MIN && self.sessions.supports(to, HEADS) == Some(true) {
+        if delay >= ACK_DELAY_MIN && self.sessions.has_answered(to) {
             let micros = delay.as_micros().try_into().unwrap_or(u32::MAX);
             let (kind, body) = Extension::AckDelay(micros).encode();
             self.send(to, &Frame::Extension { kind, body: &body });
         }
     }
 
-    /// Sends a control frame of a transfer to a peer that is known to support chunks.
+    /// Sends a control frame of a transfer to a peer that has answered a capability probe.
     pub(crate) fn send_transfer(&mut self, to: NodeId, frame: &TransferFrame<'_>) {
         let mut body = Vec::new();
         let kind = frame.encode_into(&mut body);
@@ -225,22 +225,10 @@ impl Effects {
     }
 
     /// Returns whether a message is too long to go whole on every link, so that it travels in parts or
-    /// chunks to a peer that supports them.
+    /// chunks.
     pub(crate) fn is_medium_or_large(&self, to: NodeId, rumor: &Rumor<'_>) -> bool {
         rumor.payload.len() > self.config.limits.short_text_bytes_max
             || (rumor.frame_bytes_max() > FRAME_BYTES_MAX && !self.is_loopback(to))
-    }
-
-    /// Returns whether a peer is known to join parts, so that no copy for it needs IP fragments.
-    pub(crate) fn takes_parts(&self, to: NodeId) -> bool {
-        self.sessions.supports(to, PARTS) == Some(true)
-    }
-
-    /// Returns whether a peer supports copies with an annotation, or `None` if its features are not
-    /// known yet.
-    pub(crate) fn takes_annotations(&self, to: NodeId) -> Option<bool> {
-        // One feature bit covers both chunks and annotations.
-        self.sessions.supports(to, CHUNKS)
     }
 
     /// Appends the pending datagrams and events to `out`. `addr_of` looks up a node's address.
@@ -334,7 +322,7 @@ impl Effects {
         })
     }
 
-    /// Like [`Effects::send_ids`], for receipts to a peer that is known to support them.
+    /// Like [`Effects::send_ids`], for receipts to a peer that has answered a capability probe.
     pub(crate) fn send_receipt(&mut self, to: NodeId, verdict: Verdict, mut ids: Vec<IdRange>) {
         while !ids.is_empty() {
             let rest =
@@ -344,19 +332,19 @@ impl Effects {
         }
     }
 
-    /// Sends an extension frame about messages to a peer that is known to support it.
+    /// Sends an extension frame about messages to a peer that has answered a capability probe.
     pub(crate) fn send_signal(&mut self, to: NodeId, extension: &Extension) {
         let (kind, body) = extension.encode();
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
     }
 
-    /// Returns whether a peer is known to have `feature`, and asks it if that is not known yet.
-    pub(crate) fn supports_or_probes(&mut self, to: NodeId, feature: u16) -> bool {
-        let supports = self.sessions.supports(to, feature);
-        if supports.is_none() && self.sessions.incarnation_of(to).is_some() {
+    /// Returns whether a peer has answered a capability probe, and sends it one if not.
+    pub(crate) fn has_answered_or_probe(&mut self, to: NodeId) -> bool {
+        let has_answered = self.sessions.has_answered(to);
+        if !has_answered && self.sessions.incarnation_of(to).is_some() {
             self.send(to, &self.capability_probe());
         }
-        supports == Some(true)
+        has_answered
     }
 
     /// Like [`Effects::send_signal`], for a frame of anti-entropy.
@@ -381,7 +369,7 @@ impl Effects {
         self.outbox.send(to.node, Some(to.addr), frame, &mut self.counters);
     }
 
-    /// Sends an extension frame to a peer that is known to support it.
+    /// Sends an extension frame to a peer that has answered a capability probe.
     pub(crate) fn send_extension(&mut self, to: PeerAddr, extension: &Extension) {
         let (kind, body) = extension.encode();
         self.send_to(to, &Frame::Extension { kind, body: &body });

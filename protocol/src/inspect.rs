@@ -506,30 +506,6 @@ impl Node {
     }
 }
 
-// Nothing here calls these. They stay because releases have them as public methods of `Node`.
-impl Node {
-    /// Returns whether any id of a sender is known.
-    pub fn knows_sender(&self, origin: crate::Origin) -> bool {
-        self.broadcast.store.ledger.entry(origin).is_some()
-    }
-
-    /// Returns whether anti-entropy offers a message to peers.
-    pub fn offers(&self, id: MessageId) -> bool {
-        self.holds(id)
-    }
-
-    /// Returns `false`: no message is refused for lack of room for its id.
-    pub fn is_blocked_by_holes(&self, _: MessageId) -> bool {
-        false
-    }
-
-    /// Returns whether the node is fetching messages or has no live neighbour. Either extends the
-    /// wait before a gap.
-    pub fn extends_gap_timeout(&self) -> bool {
-        self.broadcast.missing() > 0 || self.broadcast.links.alive().next().is_none()
-    }
-}
-
 /// Fails if `used` exceeds `limit`.
 fn within(what: &str, used: usize, limit: usize) -> Result<(), String> {
     if used <= limit { Ok(()) } else { Err(format!("{what}: {used} exceeds the limit of {limit}")) }

@@ -109,7 +109,7 @@
 //!
 //! A payload may have up to [`Limits::message_bytes_max`] bytes. The node splits it into chunks and
 //! paces them with congestion control, so a driver only has to honour [`Node::deadline`]. Datagrams
-//! to other hosts have at most 1,200 bytes, except for peers of release 0.1.0 (577b404).
+//! to other hosts have at most 1,200 bytes.
 //!
 //! # Events
 //!
@@ -211,9 +211,9 @@ pub use config::{
     BATCH_MAX, Encryption, Keys, NodeOptions, ParseKeysError, Security, SecurityError,
 };
 pub use config::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits,
-    MESSAGE_BYTES_MAX, PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice,
-    Timing, UDP_PAYLOAD_BYTES_MAX,
+    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, MESSAGE_BYTES_MAX,
+    PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice, Timing,
+    UDP_PAYLOAD_BYTES_MAX,
 };
 pub use ids::topic::{ParseTopicError, Topic};
 #[doc(hidden)]

@@ -16,7 +16,7 @@ use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast, OnlyCopies, RUN_MAX, Run};
-use crate::capabilities;
+use crate::capabilities::{self, Release};
 use crate::config::{Config, MEDIUM_BYTES_MAX, NodeOptions, RELAYS_MAX, StrategyChoice};
 use crate::datagram::discovery;
 use crate::datagram::extension::Pause;
@@ -286,6 +286,10 @@ impl Node {
                 return None;
             }
         };
+        if self.fx.sessions.release_of(datagram.sender.node) == Some(Release::TooOld) {
+            self.fx.counters.dropped_version += 1;
+            return None;
+        }
         self.last_was_in_session = true;
 
         self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost_before);
@@ -411,7 +415,7 @@ impl Node {
             Frame::Shuffle { nodes, answer } => membership.on_shuffle(fx, from, nodes, *answer),
             Frame::Component(component) => membership.on_component(fx, from, component),
 
-            // Aggregation, and the frames of later releases.
+            // Aggregation and extensions.
             Frame::Share(share) => self.on_share(from, share),
             Frame::Extension { kind, body } => match TransferFrame::decode(from, *kind, body) {
                 Some(frame) => broadcast.on_transfer(fx, sender, &frame),
@@ -597,33 +601,12 @@ impl Node {
         }
 
         self.broadcast.count_misses(&self.fx);
-        self.report_outdated_peers();
 
         let Self { fx, membership, broadcast, .. } = self;
         fx.flush(|node| membership.addr_of(node), out);
         for copy in std::mem::take(&mut fx.sessions.held_copies) {
             let link = membership.sender(copy.to).map_or(LinkId::NONE, |peer| peer.link);
             broadcast.recount(copy, link);
-        }
-    }
-
-    /// Reports the peers whose release is too old for something that broadcast had to send.
-    fn report_outdated_peers(&mut self) {
-        let Self { fx, broadcast, report_once, .. } = self;
-        if let Some((node, has_topic)) = broadcast.recovery.too_old.take()
-            && let Some(addr) = fx.sessions.addr_of(node)
-        {
-            if has_topic {
-                report_once.on_topics_unsupported(addr);
-            } else {
-                report_once.on_chunks_unsupported(addr);
-            }
-        }
-
-        if let Some(node) = broadcast.take_peer_without_signals()
-            && let Some(addr) = fx.sessions.addr_of(node)
-        {
-            report_once.on_signals_unsupported(addr);
         }
     }
 

@@ -52,8 +52,7 @@ pub enum StartAt {
     Beginning,
     /// With the messages sent from now on. Older ones are skipped even if they arrive later,
     /// provided that the age stated in their copies shows them to be older. That age may be too low
-    /// by a second per hop (two for a large message) plus the time in transit, and nodes of release
-    /// 0.1.1 do not add to it.
+    /// by a second per hop (two for a large message) plus the time in transit.
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),
@@ -95,12 +94,12 @@ pub struct Batch {
 pub struct UnknownValues {
     /// Its unknown topics. The empty one stands for any that are not named.
     pub topics: BTreeSet<Topic>,
-    /// Those of them whose value is on its way. Releases before 0.1.5 name none.
+    /// Those of them whose value is on its way.
     #[serde(default)]
     pub arriving: BTreeSet<Topic>,
     /// Whether the node has caught up, and the subscription has read all other values.
     pub has_all_others: bool,
-    /// The first of `topics` whose value exceeds the node's limits. Releases before 0.1.6 name none.
+    /// The first of `topics` whose value exceeds the node's limits.
     #[serde(default)]
     pub refused: Option<Topic>,
 }

@@ -16,7 +16,6 @@ use responder::Responder;
 
 use crate::capabilities::Capabilities;
 use crate::datagram::codec;
-use crate::datagram::extension::QUERIES;
 use crate::datagram::extension::{Envelope, Extension, Outcome, Request, Response};
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
@@ -142,8 +141,8 @@ impl Surveys {
     ) -> Result<(), Outcome> {
         let addr = fx.sessions.addr_of(node).ok_or(Outcome::Unreachable)?;
         let request = Extension::Request(request.clone());
-        let sent = self.capabilities.send(fx, PeerAddr { node, addr }, QUERIES, request);
-        sent.map_err(|_| Outcome::Unsupported(node))
+        self.capabilities.send(fx, PeerAddr { node, addr }, request);
+        Ok(())
     }
 
     /// Answers a request that came from the peer `to`.

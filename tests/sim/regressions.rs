@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{NodeOptions, Limits, PeerState};
+use gossip_protocol::{Limits, NodeOptions, PeerState};
 use gossip_sim::simulator::{Action, Application, Hosts, Life, Options, Shaper, Simulation};
 use gossip_sim::topology::Kind;
 

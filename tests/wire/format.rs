@@ -347,8 +347,8 @@ const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 
 const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
 /// Requests message 8.1.
 const WANT_FIRST: &str = "03 01 08 01 01 00";
-/// The capabilities of a peer that supports queries, but no chunks or later features.
-const QUERIES_ONLY: &str = "17 00 01 01";
+/// The capabilities of release 0.1.7.
+const WITHOUT_PARTS: &str = "17 00 03 fbff01";
 /// The first byte of every extension frame.
 const EXTENSION_KIND: u8 = 0x17;
 

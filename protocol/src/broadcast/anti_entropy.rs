@@ -19,7 +19,6 @@
 //! exchange addresses. A listing names each id as *held* if its message can be fetched from the
 //! listing node, and otherwise as *gone*.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque, vec_deque};
 use std::time::Duration;
 
@@ -33,7 +32,6 @@ use super::recovery::replies::TRANSIT_TIME_MAX;
 use super::store::Store;
 use super::strategy::Instance;
 use super::transport::form;
-use crate::datagram::extension::{CHUNKS, HEADS};
 use crate::datagram::frame::{Frame, Offer, Page, Ranges, Summary};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::effects::Effects;
@@ -140,12 +138,6 @@ impl Context<'_> {
         if is_neighbour { window } else { window.max(detour_time(self.fx, self.links) * 2) }
     }
 
-    /// Returns the stored messages that a peer cannot get from this node. They are treated as
-    /// evicted, so that the peer does not request them again and again.
-    fn withheld_from(&self, node: NodeId) -> Option<Cow<'_, IdSet>> {
-        form::withheld_from(self.fx, self.store, node)
-    }
-
     /// Returns the `ranges` of a peer that the node acts on. It hears of senders that it may have
     /// forgotten only from its neighbours. Each new shuffle partner that remembers more senders would
     /// otherwise cause the same requests and gaps again.
@@ -194,7 +186,7 @@ impl Context<'_> {
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let mut offers = Vec::new();
         if let Some(downloads) = &mut self.downloads
-            && self.fx.sessions.supports(from, CHUNKS) == Some(true)
+            && self.fx.sessions.has_answered(from)
         {
             ranges.iter().for_each(|range| downloads.on_have(from, *range));
         }
@@ -394,7 +386,8 @@ impl AntiEntropy {
     fn list_ranges(&mut self, cx: &mut Context<'_>, to: NodeId, listing: Listing) {
         let list_bytes_max = list_bytes_max(cx.fx, to);
         let (page, mut held, mut gone) = page_of_ranges(cx.store, listing.first, list_bytes_max);
-        if let Some(withheld) = cx.withheld_from(to) {
+        // What a peer cannot get here counts as evicted, so that it does not ask again and again.
+        if let Some(withheld) = form::withheld(cx.fx, cx.store) {
             gone.extend(held.iter().flat_map(|range| withheld.ids().common_with(*range)));
             held = held.iter().flat_map(|range| withheld.ids().missing_in(*range)).collect();
         }
@@ -412,14 +405,15 @@ impl AntiEntropy {
     pub(super) fn on_ranges(&mut self, cx: &mut Context<'_>, from: NodeId, theirs: &Ranges) {
         let had_backlog = cx.has_backlog(from);
 
-        // First, record what the peer holds and this node lacks. An earlier release lists again for
-        // as long as this node is `wanting`, so ids that may have been forgotten do not count.
+        // First, record what the peer holds and this node lacks. Ids that may have been forgotten do not count.
         let wanting = cx.add_offers(from, &theirs.held).has_missed_any;
 
         // Evicted ids count as listed, because the peer would not accept their messages again.
         let mut listed: IdSet = theirs.held.iter().chain(&theirs.gone).copied().collect();
         // So do the messages that cannot be sent to this peer, so that they are not offered.
-        for range in cx.withheld_from(from).iter().flat_map(|withheld| withheld.ids().iter()) {
+        for range in
+            form::withheld(cx.fx, cx.store).iter().flat_map(|withheld| withheld.ids().iter())
+        {
             listed.insert_range(range.origin, range.first, range.first + range.more);
         }
 
@@ -454,9 +448,7 @@ impl AntiEntropy {
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         self.dates.send(cx, from, &gone);
 
-        if cx.fx.sessions.supports(from, HEADS) != Some(false) || !lists_downloads(theirs) {
-            cx.on_evicted(from, &theirs.gone);
-        }
+        cx.on_evicted(from, &theirs.gone);
     }
 
     /// Handles the answer to a listing. If that ends one of [`AntiEntropy::list_all`], returns when it
@@ -530,15 +522,6 @@ impl AntiEntropy {
             self.recent.pop_front();
         }
     }
-}
-
-/// Returns whether the `gone` ranges include large messages that the peer is still fetching, as
-/// releases before 0.1.3 list them in a single page. Such ids are not yet part of the summary.
-fn lists_downloads(listing: &Ranges) -> bool {
-    let add_ids = |sum: u64, range: &IdRange| sum.wrapping_add(range.more).wrapping_add(1);
-    let listed_count = listing.held.iter().chain(&listing.gone).fold(0, add_ids);
-    let known_count = listing.summary.recent.iter().fold(listing.summary.checksum.count, add_ids);
-    listing.page == Page { first: START, end: None } && listed_count > known_count
 }
 
 /// Returns how long a message may be in transit before its absence counts as a difference.

@@ -31,7 +31,7 @@ use super::store::{AckLevel, Store};
 use super::strategy::Instance;
 use super::transport::Transport;
 use crate::config::{Config, MEDIUM_BYTES_MAX};
-use crate::datagram::extension::{CHUNKS, Extension, Pause, Verdict};
+use crate::datagram::extension::{Extension, Pause, Verdict};
 use crate::datagram::frame::{Offer, Ranges, Summary};
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
@@ -314,7 +314,7 @@ impl Broadcast {
             ids.iter().partition(|range| cx.defer_offer(from.node, range));
         for range in ids.iter().filter(|range| range.last().is_some()) {
             self.store.ledger.on_supplied(*range);
-            if fx.sessions.supports(from.node, CHUNKS) == Some(true) {
+            if fx.sessions.has_answered(from.node) {
                 self.downloads.iter_mut().for_each(|all| all.on_have(from.node, *range));
             }
         }

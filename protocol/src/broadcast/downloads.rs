@@ -26,7 +26,6 @@ use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers, offer_wait
 use super::store::Store;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
-use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, Manifest, TransferFrame};
 use crate::effects::Effects;
@@ -194,13 +193,11 @@ impl Downloads {
     ) -> Option<MessageId> {
         // An incomplete source is trusted only if it cannot be asked whether it has a holder. Its
         // chunks prove nothing, because a part keeps spreading after the last holder has gone.
-        let can_ask = |node| {
-            fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) != Some(false)
-        };
+        let can_ask = fx.config.spreading.repair;
         let mut downloads = self.by_id.range(range.first_id()..=range.last_id()?);
         let supplied = downloads.find(|(_, download)| {
             let mut trusted = download.sources.iter().filter(|it| is_trusted(it.node));
-            trusted.any(|source| source.is_complete || !can_ask(source.node))
+            trusted.any(|source| source.is_complete || !can_ask)
         });
         supplied.map(|(id, _)| *id)
     }

@@ -177,8 +177,6 @@ impl FlowControl {
         } else if let Some(pauses) = &mut self.pauses {
             pauses.lag_since = None;
         }
-
-        self.translate(fx, links);
     }
 
     /// Starts a wave unless there has been one in about the last `interval`, and sets the timer for
@@ -189,15 +187,6 @@ impl FlowControl {
             self.start_wave(fx, links, pause, wave, None);
         }
         self.state(pause).schedule_renewal(fx.now, interval);
-    }
-
-    /// Fills a pause with brief waves if a neighbour of an earlier release does not know its kind.
-    fn translate(&mut self, fx: &mut Effects, links: &Links) {
-        let lacks =
-            |feature| links.alive().any(|it| fx.sessions.supports(it.node, feature) == Some(false));
-        if self.states().any(|it| it.is_active(fx.now) && it.pause.feature().is_some_and(lacks)) {
-            self.sustain(fx, links, Pause::Brief, RENEWAL);
-        }
     }
 
     /// Handles a peer's request that all nodes pause.
@@ -273,9 +262,6 @@ impl FlowControl {
     ) {
         self.pause(fx.now, pause, from);
         self.state(pause).forward(fx, links, wave, from);
-        if pause != Pause::Brief {
-            self.translate(fx, links);
-        }
     }
 
     /// Starts or extends a pause. If that closes the window, the next one is smaller.
@@ -401,8 +387,6 @@ mod tests {
     #[ignore = "slow"]
     fn distant_slow_link_throttles_sender() {
         let mut network = ring_with_leaf(|config| config.limits_mut().messages_max = 400);
-        // Disable the age annotation on repairs, so that all copies have the same size.
-        network.node(8).fx.sessions.set_features(NodeId(9), 0);
         // Nine in ten of the messages get lost on the last link.
         let mut rumors = 0u32;
         network.filter = Box::new(move |_, to, frames| {

@@ -71,7 +71,7 @@ impl Holders {
             receipts.on_got(fx, cx, from, ids);
         }
         if let Some(handover) = &mut self.handover {
-            handover.on_got(fx, store, from, ids);
+            handover.on_got(store, from, ids);
         }
     }
 

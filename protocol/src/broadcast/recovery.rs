@@ -6,19 +6,14 @@
 //! [`Frame::Want`] ([`Repair`]), and the sender retransmits it ([`Replies`]).
 //!
 //! `Got` names only stored messages. Those that the neighbour has refused or evicted are answered
-//! with a receipt, which ends the wait too.
-//!
-//! Flow control does not wait for a message that a peer cannot receive for lack of chunk support.
-//!
-//! A *receipt* is a separate frame that names refused messages. Release 577b404 (0.1.0) supports
-//! neither receipts nor the chunks in which large messages are sent.
+//! with a *receipt*, which ends the wait too.
 
 use std::ops::Range;
 
-use acks::{Acks, Settled};
+use acks::Acks;
 use probes::Probes;
 use repair::Repair;
-use replies::{Failure, Propagation, Replies};
+use replies::{Propagation, Replies};
 use unreached::Unreached;
 
 use super::copies::LinkCopies;
@@ -29,10 +24,9 @@ use super::strategy::Instance;
 use super::transport::Transport;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
+use crate::ids::NodeId;
 use crate::ids::link::Sender;
 use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId};
-use crate::report::Event;
 use crate::time::Monotonic;
 
 pub(super) mod acks;
@@ -52,9 +46,6 @@ pub(crate) struct Recovery {
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
     unreached: Unreached,
-    /// A peer whose release cannot receive a message, and whether the cause is the message's topic
-    /// rather than its size.
-    pub(crate) too_old: Option<(NodeId, bool)>,
 }
 
 /// A peer's answer that it has stored or refused these messages.
@@ -213,25 +204,6 @@ impl Recovery {
         }
     }
 
-    /// Stops waiting for a message that a peer of release 577b404 cannot receive.
-    pub(super) fn on_unsupported(
-        &mut self,
-        store: &mut Store,
-        links: &mut Links,
-        to: NodeId,
-        id: MessageId,
-    ) {
-        let has_topic = store.get(id).is_some_and(|it| !it.first_copy().topic().is_empty());
-        self.too_old = Some((to, has_topic));
-        self.give_up(store, links, to, id);
-    }
-
-    fn give_up(&mut self, store: &mut Store, links: &mut Links, to: NodeId, id: MessageId) {
-        if let Some(link) = links.to(to).map(|record| record.link.id) {
-            self.acks.settle(store, links, &mut self.probes, link, Settled::GivenUp, id);
-        }
-    }
-
     /// Sends the queued acknowledgements, and the replies that the congestion windows allow.
     pub(super) fn flush(
         &mut self,
@@ -242,17 +214,7 @@ impl Recovery {
         transport: &mut Transport,
     ) {
         self.acks.flush(fx, store, links, flow);
-        for (to, id, failure) in self.replies.flush(fx, store, transport) {
-            match failure {
-                Failure::Unsupported => self.on_unsupported(store, links, to, id),
-                // Stop waiting for an ack. The peer still requests the message after each summary.
-                Failure::Stuck => {
-                    fx.counters.messages_stuck += 1;
-                    fx.events.push(Event::MessageStuck { id, node: to });
-                    self.give_up(store, links, to, id);
-                }
-            }
-        }
+        self.replies.flush(fx, store, transport);
     }
 
     /// Returns when the next probe or retry is due.

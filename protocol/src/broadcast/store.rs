@@ -351,7 +351,7 @@ impl Store {
             }
 
             let slot = self.messages.push(record);
-            self.track_large_or_incompatible(slot, &arrival.rumor);
+            self.track_large(slot, &arrival.rumor);
             self.track_value(slot, &arrival.rumor);
 
             first.get_or_insert((id, arrival.arrived));

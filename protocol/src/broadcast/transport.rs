@@ -22,7 +22,6 @@ use uploads::{CountsAs, PUSHES_MAX, Request, Uploads};
 
 use self::chunk_set::ChunkSet;
 use super::links::Links;
-use crate::datagram::extension::CHUNKS;
 use crate::datagram::transfer::{CHUNK_BYTES, PacketAck, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::link::LinkId;
@@ -110,7 +109,7 @@ pub(super) struct Channel {
     received_at: Monotonic,
     /// Whether a short message has found the window closed since the last flush.
     is_blocked: bool,
-    /// While a large message waits to learn whether the peer supports chunks: since when, and the
+    /// While a message waits for the reply to a capability probe: since when, and the
     /// time of the next capability probe.
     probing: Option<(Monotonic, Monotonic)>,
     used_at: Monotonic,
@@ -337,7 +336,7 @@ impl Transport {
                 let mut due = Due::default();
                 channel.flush(fx, links, payloads, &mut due);
                 lost_frames += std::mem::take(&mut channel.lost_frames);
-                // The channel is not notified of a new session or of the peer's features, so a
+                // The channel is not notified of a new session or of a capability reply, so a
                 // channel that waits for either is never skipped.
                 let is_waiting = channel.probing.is_some() || !channel.has_session(fx);
                 let skip = if is_waiting { Duration::ZERO } else { SKIP_MAX };
@@ -429,7 +428,7 @@ impl Channel {
     /// Returns the longest payload that may go in one frame, even if that exceeds a packet. Its parts
     /// leave together, and the loss of one costs all. So narrow and lossy paths keep to chunks.
     pub(super) fn whole_bytes_max(&self, fx: &Effects) -> usize {
-        if !fx.takes_parts(self.node) || fx.sessions.is_lossy(fx.now, self.node) {
+        if !fx.sessions.has_answered(self.node) || fx.sessions.is_lossy(fx.now, self.node) {
             return 0;
         }
 
@@ -479,13 +478,13 @@ impl Channel {
         self.on_sent(fx.now, bytes);
     }
 
-    /// Whether the peer supports chunks. If that is unknown, it is asked until it replies.
-    pub(super) fn supports_chunks(&mut self, fx: &Effects) -> Option<bool> {
-        let supports = fx.sessions.supports(self.node, CHUNKS);
-        if supports.is_none() {
+    /// Whether the peer has answered a capability probe. If not, it is probed until it does.
+    pub(super) fn has_answered(&mut self, fx: &Effects) -> bool {
+        let has_answered = fx.sessions.has_answered(self.node);
+        if !has_answered {
             self.mark_dirty().probing.get_or_insert((fx.now, fx.now));
         }
-        supports
+        has_answered
     }
 
     /// Sends the acknowledgement, chunks and probes that are due, and sets `timer` to the channel's
@@ -541,7 +540,7 @@ impl Channel {
         if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {
             timer.at(deadline);
         }
-        self.probe_features(fx, links, timer);
+        self.probe_capabilities(fx, links, timer);
     }
 
     /// Acknowledges the peer's packets, if that is due.
@@ -553,8 +552,8 @@ impl Channel {
     }
 
     /// Sends a capability probe if one is due. The interval grows to a quarter of the time waited.
-    fn probe_features(&mut self, fx: &mut Effects, links: &Links, timer: &mut Due) {
-        self.probing.take_if(|_| fx.sessions.supports(self.node, CHUNKS).is_some());
+    fn probe_capabilities(&mut self, fx: &mut Effects, links: &Links, timer: &mut Due) {
+        self.probing.take_if(|_| fx.sessions.has_answered(self.node));
         let Some((since, next)) = &mut self.probing else { return };
         if *next <= fx.now {
             let timeout = links.answer_timeout(fx, self.node);

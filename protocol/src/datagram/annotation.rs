@@ -2,12 +2,12 @@
 //! topic, its clock lead, its age and whether it is retained.
 //!
 //! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
-//! ordered, so even nodes of release 0.1.0 (577b404) pass the stamp on. The stamp normally equals
+//! ordered, so a copy without its annotation has it too. The stamp normally equals
 //! the send time. If the origin had seen a later stamp, the *lead* says by how much the stamp is
 //! ahead of the send time.
 //!
 //! An annotation encodes, in order, the lead, the topic, the age in milliseconds and [`Retain`].
-//! The last two fields are optional, and nodes of release 0.1.1 (dc9e2ea) relay them unchanged.
+//! The last two fields are optional.
 
 use std::borrow::Cow;
 use std::time::Duration;

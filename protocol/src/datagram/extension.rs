@@ -1,9 +1,8 @@
-//! Extension frames, which carry everything added since release 577b404 (0.1.0).
+//! Extension frames, with which the protocol can grow.
 //!
 //! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes after
-//! the known fields are skipped, so later releases can add to the protocol. Nodes of 577b404 drop a
-//! whole datagram that contains an extension, so extensions go only to peers that support them; see
-//! `capabilities`.
+//! the known fields are skipped. Extensions go only to peers that have answered a capability probe;
+//! see `capabilities`.
 //!
 //! Requests and responses belong to a *survey*, in which one node sends a query to every member.
 //! Each travels along a *route* of nodes, and a long answer comes back in *pages*.
@@ -19,33 +18,8 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
-// Feature bits. A node announces the features that it supports in `Extension::Capabilities`.
-
-/// The feature bit for forwarding and answering queries.
-pub(crate) const QUERIES: u16 = 1;
-/// The feature bit for large messages in chunks, and for annotated copies; see [`super::transfer`].
-pub(crate) const CHUNKS: u16 = 2;
-/// The feature bit for custom signals.
-pub(crate) const SIGNALS: u16 = 4;
-/// The feature bit for comparing clocks.
-pub(crate) const CLOCKS: u16 = 8;
-/// The feature bit for receipts ([`Extension::Receipt`]), and for back-pressure that pauses only
-/// large messages.
-pub(crate) const RECEIPTS: u16 = 16;
-/// The feature bit for [`Extension::Dates`], the send times of evicted messages.
-pub(crate) const DATES: u16 = 32;
-/// The feature bit for the member table; see [`super::members`].
-pub(crate) const MEMBERS: u16 = 64;
-/// The feature bit for comparing retained values by topic, for vouching that a node has caught up,
-/// and for acknowledgement delays, padding, run frames and long back-pressure.
-pub(crate) const HEADS: u16 = 128;
-/// The feature bit for [`Extension::Search`], [`Extension::Fetching`], fetching runs and pushing chunks.
-pub(crate) const SEARCHES: u16 = 256;
-/// The feature bit for joining [parts](super::parts).
-pub(crate) const PARTS: u16 = 512;
-/// All features of this release.
-pub(crate) const SUPPORTED: u16 =
-    QUERIES | CHUNKS | SIGNALS | CLOCKS | RECEIPTS | DATES | MEMBERS | HEADS | SEARCHES | PARTS;
+/// The feature bits in [`Extension::Capabilities`]. A peer that lacks any of them is too old.
+pub(crate) const FEATURES: u64 = 0x3ff;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -311,7 +285,7 @@ pub(crate) struct Page {
 /// What a wave of back-pressure asks for. Each kind numbers its waves separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Pause {
-    /// No new messages for 100 ms. All releases obey this.
+    /// No new messages for 100 ms.
     #[default]
     Brief,
     /// No new messages for a second.
@@ -321,15 +295,6 @@ pub(crate) enum Pause {
 }
 
 impl Pause {
-    /// The feature bit that a receiver needs.
-    pub(crate) fn feature(self) -> Option<u16> {
-        match self {
-            Self::Brief => None,
-            Self::Long => Some(HEADS),
-            Self::Large => Some(RECEIPTS),
-        }
-    }
-
     /// Returns `None` if the frame is no wave.
     pub(crate) fn of(frame: &Frame<'_>) -> Option<Self> {
         match frame {

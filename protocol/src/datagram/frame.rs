@@ -14,7 +14,7 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::config::{MEDIUM_BYTES_MAX, RELAYS_MAX};
+use crate::config::RELAYS_MAX;
 use crate::datagram::annotation::{Annotation, Retain};
 use crate::datagram::codec;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
@@ -142,8 +142,6 @@ pub(crate) enum Signal {
     Graft,
     /// 7: asks the receiver to stop sending copies.
     Prune,
-    /// 8: declines copies of these messages. Only release 577b404 sends it, and it is ignored.
-    Unwanted,
 }
 
 /// A message that a signal refers to.
@@ -241,7 +239,7 @@ pub(crate) enum Frame<'a> {
     Timestamp(u32),
     /// 22: the immediate echo of a timestamp.
     Echo(u32),
-    /// 23: a frame added after release 0.1.0 (577b404); see [`super::extension`].
+    /// 23: a frame with a kind and a body; see [`super::extension`].
     Extension { kind: u32, body: &'a [u8] },
 }
 
@@ -497,13 +495,8 @@ impl<'a> Rumor<'a> {
         (!topic.is_empty() && Topic::check(topic).is_ok()).then_some((topic, value))
     }
 
-    /// Whether a node of release 577b404 can receive this message.
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        self.payload.len() <= MEDIUM_BYTES_MAX && self.topic().is_empty()
-    }
-
     /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in
-    /// `sent_at`. This is also what a peer without support for annotations sees.
+    /// `sent_at`.
     pub(crate) fn plain(&self) -> Self {
         Self { sent_at: Wall(self.stamp()), annotation: &[], ..*self }
     }

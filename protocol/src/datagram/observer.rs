@@ -146,6 +146,5 @@ fn signal_kind(signal: Signal) -> &'static str {
         Signal::Ask => "ask",
         Signal::Graft => "graft",
         Signal::Prune => "prune",
-        Signal::Unwanted => "signal",
     }
 }

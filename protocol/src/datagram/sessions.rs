@@ -32,8 +32,8 @@ use loss::RecentLoss;
 use session::Session;
 use waiting::Waiting;
 
+use crate::capabilities::Release;
 use crate::config::{Config, Encryption, Key, Limits};
-use crate::datagram::extension::SUPPORTED;
 use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};
 use crate::datagram::outbox::{self, Outbox, Outputs};
@@ -316,7 +316,7 @@ impl Entry {
             return true;
         };
         if session.incarnation == newest.incarnation {
-            session.features = session.features.or(newest.features);
+            session.release = session.release.or(newest.release);
         }
 
         let nonce_life = handshake::NONCE_LIFE_MAX;
@@ -397,8 +397,8 @@ impl Sessions {
     }
 
     fn add_without_handshake(&mut self, node: NodeId, mut session: Session) {
-        // Nodes of one launch run the same program, so they have the same features.
-        session.features = Some(SUPPORTED);
+        // Nodes of one launch run the same program.
+        session.release = Some(Release::Compatible);
         let index = self.index_of(node).unwrap_or_else(|index| {
             self.peers.insert(index, Entry::new(node));
             index
@@ -751,11 +751,14 @@ impl Sessions {
         Some(self.peers[self.index_of(node).ok()?].last_heard_session()?.heard)
     }
 
-    /// Whether a peer has `feature`, or `None` if its current incarnation has not reported its
-    /// features yet.
-    pub(crate) fn supports(&self, node: NodeId, feature: u16) -> Option<bool> {
-        let session = self.peers[self.index_of(node).ok()?].newest.as_ref()?;
-        session.features.map(|features| features & feature != 0)
+    /// Whether a peer's current incarnation is known to understand all frames; see `capabilities`.
+    pub(crate) fn has_answered(&self, node: NodeId) -> bool {
+        self.release_of(node) == Some(Release::Compatible)
+    }
+
+    /// A peer's reply to a capability probe, if its current incarnation has given one.
+    pub(crate) fn release_of(&self, node: NodeId) -> Option<Release> {
+        self.peers[self.index_of(node).ok()?].newest.as_ref()?.release
     }
 
     /// The incarnation of a peer, if there is a session with it.
@@ -763,12 +766,12 @@ impl Sessions {
         Some(self.peers[self.index_of(node).ok()?].newest.as_ref()?.incarnation)
     }
 
-    /// Records the features of a peer, which hold until it restarts.
-    pub(crate) fn set_features(&mut self, node: NodeId, features: u64) {
+    /// Records a peer's reply to a capability probe, which holds until it restarts.
+    pub(crate) fn set_release(&mut self, node: NodeId, release: Release) {
         let Ok(index) = self.index_of(node) else { return };
         let Entry { newest, previous, .. } = &mut self.peers[index];
         for session in newest.iter_mut().chain(previous.as_deref_mut()) {
-            session.features = Some(features as u16 & SUPPORTED);
+            session.release = Some(release);
         }
     }
 

@@ -20,7 +20,6 @@ use std::time::Duration;
 
 use super::transfer::{BATCH_BYTES_MAX, Incoming, Outgoing, decode_batch};
 use super::{MemberTable, send};
-use crate::datagram::extension::MEMBERS;
 use crate::datagram::members::{Digest, Fingerprint, TableFrame};
 use crate::effects::Effects;
 use crate::ids::link::LinkState;
@@ -105,18 +104,16 @@ impl MemberTable {
         }
     }
 
-    /// Sends a fingerprint to a node in `peers`. If it is unknown whether the node supports member
-    /// tables, sends a capability probe instead.
+    /// Sends a fingerprint to a node in `peers`. Sends a capability probe instead, if that is unanswered.
     pub(crate) fn compare_with(&mut self, fx: &mut Effects, node: NodeId) {
         self.advance_clock(fx);
         let Some(peer) = self.peers.get(&node) else { return };
         // Request a reply unless the peer is a neighbour with a table, whose own heartbeats carry
         // its fingerprint.
         let is_request = peer.has_table.is_none() || peer.link.is_none();
-        match (peer.has_table, fx.sessions.supports(node, MEMBERS)) {
-            (Some(false), _) => {}
-            (None, None) => fx.send(node, &fx.capability_probe()),
-            (None, Some(false)) => self.on_no_table(node),
+        match peer.has_table {
+            Some(false) => {}
+            None if !fx.sessions.has_answered(node) => fx.send(node, &fx.capability_probe()),
             _ => send(fx, node, &self.fingerprint(fx, node, is_request)),
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! As in Araneola (Melamed and Keidar 2004), a node below its target degree adds links, and a link
 //! is dropped if both ends have a surplus. The overlay stays close to a random regular graph, and
-//! the seeds do not become hubs. All of this uses frames that release 0.1.0 (577b404) understands.
+//! the seeds do not become hubs.
 //!
 //! A *fixed* peer is a configured neighbour whose link is never pruned, and is restored when the
 //! peer restarts. A *component* is a connected part of the overlay.
@@ -205,7 +205,7 @@ impl Membership {
     }
 
     /// Sends the advertised address to a neighbour, which passes it on in its neighbour list. It
-    /// travels as the answer to a shuffle, which every release accepts and does not reply to.
+    /// travels as the answer to a shuffle, which gets no reply.
     pub(super) fn advertise_to(&self, fx: &mut Effects, node: NodeId) {
         if let Some(me) = self.advertised(fx) {
             fx.send(node, &Frame::Shuffle { nodes: vec![me], answer: true });

@@ -6,7 +6,7 @@
 use super::Membership;
 use super::peers::{Peer, PeerName, PeerStatus};
 use crate::datagram::codec;
-use crate::datagram::extension::{Envelope, Extension, Outcome, QUERIES, Request};
+use crate::datagram::extension::{Envelope, Extension, Outcome, Request};
 use crate::effects::Effects;
 use crate::ids::{Incarnation, NodeId};
 use crate::report::survey::Query;
@@ -27,7 +27,7 @@ impl Membership {
         self.ask_names_of(fx, self.peers.iter());
     }
 
-    /// Asks a peer whose features have just become known. It may not live until the next heartbeat.
+    /// Asks a peer that has just answered a capability probe. It may not live until the next heartbeat.
     pub(crate) fn ask_name(&self, fx: &mut Effects, node: NodeId) {
         self.ask_names_of(fx, self.peers.get(node).into_iter());
     }
@@ -39,18 +39,15 @@ impl Membership {
 
         let alive = peers.filter(|peer| peer.status == PeerStatus::Alive);
         for peer in alive.filter(|peer| peer.answered_name().is_none()) {
-            // `None` means that the peer has not reported its features yet, so ask for those first.
-            match fx.sessions.supports(peer.addr.node, QUERIES) {
-                Some(true) => {
-                    let route = vec![fx.config.node, peer.addr.node];
-                    let envelope = Envelope { route, survey: NAME_SURVEY, sent_at: fx.now };
-                    let query = codec::encode(&Query::Members);
-                    let request = Request { envelope, offset: 0, query };
-                    fx.send_extension(peer.addr, &Extension::Request(request));
-                }
-                Some(false) => {}
-                None => fx.send(peer.addr.node, &fx.capability_probe()),
+            if !fx.sessions.has_answered(peer.addr.node) {
+                fx.send(peer.addr.node, &fx.capability_probe());
+                continue;
             }
+
+            let route = vec![fx.config.node, peer.addr.node];
+            let envelope = Envelope { route, survey: NAME_SURVEY, sent_at: fx.now };
+            let request = Request { envelope, offset: 0, query: codec::encode(&Query::Members) };
+            fx.send_extension(peer.addr, &Extension::Request(request));
         }
     }
 

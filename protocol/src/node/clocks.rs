@@ -15,7 +15,7 @@ use super::Node;
 use crate::broadcast::Broadcast;
 use crate::broadcast::stamp_clock::advance_in;
 use crate::datagram::codec;
-use crate::datagram::extension::{CLOCKS, ClockReading, Extension};
+use crate::datagram::extension::{ClockReading, Extension};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId, LinkState};
@@ -126,16 +126,15 @@ impl Node {
         }
 
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let neighbours = broadcast.links.iter().map(|record| record.link.node);
-        let voters = neighbours.filter(|node| fx.sessions.supports(*node, CLOCKS) != Some(false));
+        let voters = broadcast.links.iter().map(|record| record.link.node);
         let offset = clocks.offset_from_majority(fx.now(), voters, self.membership.links_min());
         fx.counters.clock_ahead_us = micros(magnitude(offset.max(0)));
         fx.counters.clock_behind_us = micros(magnitude(offset.min(0)));
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
     }
 
-    /// Sends a clock request to a neighbour whose link has just come up or whose features have just
-    /// become known. Once the exchange has begun, this scans no other link, so a hub's links come
+    /// Sends a clock request to a neighbour whose link has just come up or who has just
+    /// answered a capability probe. Once the exchange has begun, this scans no other link, so a hub's links come
     /// up in linear time.
     pub(super) fn compare_clock_with(&mut self, node: NodeId) {
         let Some(clocks) = &mut self.clocks else { return self.compare_clocks() };
@@ -168,12 +167,10 @@ impl Node {
         let rtt = fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default();
         peer.due = fx.now + RETRY_INTERVAL + rtt;
 
-        let is_far_ahead = broadcast.stamps.lead(fx.now()).is_some_and(|it| it > CLOCK_TOLERANCE);
-        match fx.sessions.supports(link.node, CLOCKS) {
-            None => fx.send(link.node, &fx.capability_probe()),
-            Some(true) => send_reading(fx, broadcast, PeerAddr { node: link.node, addr }, None),
-            Some(false) if is_far_ahead => report_once.on_clocks_unsupported(addr),
-            Some(false) => {}
+        if fx.sessions.has_answered(link.node) {
+            send_reading(fx, broadcast, PeerAddr { node: link.node, addr }, None);
+        } else {
+            fx.send(link.node, &fx.capability_probe());
         }
     }
 

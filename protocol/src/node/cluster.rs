@@ -1,16 +1,16 @@
 //! The node's interface for clusters: seeds, readiness and surveys.
 //!
-//! It also dispatches *extensions*: frames that not every release understands. A node learns which
-//! of these *features* a peer supports by sending it a *capability probe*.
+//! It also dispatches extension frames, and the replies to capability probes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
+use crate::capabilities::Release;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{CLOCKS, Extension, QUERIES, Response, SUPPORTED};
+use crate::datagram::extension::{Extension, FEATURES, Response};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
 use crate::effects::Effects;
@@ -106,7 +106,6 @@ impl Node {
         timeout: Duration,
     ) -> Result<SurveyId, SurveyBusyError> {
         self.fx.set_time(now);
-        self.report_old_neighbours();
         let own = self.answer(query);
         self.surveys.get_or_insert_default().start(&mut self.fx, query, timeout, own)
     }
@@ -183,37 +182,28 @@ impl Node {
 
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
-            self.fx.send_extension(from, &Extension::Capabilities(SUPPORTED.into()));
+            self.fx.send_extension(from, &Extension::Capabilities(FEATURES));
             self.broadcast.anti_entropy.dates.on_capability_probe(&mut self.fx, from.node);
         }
     }
 
-    /// Handles a peer that answered a capability probe as an ordinary probe, which shows that it
-    /// supports no extensions.
+    /// Reports a peer whose release is too old. Its datagrams are dropped from now on.
     pub(super) fn on_old_peer(&mut self, from: NodeId) {
-        let no_features = 0;
-        self.on_features(from, no_features);
-        // The notice is about queries, so it matters only to a node that takes part in surveys.
-        if let (Some(from), Some(_)) = (self.peer_addr(from), &self.surveys) {
-            self.report_once.on_old_peer(from.addr);
+        self.fx.sessions.set_release(from, Release::TooOld);
+        if let Some(addr) = self.fx.sessions.addr_of(from) {
+            self.report_once.on_old_peer(addr);
         }
     }
 
-    /// Reports the neighbours that were found to be old before the node's first survey.
-    fn report_old_neighbours(&mut self) {
-        let sessions = &self.fx.sessions;
-        let nodes = self.broadcast.links.alive().take_while(|_| self.surveys.is_none());
-        let old = nodes.filter(|link| sessions.supports(link.node, QUERIES) == Some(false));
-        old.filter_map(|link| sessions.addr_of(link.node))
-            .for_each(|addr| self.report_once.on_old_peer(addr));
-    }
+    /// Records a peer's reply to a capability probe, and sends what was waiting for it.
+    fn on_capabilities(&mut self, from: NodeId, features: u64) {
+        if Release::with(features) == Release::TooOld {
+            return self.on_old_peer(from);
+        }
 
-    /// Records a peer's feature bits, and sends what was waiting for them.
-    fn on_features(&mut self, from: NodeId, features: u64) {
-        // The peer may answer several probes. Compare clocks and tables only after the first
-        // answer. All features are reported together, so `CLOCKS` stands for any of them.
-        let was_unknown = self.fx.sessions.supports(from, CLOCKS).is_none();
-        self.fx.sessions.set_features(from, features);
+        // The peer may answer several probes. Compare clocks and tables only after the first answer.
+        let was_unknown = !self.fx.sessions.has_answered(from);
+        self.fx.sessions.set_release(from, Release::Compatible);
         if was_unknown {
             self.broadcast.ask_for_voucher(&mut self.fx, from);
             self.compare_clock_with(from);
@@ -237,7 +227,7 @@ impl Node {
 
         let Some(extension) = Extension::decode(kind, body) else { return };
         match extension {
-            Extension::Capabilities(features) => self.on_features(from.node, features),
+            Extension::Capabilities(features) => self.on_capabilities(from.node, features),
             Extension::Clock(reading) => self.on_clock(from, reading),
             Extension::Signal(signal) if !is_registered_tag(signal.strategy) => {
                 self.report_once.on_unknown_strategy(from.addr);
@@ -283,7 +273,6 @@ impl Node {
                 self.surveys.get_or_insert_default().on_response(&mut self.fx, from.node, response);
             }
             Extension::Request(request) => {
-                self.report_old_neighbours();
                 let surveys = self.surveys.get_or_insert_default();
                 if let Some(query) = surveys.on_request(&mut self.fx, from, &request) {
                     let body = self.answer(query);

@@ -13,8 +13,7 @@ use crate::subscription::{Batch, StartAt, Subscription};
 use crate::time::Now;
 
 impl Node {
-    /// Like [`Node::send`], with a topic. Peers of release 0.1.0 (577b404) get only messages with
-    /// the empty topic.
+    /// Like [`Node::send`], with a topic.
     ///
     /// # Errors
     ///

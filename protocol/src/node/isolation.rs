@@ -26,7 +26,8 @@ impl Node {
             return false;
         }
 
-        let is_lost = |peer: &Peer| peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. });
+        let is_lost =
+            |peer: &Peer| peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. });
         let has_failed = self.member_table.as_ref().is_some_and(|table| table.has_failed_members());
         if has_failed || self.membership.peers.iter().any(is_lost) {
             self.isolation = Isolation::Lost;
@@ -41,7 +42,8 @@ impl Node {
 
     /// Updates the hold, and returns whether senders have to wait.
     pub(super) fn hold_for_only_copies(&mut self) -> bool {
-        let may_hold = self.options().slow_peers == SlowPeers::Wait && self.fx.config.spreading.repair;
+        let may_hold =
+            self.options().slow_peers == SlowPeers::Wait && self.fx.config.spreading.repair;
         let is_stranded = may_hold && self.check_stranded();
         if !is_stranded && self.only_copies.is_none() {
             return false;

@@ -27,13 +27,9 @@ enum Condition {
     SilentSeed(SocketAddr),
     BlackHole(SocketAddr),
     OldPeer(SocketAddr),
-    NoChunks(SocketAddr),
-    NoTopics(SocketAddr),
-    NoSignals(SocketAddr),
     UnknownStrategy(SocketAddr),
     Encryption(SocketAddr),
     ClockOffset(SocketAddr),
-    NoClocks(SocketAddr),
     StampsAhead,
     NoMemberTable(SocketAddr),
 }
@@ -77,25 +73,7 @@ impl ReportOnce {
 
     pub(super) fn on_old_peer(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::OldPeer(addr)) {
-            self.notices.insert(0, Notice::QueriesUnsupported { addr });
-        }
-    }
-
-    pub(super) fn on_chunks_unsupported(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::NoChunks(addr)) {
-            self.notices.insert(0, Notice::LargeMessagesUnsupported { addr });
-        }
-    }
-
-    pub(super) fn on_topics_unsupported(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::NoTopics(addr)) {
-            self.notices.insert(0, Notice::TopicsUnsupported { addr });
-        }
-    }
-
-    pub(super) fn on_signals_unsupported(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::NoSignals(addr)) {
-            self.notices.insert(0, Notice::SignalsUnsupported { addr });
+            self.notices.insert(0, Notice::PeerTooOld { addr });
         }
     }
 
@@ -114,12 +92,6 @@ impl ReportOnce {
     pub(super) fn on_clock_offset(&mut self, addr: SocketAddr, is_ahead: bool, by: Duration) {
         if self.insert_bounded(Condition::ClockOffset(addr)) {
             self.notices.insert(0, Notice::ClockOffset { addr, is_ahead, by });
-        }
-    }
-
-    pub(super) fn on_clocks_unsupported(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::NoClocks(addr)) {
-            self.notices.insert(0, Notice::ClocksUnsupported { addr });
         }
     }
 

@@ -1,7 +1,6 @@
 //! Conditions that an operator should know about.
 //!
-//! Release 577b404 is version 0.1.0, named by its commit. A *stamp* is the timestamp by which all
-//! nodes order messages.
+//! A *stamp* is the timestamp by which all nodes order messages.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -33,24 +32,10 @@ pub enum Notice {
         /// The seed's address.
         addr: SocketAddr,
     },
-    /// A peer runs release 577b404, so it cannot answer or forward queries. Reported once per
+    /// A peer runs a release before 0.1.8, so the node drops its datagrams. Reported once per
     /// address, for at most 16 addresses.
     #[non_exhaustive]
-    QueriesUnsupported {
-        /// The peer's address.
-        addr: SocketAddr,
-    },
-    /// A peer runs a release without chunks, so it does not get a message of more than 60,000
-    /// bytes. Reported once per address, for at most 16 addresses.
-    #[non_exhaustive]
-    LargeMessagesUnsupported {
-        /// The peer's address.
-        addr: SocketAddr,
-    },
-    /// A peer runs release 577b404, so it does not get messages that have a topic. Reported once
-    /// per address, for at most 16 addresses.
-    #[non_exhaustive]
-    TopicsUnsupported {
+    PeerTooOld {
         /// The peer's address.
         addr: SocketAddr,
     },
@@ -72,13 +57,6 @@ pub enum Notice {
     /// address, for at most 16 addresses.
     #[non_exhaustive]
     PeerRequiresEncryption {
-        /// The peer's address.
-        addr: SocketAddr,
-    },
-    /// A peer runs a release without custom signals, so it does not get the signals of this node's
-    /// strategy. Reported once per address, for at most 16 addresses.
-    #[non_exhaustive]
-    SignalsUnsupported {
         /// The peer's address.
         addr: SocketAddr,
     },
@@ -105,14 +83,6 @@ pub enum Notice {
     StampsAhead {
         /// How far the stamps are ahead.
         by: Duration,
-    },
-    /// Stamps are ahead of the wall clock, and a peer runs a release whose stamps stop advancing in
-    /// that case, so its messages may be ordered before earlier ones. Reported once per address,
-    /// for at most 16 addresses.
-    #[non_exhaustive]
-    ClocksUnsupported {
-        /// The peer's address.
-        addr: SocketAddr,
     },
     /// A neighbour keeps no member table, so the tables of the other nodes are incomplete. Reported
     /// once per address, for at most 16 addresses.
@@ -158,11 +128,6 @@ impl fmt::Display for Notice {
                  the clocks of some hosts differ or have differed",
                 by.as_secs_f64()
             ),
-            Self::ClocksUnsupported { addr } => write!(
-                f,
-                "cannot compare clocks with the peer at {addr}, which runs an older \
-                 release; upgrade it, or its messages may be ordered before earlier ones"
-            ),
             Self::OtherWireVersion { addr, version } => write!(
                 f,
                 "cannot link to the peer at {addr}, which uses wire version {version}; upgrade the \
@@ -180,23 +145,8 @@ impl fmt::Display for Notice {
             ),
             Self::SilentSeed { addr } => write!(
                 f,
-                "gets no answer from the seed at {addr}; check that it is running version 0.1.1 or \
-                 later with the same key and cluster label, and that no firewall blocks UDP"
-            ),
-            Self::LargeMessagesUnsupported { addr } => write!(
-                f,
-                "cannot send messages of more than 60,000 bytes to the peer at {addr}, which runs \
-                 an older release; upgrade it to have it receive and relay them"
-            ),
-            Self::TopicsUnsupported { addr } => write!(
-                f,
-                "cannot send messages with a topic to the peer at {addr}, which runs an older \
-                 release; upgrade it to have it receive and relay them"
-            ),
-            Self::SignalsUnsupported { addr } => write!(
-                f,
-                "cannot send its strategy's signals to the peer at {addr}, which runs an older \
-                 release; run the same program on all nodes"
+                "gets no answer from the seed at {addr}; check that it is running \
+                 with the same key and cluster label, and that no firewall blocks UDP"
             ),
             Self::UnknownStrategy { addr } => write!(
                 f,
@@ -219,13 +169,12 @@ impl fmt::Display for Notice {
             ),
             Self::NoMemberTable { addr } => write!(
                 f,
-                "has an incomplete member table, because the peer at {addr} keeps none; upgrade \
-                 that peer, or turn its table on"
+                "has an incomplete member table, because the peer at {addr} keeps none; turn \
+                 that peer's table on"
             ),
-            Self::QueriesUnsupported { addr } => write!(
+            Self::PeerTooOld { addr } => write!(
                 f,
-                "cannot query the peer at {addr}, which runs an older release; upgrade it to \
-                 include it in member lists and traces"
+                "refuses the peer at {addr}, which runs a release before 0.1.8; upgrade that peer"
             ),
         }
     }

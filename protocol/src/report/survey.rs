@@ -51,9 +51,9 @@ pub enum Query {
     /// [unsupported](MemberState::Unsupported).
     Statistics,
     /// The names of a member's current and former neighbours, including dead ones. Only members
-    /// that have a name collect them. A member of release 0.1.1 is unsupported.
+    /// that have a name collect them.
     PeerNames,
-    /// What a member that has not caught up is waiting for. It is unsupported before release 0.1.4.
+    /// What a member that has not caught up is waiting for.
     CatchUp,
 }
 

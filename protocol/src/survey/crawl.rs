@@ -11,7 +11,6 @@ use std::time::Duration;
 use super::{ANSWER_BYTES_MAX, BURST_PAGES, Body};
 use crate::capabilities::Capabilities;
 use crate::datagram::codec;
-use crate::datagram::extension::QUERIES;
 use crate::datagram::extension::{
     Envelope, Extension, Outcome, PAGE_BYTES, Page, ROUTE_NODES_MAX, Request, Response,
 };
@@ -201,12 +200,8 @@ impl Crawl {
             offset: transfer.received.len() as u32,
             query: self.query.clone(),
         };
-        // An error means that the first hop does not support queries. Unless that hop is the
-        // target, a later direct request may still succeed.
-        match capabilities.send(fx, first_hop, QUERIES, Extension::Request(request)) {
-            Err(_) if first_hop == transfer.target => Err(MemberState::Unsupported),
-            _ => Ok(()),
-        }
+        capabilities.send(fx, first_hop, Extension::Request(request));
+        Ok(())
     }
 
     /// Replaces a transfer's route with a direct one, if the limit allows.

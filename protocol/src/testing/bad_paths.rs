@@ -12,9 +12,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use crate::broadcast::store::Arrival;
-use crate::datagram::frame::Frame;
 use crate::ids::MessageId;
-use crate::report::Event;
 use crate::testing::network::narrow_path::NarrowPath;
 use crate::testing::network::{TestNetwork, encoded};
 
@@ -171,58 +169,6 @@ fn lossy_link_rarely_blocks_senders() {
         }
         assert!(blocked.iter().all(|millis| *millis < 5_000), "{loss} lost: {blocked:?} ms");
     }
-}
-
-/// Node 2 does not support chunks, and its path drops long messages, like a path that drops IP
-/// fragments. A long message is therefore *stuck*. Its retransmissions must become rare, other
-/// messages must keep flowing, and it must arrive once the path recovers.
-#[test]
-#[ignore = "slow"]
-fn stuck_message_backs_off_without_blocking() {
-    let mut network = TestNetwork::ring(3);
-    network.run(SECOND * 3);
-    for node in [1, 3] {
-        let no_features = 0;
-        network.node(node).fx.sessions.set_features(crate::NodeId(2), no_features);
-    }
-    let long_copies = Rc::new(Cell::new(0));
-    let counter = Rc::clone(&long_copies);
-    network.filter = Box::new(move |_, to, frames| {
-        let is_long =
-            |frame: &Frame<'_>| matches!(frame, Frame::Rumor(rumor) if rumor.payload.len() > 1_200);
-        let long = to == 2 && frames.iter().any(is_long);
-        counter.set(counter.get() + u32::from(long));
-        !long
-    });
-    let stuck = network.send(1, &"x".repeat(59_000));
-    let (mut sent_per_minute, mut accepted) = (Vec::new(), 0);
-    for _ in 0..4 {
-        let before = long_copies.get();
-        // One minute of short messages, few enough that the long message is not evicted.
-        for _ in 0..6_000 {
-            let now = network.now();
-            if network.node(1).send_window(now) > 0 {
-                network.send(1, "banana");
-                accepted += 1;
-            }
-            network.run(SECOND / 100);
-        }
-        sent_per_minute.push(long_copies.get() - before);
-    }
-    // Nearly all of the 24,000 attempts to send must succeed.
-    assert!(accepted > 23_500, "{accepted}: the stuck message blocks others");
-    // The counts cover both neighbours of node 2, since both have the stuck message.
-    assert!(sent_per_minute[0] <= 32, "{sent_per_minute:?}");
-    assert!(sent_per_minute[1..].iter().all(|sent| (2..=4).contains(sent)), "{sent_per_minute:?}");
-    // Nodes 1 and 3 each report the stuck message once.
-    let is_stuck_event = |(reporter, event): &(u32, Event)| {
-        *reporter != 2
-            && matches!(event, Event::MessageStuck { id, node } if (*id, node.0) == (stuck, 2))
-    };
-    assert_eq!(network.events.iter().filter(|event| is_stuck_event(event)).count(), 2);
-    network.filter = Box::new(|_, _, _| true);
-    network.run(SECOND * 31);
-    assert_eq!(network.stored_count(2), accepted + 1);
 }
 
 /// Node 2 lacks messages of 300 origins, and no datagram that needs fragments gets through.

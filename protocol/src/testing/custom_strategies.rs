@@ -204,27 +204,7 @@ fn unknown_strategy_is_reported_once() {
     assert_eq!(network.node(2).next_notice(), None);
 }
 
-#[test]
-fn old_peer_gets_no_custom_signals() {
-    let mut network = line(2, registered("too-new", OFFERING), Repair::On);
-    // Node 1 takes node 2 for an old release, so the messages arrive only through repair.
-    let no_features = 0;
-    network.node(1).fx.sessions.set_features(NodeId(2), no_features);
-    network.filter = Box::new(|from, _, frames| {
-        assert!(from == 2 || !frames.iter().any(|it| matches!(it, Frame::Extension { .. })));
-        true
-    });
-    for text in ["apple", "banana"] {
-        network.send(1, text);
-        network.run(5 * SECOND);
-    }
-    assert_eq!(network.stored_count(2), 2);
-    let notice = Notice::SignalsUnsupported { addr: addr(2).addr };
-    assert_eq!(network.node(1).next_notice(), Some(notice));
-    assert_eq!(network.node(1).next_notice(), None);
-}
-
-/// Node 1 does not know yet whether the restarted node 2 supports custom signals. Its offer must
+/// The restarted node 2 has yet to answer a capability probe. The offer of node 1 must
 /// wait for that answer instead of being dropped.
 #[test]
 fn signal_waits_for_capabilities() {
@@ -237,8 +217,7 @@ fn signal_waits_for_capabilities() {
     network.node(2).set_strategy(now, offering);
     network.latency = Duration::from_millis(150);
     network.run(5 * SECOND);
-    let any_feature = u16::MAX;
-    assert_eq!(network.node(1).fx.sessions.supports(NodeId(2), any_feature), None);
+    assert!(!network.node(1).fx.sessions.has_answered(NodeId(2)));
     network.send(1, "banana");
     network.run(2 * SECOND);
     assert_eq!((network.stored_count(2), network.count(|it| it.rumors_sent)), (1, 1));

@@ -517,7 +517,8 @@ impl Harness {
             }
             95..100 => {
                 let slow_peers = if input.flag() { SlowPeers::Skip } else { SlowPeers::Wait };
-                self.node.set_options(crate::NodeOptions { slow_peers, ..self.node.options().clone() });
+                self.node
+                    .set_options(crate::NodeOptions { slow_peers, ..self.node.options().clone() });
                 let _ = self.node.send(self.now, b"x", 1);
             }
             100..140 => {

@@ -1,5 +1,5 @@
 //! Tests of replica counts and of the *handover*, in which a stopping node makes sure that its
-//! messages survive it. Its peers refuse messages, stop too, or run release 0.1.1 (dc9e2ea).
+//! messages survive it. Its peers refuse messages or stop too.
 //!
 //! A *replica* is another node that is known to store a message. A *receipt* is a frame in which a
 //! peer says that it keeps or has refused a message, or that it is stopping too. Release 0.1.1 has
@@ -11,7 +11,6 @@
 use std::time::Duration;
 
 use crate::broadcast::copies::Ack;
-use crate::datagram::extension::{RECEIPTS, SUPPORTED};
 use crate::datagram::frame::Frame;
 use crate::ids::set::IdRange;
 use crate::testing::network::TestNetwork;
@@ -85,11 +84,6 @@ fn with_slow_node() -> (TestNetwork, MessageId) {
     let id = network.send(1, "banana");
     network.run(SHORT_WAIT);
     (network, id)
-}
-
-/// Makes `node` believe that `peer` runs release 0.1.1, which has no receipts.
-fn treat_as_old_peer(network: &mut TestNetwork, node: u32, peer: u32) {
-    network.node(node).fx.sessions.set_features(NodeId(peer), (SUPPORTED & !RECEIPTS).into());
 }
 
 #[test]
@@ -253,43 +247,13 @@ fn stream_does_not_prolong_handover() {
     assert_eq!(outcome(&mut network, 2), COMPLETE);
 }
 
-#[test]
-fn old_peer_gets_no_receipts() {
-    let mut network = with_small_neighbour();
-    treat_as_old_peer(&mut network, 1, 2);
-    treat_as_old_peer(&mut network, 2, 1);
-    network.filter = Box::new(|_, _, frames| {
-        assert!(!frames.iter().any(|frame| matches!(frame, Frame::Extension { .. })));
-        true
-    });
-    network.send(1, &"x".repeat(500));
-    network.run(SECOND);
-    assert_eq!(network.node(1).in_flight(), 0, "a refusal still ends the wait");
-    network.send(1, "banana");
-    hand_over(&mut network, 1);
-    network.run(SHORT_WAIT);
-    assert_eq!(outcome(&mut network, 1), COMPLETE);
-}
-
-/// Node 2's acknowledgement takes the place of a receipt. The handover is incomplete only because
-/// node 3 still lacks the message.
-#[test]
-fn message_acked_by_old_peer_is_not_at_risk() {
-    let (mut network, _) = with_slow_node();
-    treat_as_old_peer(&mut network, 1, 2);
-    hand_over(&mut network, 1);
-    network.run(SECOND);
-    assert_eq!(outcome(&mut network, 1), incomplete(&[]));
-}
-
 /// A line of four nodes that retain 2 MB. Node 3 sends `messages` messages of `bytes` bytes each,
-/// none of which reaches node 4. `change` is applied to the network before that.
-fn with_lag(messages: usize, bytes: usize, change: impl Fn(&mut TestNetwork)) -> TestNetwork {
+/// none of which reaches node 4.
+fn with_lag(messages: usize, bytes: usize) -> TestNetwork {
     let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
         config.limits_mut().retained_bytes_max = 2_000_000;
     });
     network.run(SECOND);
-    change(&mut network);
     network.filter = Box::new(|_, to, frames| {
         let has_payload = |it: &Frame<'_>| matches!(it, Frame::Rumor(_) | Frame::Extension { .. });
         to != 4 || !frames.iter().any(has_payload)
@@ -317,7 +281,7 @@ fn accepts(network: &mut TestNetwork, node: u32) -> Accepts {
 
 #[test]
 fn lag_of_large_messages_holds_only_large_messages() {
-    let mut network = with_lag(6, 100_000, |_| ());
+    let mut network = with_lag(6, 100_000);
     assert_eq!(
         [1, 3].map(|node| accepts(&mut network, node)),
         [Accepts { short: true, large: false }; 2]
@@ -335,16 +299,29 @@ fn lag_of_short_messages_or_full_store_holds_all_messages() {
     // Messages that are not large, and large ones that nearly fill the store.
     for (messages, bytes) in [(12, 50_000), (16, 100_000)] {
         assert_eq!(
-            accepts(&mut with_lag(messages, bytes, |_| ()), 1),
+            accepts(&mut with_lag(messages, bytes), 1),
             Accepts { short: false, large: false }
         );
     }
 }
 
-/// An old peer does not know the request to hold only large messages, so node 2 asks it to hold
-/// all.
 #[test]
-fn lag_of_large_messages_holds_all_messages_of_old_peer() {
-    let mut network = with_lag(6, 100_000, |network| treat_as_old_peer(network, 2, 1));
-    assert_eq!(accepts(&mut network, 1), Accepts { short: false, large: false });
+fn only_copy_outlasts_a_neighbour_that_cannot_take_it() {
+    let mut network = TestNetwork::with(3, &[(1, 2), (2, 3), (3, 1)], |config| {
+        let limits = std::sync::Arc::make_mut(&mut config.limits);
+        limits.messages_max = 8;
+        limits.text_bytes_max = if config.node == NodeId(2) { 10 } else { 100 };
+    });
+    network.kill(3);
+    network.run(SECOND * 10);
+    let id = network.send(1, "too long for node 2");
+    for _ in 0..20 {
+        network.run(SECOND);
+        network.send(2, "apple");
+    }
+    assert!(network.node(1).holds(id));
+
+    network.start(3, 2, &[1, 2]);
+    network.run(SECOND * 20);
+    assert!(network.node(3).knows(id) && !network.node(1).holds(id));
 }

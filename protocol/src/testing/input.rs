@@ -156,8 +156,8 @@ impl<'a> Input<'a> {
     }
 
     fn signal(&mut self) -> Signal {
-        use Signal::{Announce, Answer, Ask, Call, Graft, Known, News, Prune, Unwanted};
-        let all = [Call, News, Known, Answer, Announce, Ask, Graft, Prune, Unwanted];
+        use Signal::{Announce, Answer, Ask, Call, Graft, Known, News, Prune};
+        let all = [Call, News, Known, Answer, Announce, Ask, Graft, Prune];
         all[usize::from(self.below(9))]
     }
 

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::datagram::extension::{PARTS, SUPPORTED};
-use crate::datagram::outbox::REMOTE_BYTES_MAX;
 use crate::testing::network::TestNetwork;
 use crate::testing::network::narrow_path::NarrowPath;
 use crate::{Config, NodeId, Topic};
@@ -136,17 +134,6 @@ fn mixed_stream_needs_no_downloads() {
     assert_eq!(network.stored_count(2), 2_000);
     assert_eq!((chunk_bytes_sent(&mut network, 1), network.count(|c| c.repairs_sent)), (0, 0));
     assert!(network.node(2).fx.joiner.is_none(), "an idle node keeps no state for parts");
-}
-
-#[test]
-fn older_peer_gets_neither_parts_nor_fragments() {
-    let mut network = hosts(2, &[(1, 2)]);
-    network.node(1).fx.sessions.set_features(NodeId(2), (SUPPORTED & !PARTS).into());
-    stream(&mut network, 500);
-
-    assert_eq!(network.stored_count(2), 500);
-    assert_eq!(network.node(1).fx.counters.frames_cut, 0);
-    assert!(network.sent.iter().all(|(_, _, bytes)| *bytes <= REMOTE_BYTES_MAX));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 
 use crate::config::{Config, Key};
-use crate::datagram::extension::{PADDING, PARTS, SUPPORTED};
+use crate::datagram::extension::PADDING;
 use crate::datagram::frame::{Frame, Rumor};
 use crate::datagram::outbox::{Outputs, REMOTE_BYTES_MAX};
 use crate::datagram::parts::PART;
@@ -139,14 +139,10 @@ fn frames_that_fit_are_cut_only_in_a_clean_burst() {
         sender.counters.frames_cut
     };
     let lose = |fx: &mut Effects| fx.sessions.on_loss(fx.now, NodeId(RECEIVER));
-    let downgrade = |fx: &mut Effects| {
-        fx.sessions.set_features(NodeId(RECEIVER), (SUPPORTED & !PARTS).into());
-    };
 
     assert!(frames_cut(&[700; 60], |_| ()) > 0);
     assert_eq!(frames_cut(&[700; 5], |_| ()), 0);
     assert_eq!(frames_cut(&[700; 60], lose), 0);
-    assert_eq!(frames_cut(&[700; 60], downgrade), 0);
     assert_eq!(frames_cut(&[1_000; 60], |_| ()), 0, "these datagrams are equal anyway");
     assert_eq!(frames_cut(&[2_000], lose), 1, "the alternative is IP fragments");
 }

@@ -129,11 +129,6 @@ impl Fixture {
         self.receive(from, Frame::Rumor(rumor))
     }
 
-    /// Makes the node believe that `peer` supports no extensions, and therefore no chunks.
-    fn treat_as_old_peer(&mut self, peer: u32) {
-        self.node().fx.sessions.set_features(NodeId(peer), 0);
-    }
-
     /// Gives the node an RTT sample for a neighbour, by echoing a timestamp that is `millis` old.
     fn learn_round_trip(&mut self, from: u32, millis: u32) {
         let stamp = crate::time::round_trip::timestamp(self.network.now - MS * millis);

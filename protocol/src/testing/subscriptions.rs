@@ -7,11 +7,10 @@
 
 use std::time::Duration;
 
-use crate::datagram::extension::{HEADS, SUPPORTED};
 use crate::datagram::frame::{Frame, Page, Ranges, Summary};
 use crate::ids::set::{Checksum, IdRange};
 use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Cursor, NodeOptions, Item, MessageId, NodeId, Now, StartAt, Wall};
+use crate::{Cursor, Item, MessageId, NodeId, NodeOptions, Now, StartAt, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -101,11 +100,11 @@ fn skipped_positions_prevent_false_gaps() {
     assert_eq!(describe(&network.read(1, StartAt::Cursor(cursor))), ["d", "e", "f"]);
 }
 
-/// Feeds node 1 a listing of known ids that names node 9's first message as evicted, with this
-/// checksum of the peer's ids. Returns the number of gaps that node 1 then reports.
-fn gaps_after_a_listing(checksum: Checksum) -> u64 {
+/// Node 2's listing names the first message of node 9 as evicted.
+#[test]
+fn peer_eviction_causes_gap() {
     let mut network = pair(100);
-    network.node(1).fx.sessions.set_features(crate::NodeId(2), (SUPPORTED & !HEADS).into());
+    let checksum = Checksum::of(MessageId::new(9, 1, 1));
     let page = Page { first: MessageId::new(0, 0, 0), end: None };
     let gone = vec![IdRange::one(MessageId::new(9, 1, 1))];
     let summary = Summary { checksum, recent: Vec::new() };
@@ -115,15 +114,7 @@ fn gaps_after_a_listing(checksum: Checksum) -> u64 {
         &[Frame::Ranges(Box::new(Ranges { summary, page, held: Vec::new(), gone }))],
     );
     network.run(SECOND * 20);
-    network.node(1).delivery_status().gaps
-}
-
-/// The evicted message is a gap if the peer's checksum includes it. Otherwise the peer, of release
-/// 0.1.2, is still downloading it.
-#[test]
-fn peer_eviction_causes_gap() {
-    assert_eq!(gaps_after_a_listing(Checksum::of(MessageId::new(9, 1, 1))), 1);
-    assert_eq!(gaps_after_a_listing(Checksum::default()), 0);
+    assert_eq!(network.node(1).delivery_status().gaps, 1);
 }
 
 #[test]

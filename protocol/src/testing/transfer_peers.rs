@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 
 use crate::capabilities;
 use crate::datagram::codec;
-use crate::datagram::extension::{Extension, QUERIES, SUPPORTED};
+use crate::datagram::extension::{Extension, FEATURES};
 use crate::datagram::frame::Frame;
 use crate::datagram::outbox::is_loopback;
 use crate::datagram::transfer::{
@@ -215,14 +215,12 @@ impl TransferPeers {
     }
 }
 
-/// A peer's reply to a capability probe. Every fourth peer acts like release 577b404, which has no
-/// extensions. Node 5 supports extensions but not chunks.
+/// A peer's reply to a capability probe. Every fourth peer is too old.
 fn capability_reply(peer: NodeId, prober: PeerAddr) -> Vec<u8> {
     if peer.0.is_multiple_of(4) {
         return codec::encode(&Frame::Answer { on_behalf_of: Some(prober) });
     }
-    let features = if peer.0 == 5 { QUERIES } else { SUPPORTED };
-    let (kind, body) = Extension::Capabilities(features.into()).encode();
+    let (kind, body) = Extension::Capabilities(FEATURES).encode();
     codec::encode(&Frame::Extension { kind, body: &body })
 }
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Config, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now,
-    Start, StrategyChoice, Timing, fresh_incarnation,
+    Config, FaultRule, Incarnation, Node, NodeId, NodeOptions, NodeRanges, Now, Start,
+    StrategyChoice, Timing, fresh_incarnation,
 };
 use rand::Rng;
 

@@ -54,7 +54,8 @@ impl Simulation {
         let mut outages = std::mem::take(&mut self.checker.outages);
         outages.left.retain(|node, _| self.member(*node).is_some_and(|it| it.life == Life::Left));
         for gone in self.members.iter().filter(|member| member.life == Life::Left) {
-            let is_heard = |other: &Member| other.life == Life::Up && self.loss(gone.id, other.id) == 0.0;
+            let is_heard =
+                |other: &Member| other.life == Life::Up && self.loss(gone.id, other.id) == 0.0;
             outages.left.entry(gone.id).or_insert_with(|| self.alive().all(is_heard));
         }
 
@@ -162,7 +163,8 @@ impl Simulation {
     /// message, and some member has vanished without a word.
     pub(super) fn may_wait_for_partition(&self, member: &Member, id: MessageId) -> bool {
         let Outages { impaired, left, .. } = &self.checker.outages;
-        let mut out_of_reach = impaired.range((member.id, NodeId(0))..=(member.id, NodeId(u32::MAX)));
+        let mut out_of_reach =
+            impaired.range((member.id, NodeId(0))..=(member.id, NodeId(u32::MAX)));
 
         waits_for_partitions(member)
             && (self.has_ended(id.origin) || !self.path_works(member.id, id.origin.node))

@@ -55,7 +55,9 @@ impl Simulation {
                     (&peer.node, observed.stored_at(peer, *id))
                 };
                 stored_at.is_some_and(|at| at < since)
-                    && voucher.as_ref().is_some_and(|peer| peer.holds(*id) && peer.options().relaying)
+                    && voucher
+                        .as_ref()
+                        .is_some_and(|peer| peer.holds(*id) && peer.options().relaying)
             };
             let is_lacking = |id: &MessageId| {
                 let may_be_restored = has_disk && observed.has_ever_stored(member, *id);

@@ -46,4 +46,3 @@ fn wait_for_two_dead_members_shows_until_they_are_forgotten() {
     assert!(read.contains("\"gap\"") && read.contains("behind"), "{read}");
     lab.until("status", |it| it["networks"][0]["waiting_nodes"] == json!([]));
 }
-

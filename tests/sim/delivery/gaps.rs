@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use gossip_protocol::{NodeOptions, Gap, MessageId};
+use gossip_protocol::{Gap, MessageId, NodeOptions};
 use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 

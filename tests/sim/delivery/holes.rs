@@ -1,6 +1,6 @@
 //! With default limits, a follower loses no message that waits behind a lost one.
 
-use gossip_protocol::{Item};
+use gossip_protocol::Item;
 use gossip_sim::simulator::{Action, Simulation};
 use gossip_sim::topology::Kind;
 

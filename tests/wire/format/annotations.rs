@@ -1,8 +1,7 @@
 //! Annotations. An annotation holds a message's topic and its clock lead: the time by which its
 //! *stamp*, the timestamp that orders messages, is ahead of its send time.
 //!
-//! The node under test is node 9, and the tests act as its neighbours 8 and 10. A neighbour replies
-//! to a capability probe with `CAPABILITIES`, or with `OLD_ANSWER` if it has no extension frames.
+//! The node under test is node 9, and the tests act as its neighbours 8 and 10.
 
 use gossip_protocol::Topic;
 
@@ -15,12 +14,11 @@ const ON_TOPIC: &str =
     "17 0a 20 08 01 01 fd15cd853dfe9c9717 03 00 01 01 08 06 62616e616e61 07 00 05 6361636865";
 const ON_TOPIC_RELAYED: &str =
     "17 0a 21 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616e616e61 07 00 05 6361636865";
-// Node 9's message "cherry": with a lead of 1 ns, repaired 2 s later, and without an annotation.
+// Node 9's message "cherry": with a lead of 1 ns, and repaired 2 s later.
 const WITH_LEAD: &str =
     "17 0a 1b 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279 02 01 00";
 const WITH_AGE: &str =
     "17 0a 1e 09 01 01 fd16cd853dfe9c9717 03 01 01 01 09 06 636865727279 05 01 00 fbd007";
-const WITHOUT_LEAD: &str = "00 09 01 01 fd16cd853dfe9c9717 03 00 01 01 09 06 636865727279";
 /// Node 9's large message on the topic `cache`. `HASH` stands for the payload's hash.
 const LARGE_ON_TOPIC: &str =
     "17 03 3d 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 00 fb0608 HASH 07 00 05 6361636865";
@@ -36,7 +34,7 @@ fn cache() -> Topic {
 
 #[test]
 fn document_shows_examples() {
-    let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, WITHOUT_LEAD, LARGE_ON_TOPIC];
+    let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, LARGE_ON_TOPIC];
     assert!(all.into_iter().chain([SETS_VALUE, CLEARS_VALUE]).all(is_documented));
 }
 
@@ -56,17 +54,14 @@ fn relays_annotation_with_unknown_fields() {
 }
 
 /// Node 9 receives message 8.1 and sends its own at the same instant. The new message must be
-/// ordered later, so its stamp leads its send time by 1 ns. Only a peer that supports extensions is
-/// sent that lead.
+/// ordered later, so its stamp leads its send time by 1 ns.
 #[test]
-fn clock_lead_requires_extension_support() {
-    for (reply, expected) in [(CAPABILITIES, WITH_LEAD), (OLD_ANSWER, WITHOUT_LEAD)] {
-        let mut fixture = Fixture::with_unknown_features();
-        fixture.feed(8, RUMOR);
-        fixture.node.send(at(0), b"cherry", 3).unwrap();
-        assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
-        assert_sent(&fixture.feed(10, reply), 10, expected);
-    }
+fn clock_lead_waits_for_the_capabilities() {
+    let mut fixture = Fixture::with_unknown_features();
+    fixture.feed(8, RUMOR);
+    fixture.node.send(at(0), b"cherry", 3).unwrap();
+    assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
+    assert_sent(&fixture.feed(10, CAPABILITIES), 10, WITH_LEAD);
 }
 
 #[test]
@@ -91,18 +86,11 @@ fn retained_messages_are_annotated() {
 
 #[test]
 fn annotation_follows_manifest() {
-    let mut fixture = Fixture::new().joined();
-    // Without feature bit 9, the payload cannot go in parts.
-    fixture.feed(10, "17 00 03 fbff01");
+    // Without repair, the payload cannot go in parts.
+    let mut fixture = Fixture::started_separately(|config| {
+        std::sync::Arc::make_mut(&mut config.spreading).repair = false;
+    });
+    fixture.feed(10, CAPABILITIES);
     fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
     assert_sent(&fixture.flush(), 10, LARGE_ON_TOPIC);
-}
-
-#[test]
-fn old_peer_gets_no_topic_messages() {
-    let mut fixture = Fixture::with_unknown_features();
-    fixture.node.send_on(at(0), &cache(), b"banana", 3).unwrap();
-    let sent = [fixture.flush(), fixture.feed(10, OLD_ANSWER), fixture.advance(1_000)].concat();
-    // Kind 0 is a rumor.
-    assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | EXTENSION_KIND)), "{sent:02x?}");
 }

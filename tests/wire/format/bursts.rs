@@ -14,8 +14,7 @@ fn late_echo_states_its_delay_to_peers_that_know_the_frame() {
     for (reply, wait_us, expected) in [
         (CAPABILITIES, 2_000, &[ACK_DELAY, ECHO][..]),
         (CAPABILITIES, 100, &[ECHO]),
-        ("17 00 01 7f", 2_000, &[ECHO]),
-        (OLD_ANSWER, 2_000, &[ECHO]),
+        (HEARTBEAT, 2_000, &[ECHO]),
     ] {
         let mut fixture = Fixture::with_unknown_features();
         fixture.feed(10, reply);

@@ -21,12 +21,10 @@ fn replies_and_forwards_later_stamp_clock() {
     assert_sent(&sent, 10, CLOCK_FORWARDED);
 }
 
-/// Before it forwards node 8's clock, node 9 asks node 10 for its capabilities. `OLD_ANSWER` is the
-/// reply of a release without extension frames.
+/// Before it forwards node 8's clock, node 9 asks node 10 for its capabilities.
 #[test]
-fn clock_requires_peer_support() {
-    let without_clocks = "17 00 01 07";
-    for (reply, is_sent) in [(CAPABILITIES, true), (without_clocks, false), (OLD_ANSWER, false)] {
+fn clock_waits_for_the_capabilities() {
+    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
         let mut fixture = Fixture::with_unknown_features();
         assert_sent(&fixture.feed(8, CLOCK_REQUEST), 10, CAPABILITY_PROBE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_500)].concat();

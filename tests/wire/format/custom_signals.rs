@@ -50,20 +50,13 @@ fn signal_carries_strategy_hash() {
     assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
 
-/// Before it sends the signal, the node asks node 10 for its capabilities. `OLD_ANSWER` is the
-/// reply of a release without extension frames.
+/// Before it sends the signal, the node asks node 10 for its capabilities.
 #[test]
-fn signal_requires_peer_support() {
-    let without_custom_signals = "17 00 01 03";
-    let with_custom_signals = "17 00 01 07";
-    for (reply, is_sent) in
-        [(with_custom_signals, true), (without_custom_signals, false), (OLD_ANSWER, false)]
-    {
+fn signal_waits_for_the_capabilities() {
+    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
         let mut fixture = with_example(Fixture::with_unknown_features());
         assert_sent(&fixture.feed(8, RUMOR), 10, CAPABILITY_PROBE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
-        let extensions: Vec<_> =
-            sent.into_iter().filter(|(_, frame)| frame[0] == EXTENSION_KIND).collect();
-        assert_eq!(extensions, Vec::from_iter(is_sent.then(|| (addr(10), hex(CUSTOM_SIGNAL)))));
+        assert_eq!(sent.contains(&(addr(10), hex(CUSTOM_SIGNAL))), is_sent);
     }
 }

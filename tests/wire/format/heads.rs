@@ -67,9 +67,8 @@ fn answer_must_echo_the_current_attempt() {
 }
 
 #[test]
-fn frames_require_the_feature_bit() {
-    let without_heads = "17 00 01 7f";
-    for (reply, is_sent) in [(CAPABILITIES, true), (without_heads, false), (OLD_ANSWER, false)] {
+fn frames_wait_for_the_capabilities() {
+    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
         let mut fixture = Fixture::with_unknown_features();
         fixture.feed(8, SETS_VALUE);
         let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();

@@ -110,20 +110,6 @@ fn whole_rumor_cancels_fetch() {
     assert_sent(&fixture.feed(8, LAST_CHUNK), 8, CANCEL);
 }
 
-/// Node 10's reply to the capability probe shows that it supports no extensions, or only queries.
-#[test]
-fn peer_without_chunks_gets_whole_rumor() {
-    for reply in [OLD_ANSWER, QUERIES_ONLY] {
-        let mut fixture = Fixture::with_unknown_features();
-        fixture.node.send(at(0), &payload(), 3).unwrap();
-        assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
-        let sent = fixture.feed(10, reply);
-        let start = hex("00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 fb0608");
-        assert!(sent.contains(&(addr(10), [start, payload()].concat())), "{sent:02x?}");
-        assert!(sent.iter().all(|(_, frame)| frame[0] != EXTENSION_KIND));
-    }
-}
-
 #[test]
 fn consecutive_messages_are_fetched_together() {
     let copies = with_hash(&[COPY, &COPY.replacen("08 01 01", "08 01 02", 1)].join(" "));

@@ -34,9 +34,8 @@ fn held_message_is_requested_and_passed_on_as_coming() {
 }
 
 #[test]
-fn frames_require_the_feature_bit() {
-    let without_searches = "17 00 03 fbff00";
-    for (reply, is_sent) in [(CAPABILITIES, true), (without_searches, false), (OLD_ANSWER, false)] {
+fn frames_wait_for_the_capabilities() {
+    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
         let mut fixture = Fixture::with_unknown_features();
         fixture.feed(10, reply);
         assert_eq!(fixture.feed(8, SOUGHT).contains(&(addr(10), hex(SOUGHT))), is_sent, "{reply}");

@@ -158,9 +158,12 @@ fn every_truncation_is_refused_or_harmless() {
 /// messages.
 #[test]
 fn large_request_is_answered_in_batches() {
-    let mut fixture = busy_node(Encryption::Off);
-    // Node 10 announces no support for chunks, so it gets the five messages of 30,000 bytes whole.
-    fixture.feed(10, QUERIES_ONLY);
+    // Under this limit, the five messages go whole.
+    let mut fixture =
+        Fixture::with_config(|config| config.limits_mut().short_text_bytes_max = 30_000).joined();
+    (0..5).for_each(|_| _ = fixture.node.send(at(0), &[b'x'; 30_000], 2).unwrap());
+    fixture.flush();
+
     // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
     for _ in 0..10 {

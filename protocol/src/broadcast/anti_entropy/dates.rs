@@ -9,8 +9,8 @@
 //! message and all earlier ones, so a node never sends the date of a message that it can supply,
 //! or that was only too large for it.
 //!
-//! Not every release understands dates, so they wait until a *capability probe* has revealed the
-//! peer's features. A neighbour is sent a capability probe at once. A non-neighbour is not probed,
+//! Dates wait until the peer has answered a capability probe. A neighbour is sent one at once. A
+//! non-neighbour is not probed,
 //! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
 //! found a new gap, it sends a probe first, and this node then probes it in return.
 
@@ -20,7 +20,7 @@ use std::time::Duration;
 use super::Context;
 use crate::broadcast::ledger::Date;
 use crate::broadcast::store::Store;
-use crate::datagram::extension::{DATES, DATES_MAX, Dated, Extension, SEARCHES};
+use crate::datagram::extension::{DATES_MAX, Dated, Extension};
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
@@ -35,43 +35,32 @@ pub(crate) struct Dates {
     postponed: BTreeMap<Origin, Date>,
 }
 
-/// Dates that wait until a peer's features are known. They are looked up when they are queued,
+/// Dates that wait until a peer has answered. They are looked up when they are queued,
 /// because their senders may be forgotten meanwhile.
 #[derive(Debug)]
 struct Waiting {
     to: NodeId,
-    /// The feature that the peer must have.
-    feature: u16,
     dates: Vec<(Origin, Date)>,
 }
 
 impl Dates {
     /// Sends the dates of the ranges that were just reported to a peer as evicted.
     pub(super) fn send(&mut self, cx: &mut Context<'_>, to: NodeId, evicted: &[IdRange]) {
-        self.send_if(cx, to, DATES, dates_of(cx.store, evicted));
+        self.send_or_queue(cx, to, dates_of(cx.store, evicted));
     }
 
-    fn send_if(
-        &mut self,
-        cx: &mut Context<'_>,
-        to: NodeId,
-        feature: u16,
-        dates: Vec<(Origin, Date)>,
-    ) {
+    fn send_or_queue(&mut self, cx: &mut Context<'_>, to: NodeId, dates: Vec<(Origin, Date)>) {
         let Context { fx, links, .. } = cx;
-        match fx.sessions.supports(to, feature) {
-            Some(true) => send_dates(fx, to, &dates),
-            // The peer's features are not known yet.
-            None if !dates.is_empty() => {
-                if self.waiting.len() == WAITING_MAX {
-                    self.waiting.remove(0);
-                }
-                self.waiting.push(Waiting { to, feature, dates });
-                if links.to(to).is_some() {
-                    fx.send(to, &fx.capability_probe());
-                }
-            }
-            _ => {}
+        if fx.sessions.has_answered(to) || dates.is_empty() {
+            return send_dates(fx, to, &dates);
+        }
+
+        if self.waiting.len() == WAITING_MAX {
+            self.waiting.remove(0);
+        }
+        self.waiting.push(Waiting { to, dates });
+        if links.to(to).is_some() {
+            fx.send(to, &fx.capability_probe());
         }
     }
 
@@ -145,8 +134,7 @@ impl Dates {
     fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[(Origin, Date)]) {
         let links = cx.links;
         for link in links.alive().filter(|link| Some(link.node) != from) {
-            // A peer that cannot search would give up on messages that are still on their way.
-            self.send_if(cx, link.node, SEARCHES, news.to_vec());
+            self.send_or_queue(cx, link.node, news.to_vec());
         }
     }
 
@@ -157,12 +145,10 @@ impl Dates {
         }
     }
 
-    /// Sends the dates that waited for a peer whose features are now known.
+    /// Sends the dates that waited for a peer that has now answered.
     pub(crate) fn send_waiting(&mut self, fx: &mut Effects, to: NodeId) {
-        for Waiting { feature, dates, .. } in self.waiting.extract_if(.., |it| it.to == to) {
-            if fx.sessions.supports(to, feature) == Some(true) {
-                send_dates(fx, to, &dates);
-            }
+        for Waiting { dates, .. } in self.waiting.extract_if(.., |it| it.to == to) {
+            send_dates(fx, to, &dates);
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::Context;
 use super::early_values::EarlyValues;
 use crate::broadcast::store::Store;
-use crate::datagram::extension::{Extension, HEADS, Head, HeadsPage, StoreSummary};
+use crate::datagram::extension::{Extension, Head, HeadsPage, StoreSummary};
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
@@ -88,7 +88,7 @@ impl Heads {
         let is_needed = summary != StoreSummary::default()
             && cx.links.to(to).is_some()
             && summary != self.peers.entry(to).or_default().acknowledged;
-        if is_needed && fx.supports_or_probes(to, HEADS) {
+        if is_needed && fx.has_answered_or_probe(to) {
             fx.send_repair(to, &Extension::StoreSummary(summary));
         }
     }

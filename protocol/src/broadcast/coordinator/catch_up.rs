@@ -8,9 +8,7 @@ pub(crate) use mark::{Mark, Members};
 
 use super::Broadcast;
 use crate::broadcast::catch_up::{Holdings, PATIENCE, Reach, Wait};
-use crate::datagram::extension::{
-    CatchingUp, CaughtUp, Extension, FETCHING_MAX, Fetching, HEADS, Lacked, SEARCHES,
-};
+use crate::datagram::extension::{CatchingUp, CaughtUp, Extension, FETCHING_MAX, Fetching, Lacked};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -101,7 +99,7 @@ impl Broadcast {
     /// Tells a peer that the node is catching up, if it is.
     pub(crate) fn ask_for_voucher(&mut self, fx: &mut Effects, to: NodeId) {
         let Some(attempt) = self.catch_up.attempt() else { return };
-        if fx.supports_or_probes(to, HEADS) {
+        if fx.has_answered_or_probe(to) {
             let lead_age_ms = attempt.lead_at.map(|at| age_ms(fx, at));
             send(fx, to, &Extension::CatchingUp(CatchingUp { began: attempt.began, lead_age_ms }));
             let reports = &mut self.owed.get_or_insert_default().reports;
@@ -134,10 +132,10 @@ impl Broadcast {
 
         let frame = Extension::Fetching(report);
         for to in peers {
-            if fx.sessions.supports(to, SEARCHES) == Some(true) {
+            if fx.sessions.has_answered(to) {
                 send(fx, to, &frame);
             } else if fx.now < attempt.began + PATIENCE {
-                // Release 0.1.3 knows only leads, and relies on their senders to end them.
+                // A peer that has restarted gets a lead until it has answered a probe again.
                 let lead = CatchingUp { began: attempt.began, lead_age_ms: Some(age_ms) };
                 send(fx, to, &Extension::CatchingUp(lead));
             }

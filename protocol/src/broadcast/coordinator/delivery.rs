@@ -46,7 +46,8 @@ impl Broadcast {
     /// A gap must not come before the node has noticed a partition, unless the options ask for quick gaps.
     fn configured_gap_timeout(&self, fx: &Effects) -> Duration {
         let NodeOptions { gap_timeout, partition_wait, .. } = *self.delivery_options();
-        if gap_timeout < NodeOptions::DEFAULT.gap_timeout || partition_wait == Some(Duration::ZERO) {
+        if gap_timeout < NodeOptions::DEFAULT.gap_timeout || partition_wait == Some(Duration::ZERO)
+        {
             return gap_timeout;
         }
         gap_timeout.max(fx.config.timing.detection_time())

@@ -57,7 +57,9 @@ impl Broadcast {
     pub(super) fn update_history(&mut self, fx: &Effects) {
         // The node may have been cut off for long, so each attempt of a later catch-up waits anew.
         let attempt = self.catch_up.attempt().map(|attempt| attempt.began);
-        if std::mem::replace(&mut self.history.attempt, attempt) != attempt && !self.history.is_open() {
+        if std::mem::replace(&mut self.history.attempt, attempt) != attempt
+            && !self.history.is_open()
+        {
             self.history.end_wait();
         }
 
@@ -88,7 +90,8 @@ impl Broadcast {
         }
 
         let newest = self.store.messages.newest();
-        let has_received = newest.is_some_and(|record| !record.is_own() && record.arrived == fx.now);
+        let has_received =
+            newest.is_some_and(|record| !record.is_own() && record.arrived == fx.now);
         self.history.attempt.is_some() || (has_received && !is_linked)
     }
 

@@ -91,11 +91,6 @@ impl Signals {
         self.queued.retain(|(_, kind, _)| matches!(kind.0, Kind::Standard(_)));
     }
 
-    /// Takes a peer whose release does not support the custom signal that was meant for it.
-    pub(super) fn take_too_old(&mut self) -> Option<NodeId> {
-        self.sender.as_mut()?.custom.too_old.take()
-    }
-
     /// Returns the receiver and kind of each remembered signal about a message.
     pub(super) fn sent_about(&self, id: MessageId) -> impl Iterator<Item = (NodeId, What)> {
         let all = self.sender.iter().flat_map(|sender| &sender.history);
@@ -146,9 +141,8 @@ impl SignalSender {
                 });
 
                 let signal = CustomSignal { strategy: tag, number, about: about.clone(), data };
-                if self.custom.send(fx, to, purpose, signal) {
-                    self.record(fx.now, to, what, &about);
-                }
+                self.custom.send(fx, to, purpose, signal);
+                self.record(fx.now, to, what, &about);
             }
         }
     }
@@ -172,6 +166,6 @@ fn traced(signal: Signal) -> Option<What> {
         Signal::Graft => Some(What::Graft),
         Signal::Prune => Some(What::Prune),
         // These do not describe a message's route.
-        Signal::Call | Signal::News | Signal::Known | Signal::Answer | Signal::Unwanted => None,
+        Signal::Call | Signal::News | Signal::Known | Signal::Answer => None,
     }
 }

@@ -105,11 +105,6 @@ impl Broadcast {
         }
     }
 
-    /// Takes the next peer to report because its release does not support custom signals.
-    pub(crate) fn take_peer_without_signals(&mut self) -> Option<NodeId> {
-        self.signals.take_too_old()
-    }
-
     /// Runs the strategy if its deadline has passed.
     pub(super) fn tick_strategy(&mut self, fx: &mut Effects) {
         if self.strategy.deadline().is_some_and(|deadline| deadline <= fx.now) {

@@ -19,7 +19,6 @@ use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::broadcast::transport::{Available, Payloads};
 use crate::config::MEDIUM_BYTES_MAX;
-use crate::datagram::extension::{CHUNKS, SEARCHES};
 use crate::datagram::frame::Rumor;
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, FETCH_RUN_MAX, Manifest, TransferFrame,
@@ -161,7 +160,7 @@ impl Broadcast {
         if is_accepted && copy.is_some() {
             // Repair has asked only one of the peers that offer the message, and that may be the slowest.
             for holder in repair.other_holders(id) {
-                if fx.sessions.supports(holder, CHUNKS) == Some(true) {
+                if fx.sessions.has_answered(holder) {
                     downloads.on_have(holder, IdRange::one(id));
                 }
             }
@@ -411,7 +410,7 @@ impl Broadcast {
         let onward = links.partners_up_to(links.newest);
         for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
             let to = links.node(link).filter(|to| !download.has_source(*to));
-            if let Some(to) = to.filter(|to| fx.sessions.supports(*to, CHUNKS) == Some(true)) {
+            if let Some(to) = to.filter(|to| fx.sessions.has_answered(*to)) {
                 fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
             }
         }
@@ -441,7 +440,7 @@ impl FetchRun {
         (to, id.origin) == (self.to, self.ids.origin)
             && self.ids.first.checked_add(count) == Some(id.sequence)
             && count < FETCH_RUN_MAX
-            && fx.sessions.supports(to, SEARCHES) == Some(true)
+            && fx.sessions.has_answered(to)
     }
 
     fn send(&self, fx: &mut Effects) {

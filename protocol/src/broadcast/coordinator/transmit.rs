@@ -134,13 +134,9 @@ impl Broadcast {
             is_late,
         };
 
-        // The form depends on the peer's features, so wait until they are known.
+        // Some forms wait until the peer has answered a capability probe.
         let choice = Choice::new(fx, channel, &rumor, situation)?;
         let Choice { form, pushes_chunks: is_pushed, .. } = choice;
-        if form == Form::Unsupported {
-            self.recovery.on_unsupported(&mut self.store, &mut self.links, to, copy.id);
-            return DROP_FIRST;
-        }
 
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages
         // differ between messages, so such a copy cannot be part of a run. An announcement has no age.

@@ -138,14 +138,13 @@ impl BackPressureState {
         }
     }
 
-    /// Sends the current wave to a peer that supports its kind.
+    /// Sends the current wave to a peer.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
-        match self.pause.feature().map_or(Some(true), |it| fx.sessions.supports(to, it)) {
-            Some(true) => {}
-            Some(false) => return,
-            // The peer's features are unknown. Ask for them, so that it gets the next wave.
-            None => return fx.send(to, &fx.capability_probe()),
+        if self.pause != Pause::Brief && !fx.sessions.has_answered(to) {
+            // This wave is an extension. Probe the peer, so that it gets the next one.
+            return fx.send(to, &fx.capability_probe());
         }
+
         match self.pause {
             Pause::Brief => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
             Pause::Long => fx.send_signal(to, &Extension::LongBackPressure(self.wave)),
@@ -234,40 +233,35 @@ mod tests {
     }
 
     /// In a line of four, node 1 gets none of node 2's messages. Node 4 must be held without a
-    /// break, also if it knows only brief waves, and although node 2's long waves start too low.
+    /// break, although node 2's long waves start too low.
     #[test]
     fn long_lag_holds_senders_with_few_waves() {
-        for is_old in [false, true] {
-            let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
-                config.limits_mut().messages_max = 16;
-                std::sync::Arc::make_mut(&mut config.spreading).healing = false;
-            });
-            network.run(SECOND * 3);
-            network.node(3).broadcast.flow.state(Pause::Long).wave = 1_000;
-            if is_old {
-                network.node(3).fx.sessions.set_features(NodeId(4), 0);
-            }
-            network.filter = Box::new(|_, to, frames| {
-                to != 1 || !frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)))
-            });
-            (0..8).for_each(|_| _ = network.send(2, "banana"));
-            let is_held_after = |network: &mut TestNetwork, time| {
-                network.run(time);
-                let now = network.now();
-                network.node(4).send_window(now) == 0
-            };
-            network.run(SECOND);
-            let [.., waves] = [(); 3].map(|()| {
-                let before = network.node(2).fx.counters.back_pressure_sent;
-                assert!((0..1_000).all(|_| is_held_after(&mut network, SECOND / 100)), "{is_old}");
-                network.node(2).fx.counters.back_pressure_sent - before
-            });
-            assert!(is_old || waves <= 100, "{waves} waves to two neighbours in ten seconds");
+        let mut network = TestNetwork::with(4, &[(1, 2), (2, 3), (3, 4)], |config| {
+            config.limits_mut().messages_max = 16;
+            std::sync::Arc::make_mut(&mut config.spreading).healing = false;
+        });
+        network.run(SECOND * 3);
+        network.node(3).broadcast.flow.state(Pause::Long).wave = 1_000;
+        network.filter = Box::new(|_, to, frames| {
+            to != 1 || !frames.iter().any(|frame| matches!(frame, Frame::Rumor(_)))
+        });
+        (0..8).for_each(|_| _ = network.send(2, "banana"));
+        let is_held_after = |network: &mut TestNetwork, time| {
+            network.run(time);
+            let now = network.now();
+            network.node(4).send_window(now) == 0
+        };
+        network.run(SECOND);
+        let [.., waves] = [(); 3].map(|()| {
+            let before = network.node(2).fx.counters.back_pressure_sent;
+            assert!((0..1_000).all(|_| is_held_after(&mut network, SECOND / 100)));
+            network.node(2).fx.counters.back_pressure_sent - before
+        });
+        assert!(waves <= 100, "{waves} waves to two neighbours in ten seconds");
 
-            network.filter = Box::new(|_, _, _| true);
-            assert!(!is_held_after(&mut network, SECOND * 10));
-            assert_eq!(network.stored_count(1), 8);
-        }
+        network.filter = Box::new(|_, _, _| true);
+        assert!(!is_held_after(&mut network, SECOND * 10));
+        assert_eq!(network.stored_count(1), 8);
     }
 
     #[test]

@@ -39,7 +39,8 @@ impl OnlyCopies {
         // A disk does not record who has a message, and peers that do have it never say so. A restored
         // message is therefore left to ordinary flow control once there is a neighbour.
         let is_only_copy = |slot: Slot| {
-            store.at(slot).is_some_and(is_unanswered) && (is_cut_off || slot.0 >= store.restored_end)
+            store.at(slot).is_some_and(is_unanswered)
+                && (is_cut_off || slot.0 >= store.restored_end)
         };
         while let Some(&(slot, usage)) = self.messages.front()
             && !is_only_copy(slot)

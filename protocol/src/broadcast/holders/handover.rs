@@ -21,8 +21,8 @@ use super::receipts;
 use super::watch::{PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::store::Store;
-use crate::broadcast::transport::form::withheld_from;
-use crate::datagram::extension::{RECEIPTS, Verdict};
+use crate::broadcast::transport::form::withheld;
+use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId, LinkState};
@@ -159,15 +159,10 @@ impl Handover {
     }
 
     /// Handles a peer's acknowledgement.
-    pub(super) fn on_got(&mut self, fx: &Effects, store: &Store, from: NodeId, ids: &[IdRange]) {
-        let lacks_receipts = fx.sessions.supports(from, RECEIPTS) == Some(false);
+    pub(super) fn on_got(&mut self, store: &Store, from: NodeId, ids: &[IdRange]) {
         self.own_stored.extend(stored_among(store, ids));
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.known.extend(stored_among(store, ids));
-        // A peer without receipts cannot promise to keep a message, so its acknowledgement counts.
-        if lacks_receipts {
-            peer.kept.extend(stored_among(store, ids));
-        }
     }
 
     pub(super) fn on_receipt(
@@ -234,7 +229,7 @@ impl Handover {
     /// Asks one neighbour to keep the messages, and probes it for those that it may lack.
     fn probe(&mut self, fx: &mut Effects, store: &Store, node: NodeId) {
         // Messages that cannot be sent to this peer count as refused.
-        let withheld = withheld_from(fx, store, node).unwrap_or_default();
+        let withheld = withheld(fx, store).unwrap_or_default();
         let Some(peer) = self.peers.get_mut(&node) else { return };
         peer.known.extend(withheld.ids().iter());
         peer.refused.extend(withheld.ids().iter());
@@ -243,14 +238,12 @@ impl Handover {
         let unkept = without(without(self.covered(store), &peer.kept), &peer.refused);
         let unkept: Vec<IdRange> = unkept.take(RANGES_MAX).collect();
         let own = without(self.unshared(store), &peer.refused);
-        let mut probed_ids: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
+        let probed_ids: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
 
-        match fx.sessions.supports(node, RECEIPTS) {
+        match fx.sessions.has_answered(node) {
             _ if unkept.is_empty() => {}
-            Some(true) => fx.send_receipt(node, Verdict::Stopping, unkept),
-            // A peer without receipts is probed instead; see `on_got`.
-            Some(false) => probed_ids.extend(unkept),
-            None => fx.send(node, &fx.capability_probe()),
+            true => fx.send_receipt(node, Verdict::Stopping, unkept),
+            false => fx.send(node, &fx.capability_probe()),
         }
 
         if !probed_ids.is_empty() {

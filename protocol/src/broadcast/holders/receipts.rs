@@ -13,7 +13,6 @@ use super::replicas::{Context, Replicas};
 use super::watch::{self, Watch};
 use crate::broadcast::store::Store;
 use crate::config::MEDIUM_BYTES_MAX;
-use crate::datagram::extension::RECEIPTS;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
@@ -105,7 +104,7 @@ impl Receipts {
         };
         let ranges = ids.iter().copied().take(IDS_MAX).filter(is_relevant);
 
-        if fx.sessions.supports(from, RECEIPTS) == Some(true) {
+        if fx.sessions.has_answered(from) {
             for range in ranges.flat_map(|range| cx.store.known().common_with(range)).take(IDS_MAX)
             {
                 self.replicas.on_stored(from, range);
@@ -113,7 +112,7 @@ impl Receipts {
             return;
         }
 
-        // A peer without the `RECEIPTS` feature also acknowledges a message that it refuses as too
+        // A peer that has yet to answer may be so old that it acknowledges a message that it refuses as too
         // large, so its acknowledgement proves only that it stores a short message.
         for id in ranges.flat_map(|range| cx.store.held().known_in(range)).take(IDS_MAX) {
             if cx.store.get(id).is_some_and(|record| record.payload().len() <= MEDIUM_BYTES_MAX) {
@@ -232,7 +231,7 @@ impl Receipts {
             let ranges: Vec<IdRange> = ids.ids().iter().flat_map(open).collect();
             if !ranges.is_empty() {
                 fx.counters.haves_sent += 1;
-                // The answer shows whether the holder has the `RECEIPTS` feature.
+                // Only the acknowledgements of a peer that has answered count in full.
                 fx.send_to(holder, &fx.capability_probe());
                 for ranges in Effects::split_ids(ranges) {
                     fx.send_to(holder, &Frame::Have(ranges));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::replicas::{Context, Replicas};
 use crate::broadcast::copies::Ack;
 use crate::broadcast::store::Store;
-use crate::broadcast::transport::form::withheld_from;
+use crate::broadcast::transport::form::withheld;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -155,9 +155,9 @@ pub(super) fn unacknowledged(
         return Vec::new();
     }
 
-    let withheld = withheld_from(fx, store, peer);
+    let withheld = withheld(fx, store);
     let mut ranges: Vec<IdRange> = store.held().common_with(ids).collect();
-    for excluded in [replicas.stored_at(peer), withheld.as_deref()].into_iter().flatten() {
+    for excluded in [replicas.stored_at(peer), withheld.as_ref()].into_iter().flatten() {
         ranges = ranges.iter().flat_map(|range| excluded.ids().missing_in(*range)).collect();
     }
     ranges

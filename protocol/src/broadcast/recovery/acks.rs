@@ -12,7 +12,7 @@ use super::{Answer, IDS_PER_FRAME_MAX};
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
-use crate::datagram::extension::{RECEIPTS, Verdict};
+use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
@@ -30,15 +30,6 @@ pub(in crate::broadcast) struct Acks {
     queued: Vec<(NodeId, MessageId)>,
 }
 
-/// Why a message is no longer waited for on a link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Settled {
-    /// The peer has stored or refused it. `is_up` is false if there is no link to that peer.
-    Answered { ack_level: AckLevel, is_up: bool },
-    /// The neighbour cannot get it.
-    GivenUp,
-}
-
 /// Tells a peer that these messages are not needed here: with `Got` for the stored ones, and with a
 /// receipt for those that were refused or evicted.
 pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdRange>) {
@@ -46,12 +37,11 @@ pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdR
     let refused = ids.iter().flat_map(|range| held.missing_in(*range));
     let refused: Vec<IdRange> = refused.take(IDS_PER_FRAME_MAX).collect();
     if !refused.is_empty() {
-        match fx.sessions.supports(to, RECEIPTS) {
-            // A peer without receipts understands only `Got`, and would otherwise probe for ever.
-            Some(false) => return fx.send_ids(to, Frame::Got, ids),
-            Some(true) => fx.send_receipt(to, Verdict::Refused, refused),
-            // Ask for the peer's features, so that its next probe can be answered.
-            None => fx.send(to, &fx.capability_probe()),
+        if fx.sessions.has_answered(to) {
+            fx.send_receipt(to, Verdict::Refused, refused);
+        } else {
+            // Once the peer has replied, its next probe can be answered.
+            fx.send(to, &fx.capability_probe());
         }
         ids = ids.iter().flat_map(|it| held.common_with(*it)).take(IDS_PER_FRAME_MAX).collect();
     }
@@ -133,11 +123,10 @@ impl Acks {
         // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
         let ids: Vec<MessageId> =
             ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
-        let is_up = links.get(link).is_some();
         let mut any_without_repair = false;
         for id in ids {
             any_without_repair |= self.sample_rtt(now, store, links, link, id);
-            self.settle(store, links, probes, link, Settled::Answered { ack_level, is_up }, id);
+            self.settle(store, links, probes, link, ack_level, id);
         }
         any_without_repair
     }
@@ -167,20 +156,17 @@ impl Acks {
         is_timed
     }
 
-    /// Stops waiting for the acknowledgement of a message on `link`.
-    pub(super) fn settle(
+    /// Records that the peer on `link` has stored or refused a message.
+    fn settle(
         &mut self,
         store: &mut Store,
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        why: Settled,
+        ack_level: AckLevel,
         id: MessageId,
     ) {
-        let (ack_level, is_up) = match why {
-            Settled::Answered { ack_level, is_up } => (ack_level, is_up),
-            Settled::GivenUp => (AckLevel::None, true),
-        };
+        let is_up = links.get(link).is_some();
 
         let Lookup::Held(slot) = store.find(id) else {
             // The message is not in the log, so it is not in flight. It may still be kept.

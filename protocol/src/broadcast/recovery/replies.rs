@@ -6,8 +6,6 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use stuck::StuckMessages;
-
 use super::IDS_PER_FRAME_MAX;
 use crate::broadcast::copies::Ack;
 use crate::broadcast::links::Links;
@@ -16,15 +14,12 @@ use crate::broadcast::strategy::Instance;
 use crate::broadcast::transport::Transport;
 use crate::broadcast::transport::form::{self, Form};
 use crate::datagram::frame::{Frame, Rumor};
-use crate::datagram::outbox::FRAME_BYTES_MAX;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::link::Sender;
 use crate::ids::set::{self, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
-
-mod stuck;
 
 /// The longest that a message is presumed to be in transit. After that it counts as missing.
 pub(in crate::broadcast) const TRANSIT_TIME_MAX: Duration = Duration::from_secs(5);
@@ -43,15 +38,6 @@ pub(crate) struct Replies {
     pub(crate) queues: VecDeque<(NodeId, VecDeque<MessageId>, Option<Monotonic>)>,
     /// The entries of all queues, to detect repeated requests.
     pub(crate) queued: BTreeSet<(NodeId, MessageId)>,
-    stuck: StuckMessages,
-}
-
-/// Why a requested message cannot reach a peer without chunk support.
-pub(super) enum Failure {
-    /// It has a topic, or does not fit a datagram.
-    Unsupported,
-    /// It needs IP fragments, and was lost again and again.
-    Stuck,
 }
 
 /// What a node knows about how far its messages have spread.
@@ -105,7 +91,7 @@ impl Replies {
             ids.filter(is_needed).partition(is_declined);
         fx.send_ids(from.node, Frame::Lacks, set::to_ranges(declined));
 
-        let Self { queues, queued, stuck, .. } = self;
+        let Self { queues, queued } = self;
         let queue_index =
             queues.iter().position(|(to, ..)| *to == from.node).unwrap_or_else(|| {
                 queues.push_back((from.node, VecDeque::new(), None));
@@ -119,7 +105,7 @@ impl Replies {
                 break;
             }
             // Ignore a repeated request whose reply is still queued.
-            if stuck.may_send(fx.now, from.node, id) && queued.insert((from.node, id)) {
+            if queued.insert((from.node, id)) {
                 queues[queue_index].1.push_back(id);
             }
         }
@@ -139,7 +125,6 @@ impl Replies {
 
     /// Forgets a peer. Returns whether it had a queue.
     pub(super) fn on_peer_gone(&mut self, node: NodeId) -> bool {
-        self.stuck.forget(node);
         let was_pending = self.is_pending_for(node);
         if was_pending {
             self.queues.retain(|(to, ..)| *to != node);
@@ -148,17 +133,11 @@ impl Replies {
         was_pending
     }
 
-    /// Sends the replies that the congestion windows allow, and returns those that failed. Replies
+    /// Sends the replies that the congestion windows allow. Replies
     /// wait for the flush, so that repeated requests get only one.
-    pub(super) fn flush(
-        &mut self,
-        fx: &mut Effects,
-        store: &mut Store,
-        transport: &mut Transport,
-    ) -> Vec<(NodeId, MessageId, Failure)> {
-        let mut failures = Vec::new();
+    pub(super) fn flush(&mut self, fx: &mut Effects, store: &mut Store, transport: &mut Transport) {
         let is_repair = true;
-        let Self { queues, queued, stuck, .. } = self;
+        let Self { queues, queued } = self;
 
         // A queue is kept only if its next reply has to wait.
         queues.retain_mut(|(to, ids, expires_at)| {
@@ -177,14 +156,10 @@ impl Replies {
                     let rumor = Rumor { annotation, ..record.first_copy() };
                     let may_send = channel.may_send(fx.now);
                     let form = may_send.then(|| Form::for_repair(fx, channel, &rumor));
-                    // Wait if the congestion window is full or the peer's features are unknown.
+                    // Wait if the congestion window is full or the peer has yet to answer a probe.
                     let Some(form) = form.flatten() else { return true };
 
-                    let was_repaired_before = record.repairs_sent > 0;
-                    if form == Form::Unsupported {
-                        fx.send(*to, &Frame::Lacks(vec![IdRange::one(id)]));
-                        failures.push((*to, id, Failure::Unsupported));
-                    } else if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
+                    if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
                         // The record is in the log, or else kept as the retained value of a topic.
                         let has_payload = form.has_payload();
                         let count_repair = |it: &mut Record| {
@@ -198,14 +173,6 @@ impl Replies {
                         let frame = frame.of_copies(1, has_payload).with_purpose(Purpose::Repair);
                         fx.outbox.put(*to, frame);
                         channel.on_repair_sent(fx, id, frame.len());
-
-                        // The first retransmission usually arrives, so it is not tracked.
-                        let may_be_stuck = was_repaired_before
-                            && frame.len() > FRAME_BYTES_MAX
-                            && !fx.takes_parts(*to);
-                        if may_be_stuck && stuck.on_sent(fx.now, *to, id) {
-                            failures.push((*to, id, Failure::Stuck));
-                        }
                     }
                 }
 
@@ -214,8 +181,6 @@ impl Replies {
             }
             false
         });
-
-        failures
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the store knows about large messages and those with a topic, beyond their records.
+//! What the store knows about large messages, beyond their records.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,15 +9,13 @@ use crate::datagram::transfer::{CHUNK_BYTES, Manifest};
 use crate::ids::MessageId;
 use crate::ids::set::IdSet;
 
-/// The extra state for large messages and those with a topic. Allocated with the first of them.
+/// The extra state for large messages. Allocated with the first of them.
 #[derive(Debug, Default)]
 pub(super) struct Large {
     /// The manifests of stored messages, so that each is hashed once.
     manifests: BTreeMap<MessageId, Manifest>,
     /// Unknown messages that are being fetched from a peer that has them. They need no repair.
     arriving: IdSet,
-    /// Stored messages that a peer of release 577b404 (0.1.0) cannot receive.
-    legacy_incompatible: IdSet,
     /// For each stored message above [`MEDIUM_BYTES_MAX`]: its index, and the value of `bytes` just
     /// before it arrived.
     offsets: VecDeque<(u64, u64)>,
@@ -42,10 +40,6 @@ impl Store {
         } else {
             arriving.remove(id);
         }
-    }
-
-    pub(crate) fn legacy_incompatible(&self) -> Option<&IdSet> {
-        self.large.as_ref().map(|large| &large.legacy_incompatible).filter(|ids| !ids.is_empty())
     }
 
     /// Returns the manifest of a stored message: the length and hash of its payload. It is cached
@@ -75,9 +69,8 @@ impl Store {
         large.offsets.get(position).map_or(0, |(_, before)| large.bytes - before)
     }
 
-    /// Adds a newly stored message to `offsets` if it is large, and to `legacy_incompatible` if
-    /// release 577b404 cannot receive it.
-    pub(super) fn track_large_or_incompatible(&mut self, slot: Slot, rumor: &Rumor<'_>) {
+    /// Adds a newly stored message to `offsets` if it is large.
+    pub(super) fn track_large(&mut self, slot: Slot, rumor: &Rumor<'_>) {
         // `offsets` covers only the log. A retained value restored from disk may have an older
         // slot.
         if rumor.payload.len() > MEDIUM_BYTES_MAX && slot.0 >= self.messages.first {
@@ -85,15 +78,11 @@ impl Store {
             large.offsets.push_back((slot.0, large.bytes));
             large.bytes += in_flight_bytes(rumor.payload.len());
         }
-        if !rumor.is_legacy_compatible() {
-            self.large.get_or_insert_default().legacy_incompatible.insert(rumor.id);
-        }
     }
 
     pub(super) fn forget_large(&mut self, id: MessageId) {
         if let Some(large) = &mut self.large {
             large.manifests.remove(&id);
-            large.legacy_incompatible.remove(id);
         }
     }
 

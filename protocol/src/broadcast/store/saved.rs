@@ -203,7 +203,7 @@ impl Store {
             // It had already left the log. Keep it under its old slot.
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(rumor.id));
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
-            self.track_large_or_incompatible(slot, rumor);
+            self.track_large(slot, rumor);
             self.track_value(slot, rumor);
 
             let mut record = Record::new(&arrival, SentCopies::default(), 0);

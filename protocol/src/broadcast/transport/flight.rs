@@ -1,7 +1,7 @@
 //! What is in flight to one peer, and loss detection (RFC 9002, section 6).
 //!
 //! Chunk frames have packet numbers and are acknowledged individually. Copies of short messages
-//! have none, so that they stay small and every release understands them. They are counted in
+//! have none, so that they stay small. They are counted in
 //! batches, each followed by a timestamp whose echo shows that the batch has left the network.
 //! Lost copies are retransmitted by `recovery`, not by this module.
 //!
@@ -16,7 +16,6 @@ use super::congestion::{Controller, PACKET_BYTES, Sent};
 use super::lasting_loss::LastingLoss;
 use super::received::is_acked;
 use super::{LIGHT_BYTES, LIGHT_PERIOD};
-use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::FRAME_BYTES_MAX;
@@ -207,7 +206,7 @@ impl Flight {
             // A manifest is also repeated if the peer had no room for its download.
             self.has_new_loss |= bytes > part_room;
 
-            let longest = if fx.takes_parts(to) { bytes.min(part_room) } else { bytes };
+            let longest = if fx.sessions.has_answered(to) { bytes.min(part_room) } else { bytes };
             self.black_hole.on_lost(now, longest, self.datagram_room);
             self.lasting_loss.on_lost(now, now, bytes, self.rtt());
         } else if self.repaired.len() > REPAIRED_MAX {
@@ -454,7 +453,7 @@ impl Flight {
     /// Sends the next ping of a check for a black hole if it is due, and returns the next deadline.
     pub(super) fn check_path(&mut self, fx: &mut Effects, to: NodeId) -> Option<Monotonic> {
         if let Some(frame_bytes) = self.black_hole.take_ping(fx.now, self.rtt())
-            && fx.supports_or_probes(to, CHUNKS)
+            && fx.has_answered_or_probe(to)
         {
             self.send_ping(fx, to, frame_bytes);
         }

@@ -1,18 +1,12 @@
-//! Chooses the form in which a message is sent to a peer, by its size and the peer's features.
+//! Chooses the form in which a message is sent to a peer, by its size.
 //!
-//! The *annotation* holds a copy's topic, its age and its *clock lead*, which is how far the
-//! message's stamp is ahead of its send time; see `datagram::annotation`. Peers of release 577b404
-//! (0.1.0) support neither annotations nor chunks.
-//!
-//! A *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks*
-//! that each fit one packet. A peer's *features* are the protocol extensions that it supports.
-
-use std::borrow::Cow;
+//! The *annotation* holds a copy's topic, its age and its clock lead; see `datagram::annotation`. A
+//! *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks* that
+//! each fit one packet. Both are extensions, and so wait until the peer has answered a capability probe.
 
 use super::Channel;
 use crate::broadcast::store::{Slot, Store};
 use crate::config::MEDIUM_BYTES_MAX;
-use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::Encoded;
 use crate::effects::Effects;
@@ -31,19 +25,13 @@ pub(in crate::broadcast) enum Form {
     Bare,
     /// The payload and the annotation, if there is one.
     Whole,
-    /// The payload without its annotation. A copy's time field holds the stamp, so without the
-    /// clock lead the receiver treats the stamp as the send time.
-    Plain,
     /// A copy with a manifest, for the peer to fetch the chunks.
     Manifest,
-    /// The peer runs release 577b404, and the message has a topic or does not fit a datagram.
-    Unsupported,
 }
 
 impl Form {
-    /// Returns `Whole` or `Plain` if the message can go in one frame. Returns `None` if it needs
-    /// chunks, if the form depends on features that are not known yet, or if it has a topic that
-    /// the peer cannot receive.
+    /// Returns `Whole` if the message can go in one frame now. Returns `None` if it needs chunks, or
+    /// has an annotation and the peer has yet to answer.
     pub(in crate::broadcast) fn unchunked(
         fx: &Effects,
         to: NodeId,
@@ -63,26 +51,18 @@ impl Form {
         if rumor.payload.len() > whole_bytes_max && fx.is_medium_or_large(to, rumor) {
             return None;
         }
-        if rumor.annotation.is_empty() || fx.takes_annotations(to)? {
-            return Some(Self::Whole);
-        }
-        // The annotation may be left out only if it has no topic.
-        rumor.topic().is_empty().then_some(Self::Plain)
+        (rumor.annotation.is_empty() || fx.sessions.has_answered(to)).then_some(Self::Whole)
     }
 
-    /// Returns the form for a peer that lacks the payload, or `None` until its features are known.
+    /// Returns the form for a peer that lacks the payload, or `None` until it has answered.
     pub(in crate::broadcast) fn for_channel(
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
         whole_bytes_max: usize,
     ) -> Option<Self> {
-        Some(match Self::unchunked_up_to(fx, channel.node, rumor, whole_bytes_max) {
-            Some(form) => form,
-            None if channel.supports_chunks(fx)? => Self::Manifest,
-            None if rumor.is_legacy_compatible() => Self::Plain,
-            None => Self::Unsupported,
-        })
+        Self::unchunked_up_to(fx, channel.node, rumor, whole_bytes_max)
+            .or_else(|| channel.has_answered(fx).then_some(Self::Manifest))
     }
 
     /// Like [`Form::for_channel`], for a repair.
@@ -96,15 +76,14 @@ impl Form {
     }
 
     pub(in crate::broadcast) fn has_payload(self) -> bool {
-        matches!(self, Self::Whole | Self::Plain)
+        self == Self::Whole
     }
 
     /// Returns what a frame of this form carries of `rumor`.
     pub(in crate::broadcast) fn of<'a>(self, rumor: &Rumor<'a>) -> Rumor<'a> {
         match self {
             Self::Whole | Self::Manifest => *rumor,
-            Self::Plain => rumor.plain(),
-            Self::Bare | Self::Unsupported => Rumor { payload: &[], ..rumor.plain() },
+            Self::Bare => Rumor { payload: &[], ..rumor.plain() },
         }
     }
 }
@@ -114,23 +93,10 @@ pub(in crate::broadcast) fn strategy_whole_bytes_max(fx: &Effects) -> usize {
     if fx.pushes_payloads { MEDIUM_BYTES_MAX } else { 0 }
 }
 
-/// Returns the stored messages that this node cannot send to a peer, because the peer's release is
-/// too old or this node does not relay.
-pub(in crate::broadcast) fn withheld_from<'a>(
-    fx: &Effects,
-    store: &'a Store,
-    node: NodeId,
-) -> Option<Cow<'a, IdSet>> {
-    let incompatible =
-        store.legacy_incompatible().filter(|_| fx.sessions.supports(node, CHUNKS) == Some(false));
-    if fx.is_relaying {
-        return incompatible.map(Cow::Borrowed);
-    }
-    let mut withheld = incompatible.cloned().unwrap_or_default();
-    for range in store.held().iter().filter(|range| !fx.may_forward(range.first_id())) {
-        withheld.insert_range(range.origin, range.first, range.first + range.more);
-    }
-    Some(Cow::Owned(withheld))
+/// Returns the stored messages that this node sends to no peer, because it does not relay.
+pub(in crate::broadcast) fn withheld(fx: &Effects, store: &Store) -> Option<IdSet> {
+    let others = || store.held().iter().filter(|range| !fx.may_forward(range.first_id())).collect();
+    (!fx.is_relaying).then(others)
 }
 
 /// Encodes a stored message for relaying, with the path of the first copy that this node received.

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 
 use super::Sessions;
 use crate::config::{Config, UDP_PAYLOAD_BYTES_MAX};
-use crate::datagram::extension::{HEADS, PARTS};
 use crate::datagram::filler::{Contents, Filler, Path};
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
 use crate::datagram::outbox::{Item, Outbox, Outputs, REMOTE_BYTES_MAX, count, is_loopback};
@@ -48,12 +47,12 @@ impl Packing<'_> {
 
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
-        let supports = |feature| sessions.supports(to.node, feature) == Some(true);
+        let has_answered = sessions.has_answered(to.node);
         let path = Path {
             room: room(is_loopback(addr), config),
             // Loopback needs neither run frames nor padding, and its captures show each copy in full.
-            has_bursts: !is_loopback(addr) && supports(HEADS),
-            takes_parts: supports(PARTS),
+            has_bursts: !is_loopback(addr) && has_answered,
+            takes_parts: has_answered,
             is_lossy: sessions.is_lossy(*now, to.node),
         };
 

@@ -7,6 +7,7 @@ use super::exchange::{Exchange, Step};
 use super::handshake::Secret;
 use super::keyring::{KeySerial, Keyring};
 use super::replay_window::{Receipt, ReplayWindow};
+use crate::capabilities::Release;
 use crate::config::{Config, Wiped};
 use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin, same_addr};
@@ -34,8 +35,8 @@ pub(super) struct Session {
     /// The handshake's nonces, which the initiator includes in each datagram until the peer
     /// confirms the session. Always `None` for the responder.
     nonces: Option<Box<Nonces>>,
-    /// The features that the peer shares with this node, once they are known.
-    pub(super) features: Option<u16>,
+    /// The peer's reply to a capability probe, once it has come.
+    pub(super) release: Option<Release>,
     /// The counter of the next datagram that this node sends.
     next_counter: u64,
     window: ReplayWindow,
@@ -62,7 +63,7 @@ impl Session {
             incarnation,
             addr,
             nonces,
-            features: None,
+            release: None,
             next_counter: 0,
             window,
             heard: now,

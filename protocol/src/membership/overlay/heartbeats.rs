@@ -12,7 +12,6 @@
 use std::time::Duration;
 
 use super::{Overlay, ordered_for_healing};
-use crate::datagram::extension::CHUNKS;
 use crate::datagram::frame::{Frame, Heartbeat, Neighbours};
 use crate::datagram::outbox::is_loopback;
 use crate::effects::Effects;
@@ -107,7 +106,7 @@ impl Membership {
         self.ask_names(fx);
     }
 
-    /// Learns the RTT of all neighbours, and the features of those on other hosts, before either is
+    /// Learns the RTT of all neighbours, and the release of those on other hosts, before either is
     /// needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
         // Distances are compared, so all of them must be up to date.
@@ -128,20 +127,19 @@ impl Membership {
             let needs_rtt =
                 peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some())
                     || compares;
-            // A peer reports all its features at once, so any one shows whether they are known.
-            let needs_features = !is_loopback && fx.sessions.supports(node, CHUNKS).is_none();
+            let needs_probe = !is_loopback && !fx.sessions.has_answered(node);
 
             if needs_rtt {
                 fx.send_timestamp(node);
             }
-            if needs_features {
+            if needs_probe {
                 fx.send(node, &fx.capability_probe());
             }
 
             // On loopback, an unanswered first timestamp was probably lost, not delayed. It is
             // therefore repeated with every heartbeat.
             let repeats_at_once = is_loopback && rtt.latest().is_none();
-            if (needs_rtt && !repeats_at_once) || needs_features {
+            if (needs_rtt && !repeats_at_once) || needs_probe {
                 peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
             }
         }

@@ -152,7 +152,6 @@ fn remaining_offers_are_requested_once_a_request_has_moved_to_another_source() {
 #[test]
 fn busy_parent_does_not_hide_the_only_holder() {
     let mut fixture = Fixture::with(&[2, 3], spread_by("tree:roots=separate"));
-    fixture.treat_as_old_peer(3);
     let requested_in = (1..30).find(|second| {
         fixture.receive_copy(2, second * 2 + 1, "banana");
         fixture.receive_copy(2, second * 2, "banana");

@@ -77,14 +77,12 @@ fn incoming_link_is_served_last() {
     }
 }
 
-/// "banana" is above the limit for short payloads, and "apple" is not. Node 3 supports chunks, so
-/// it gets the longer message as a *manifest*: the length and hash, with which it can fetch the
-/// payload. Node 4 does not support chunks, so it gets the payload itself.
+/// "banana" is above the limit for short payloads, and "apple" is not. Nodes 3 and 4 get the longer
+/// message as a *manifest*: the length and hash, with which they can fetch the payload.
 #[test]
-fn only_unchunked_peers_get_whole_payload() {
+fn longer_payload_is_relayed_as_a_manifest() {
     let mut fixture =
         Fixture::with(&[2, 3, 4], |config| config.limits_mut().short_text_bytes_max = 5);
-    fixture.treat_as_old_peer(4);
     // For each frame: its receiver, and its payload length if it is a rumor.
     let payload_lengths = |sent: Sent| -> Vec<(u32, Option<usize>)> {
         let length =
@@ -93,9 +91,9 @@ fn only_unchunked_peers_get_whole_payload() {
     };
     let sent = fixture.receive_copy(2, 1, "banana");
     // Kind 3 is a copy with a manifest in place of the payload.
-    assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3]);
+    assert_eq!(receivers!(sent, Frame::Extension { kind: 3, .. }), [3, 4]);
     assert_eq!(receivers!(sent, Frame::Got(_)), [2], "the sender does not wait for a transfer");
-    assert_eq!(payload_lengths(sent), [(3, None), (4, Some(6)), (2, None)]);
+    assert_eq!(payload_lengths(sent), [(3, None), (4, None), (2, None)]);
     // A duplicate from node 3 is relayed to node 2, which has the payload and gets a bare copy.
     assert_eq!(payload_lengths(fixture.receive_copy(3, 1, "banana")), [(2, Some(0))]);
     assert_eq!(payload_lengths(fixture.receive_copy(2, 2, "apple")), [(3, Some(5)), (4, Some(5))]);
@@ -141,9 +139,10 @@ fn first_messages_of_burst_wait_for_session() {
 #[test]
 fn repaired_copy_of_an_evicted_message_is_answered_at_once() {
     let mut it = Fixture::with(&[2], |config| config.limits_mut().messages_max = 16);
-    it.treat_as_old_peer(2);
     for sequence in 1..=40 {
         it.receive_copy(2, sequence, "x");
     }
-    assert!(it.receive_repair(2, 1, "x").contains(&(2, Frame::Got(ids(1..=1)))));
+    // Kind 15 is a receipt.
+    let sent = it.receive_repair(2, 1, "x");
+    assert_eq!(receivers!(sent, Frame::Extension { kind: 15, .. }), [2]);
 }

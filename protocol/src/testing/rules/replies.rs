@@ -89,24 +89,3 @@ fn reply_queue_is_windowed_and_bounded() {
     assert_eq!(replies(fixture.receive(3, Frame::Echo(stamp))), QUEUE_MAX - WINDOW);
     assert_eq!(fixture.counters().limit_repair_replies_cut, 1, "only the first request was cut");
 }
-
-#[test]
-fn unchunked_message_is_stuck_after_nine_replies() {
-    let mut fixture = Fixture::new(&[2, 3]);
-    fixture.treat_as_old_peer(3);
-    fixture.receive_copy(2, 1, &"x".repeat(2_000));
-    assert_eq!((0..20).filter(|_| answers(&mut fixture, 3)).count(), 9);
-}
-
-/// Node 2 restarts 13 times and fetches the same long message each time. That is more than nine
-/// replies, but they go to different incarnations, so the message must not count as stuck.
-#[test]
-fn peer_restarts_reset_stuck_count() {
-    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
-    network.send(1, &"x".repeat(2_000));
-    for incarnation in 2..=14 {
-        network.start(2, incarnation, &[1]);
-        network.run(MS * 2_000);
-        assert_eq!((network.stored_count(2), network.count(|c| c.messages_stuck)), (1, 0));
-    }
-}

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::ledger::{Ledger, QuietSender};
 use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
+use crate::broadcast::ledger::{Ledger, QuietSender};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
@@ -142,7 +142,12 @@ impl PartitionWaits {
     }
 
     /// Returns the first missing message of each sender whose gap has just become due, and is postponed.
-    fn update(&mut self, times: Times, ledger: &Ledger, members: Option<&dyn Reachability>) -> Vec<IdRange> {
+    fn update(
+        &mut self,
+        times: Times,
+        ledger: &Ledger,
+        members: Option<&dyn Reachability>,
+    ) -> Vec<IdRange> {
         let mut waits = std::mem::take(&mut self.active);
         waits.append(&mut self.interrupted);
         let Some(members) = members else { return Vec::new() };

@@ -19,9 +19,9 @@ use super::early_gaps::EarlyGaps;
 use super::partition_wait::{PartitionWaits, Reachability, TIMEOUTS_DEFAULT};
 use crate::broadcast::Broadcast;
 use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
-use crate::broadcast::transport::form::withheld_from;
+use crate::broadcast::transport::form::withheld;
 use crate::config::NodeOptions;
-use crate::datagram::extension::{Extension, Head, SEARCHES, SearchStep};
+use crate::datagram::extension::{Extension, Head, SearchStep};
 use crate::datagram::frame::Frame;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
@@ -248,7 +248,7 @@ impl Broadcast {
         let unechoed = &mut self.search.get_or_insert_default().unechoed;
         let before = std::mem::take(unechoed);
         for node in self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|link| link.node) {
-            if is_asking && fx.sessions.supports(node, SEARCHES) == Some(true) {
+            if is_asking && fx.sessions.has_answered(node) {
                 unechoed.insert(node, before.get(&node).copied().unwrap_or(fx.now));
             }
         }
@@ -295,9 +295,6 @@ impl Broadcast {
         extra_rtts: u32,
     ) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
-        let can_ask = |node| {
-            fx.config.spreading.repair && fx.sessions.supports(node, SEARCHES) != Some(false)
-        };
 
         let may_lapse = self.store.ledger.awaits_few_senders();
         let lapses_at = progress_at.map(|at| at + self.search_time(fx) / 2);
@@ -308,7 +305,7 @@ impl Broadcast {
         };
 
         let is_trusted = |node| match self.links.to(node) {
-            _ if has_lapsed(node) && can_ask(node) => false,
+            _ if has_lapsed(node) && fx.config.spreading.repair => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
@@ -431,7 +428,7 @@ impl Broadcast {
         let mut sought = sought.to_vec();
         sought.retain(|range| fx.may_forward(range.first_id()));
 
-        let withheld = withheld_from(fx, &self.store, to).unwrap_or_default();
+        let withheld = withheld(fx, &self.store).unwrap_or_default();
         let held = one_packet(sought.iter().map(|range| {
             self.store.held().common_with(*range).flat_map(|ids| withheld.ids().missing_in(ids))
         }));
@@ -538,7 +535,7 @@ impl Broadcast {
         for to in
             self.links.alive().map(|link| link.node).chain(others).filter(|to| Some(*to) != from)
         {
-            if fx.supports_or_probes(to, SEARCHES) {
+            if fx.has_answered_or_probe(to) {
                 fx.send_repair(to, &frame);
             }
         }
@@ -565,7 +562,6 @@ mod tests {
         let (now, node) = (network.now(), network.node(1));
         let gap_timeout = Duration::from_millis(100);
         node.set_options(NodeOptions { gap_timeout, ..NodeOptions::default() });
-        node.fx.sessions.set_features(NodeId(2), SEARCHES.into());
         node.broadcast.store.ledger.expect(now.monotonic, &[IdRange::one(MessageId::new(3, 1, 1))]);
         let has_gap = |_: &u32| {
             if let Some(frame) = frame(round_trip::timestamp(network.now().monotonic)) {

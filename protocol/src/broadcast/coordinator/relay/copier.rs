@@ -37,7 +37,6 @@ pub(in crate::broadcast) struct Copier<'a> {
     components: Components<'a>,
     /// The frames in each [`Form`], encoded lazily: a duplicate is rarely relayed.
     whole: Option<Frames>,
-    plain: Option<Frames>,
     bare: Option<Frames>,
     stats: SendStats,
 }
@@ -97,8 +96,7 @@ impl<'a> Copier<'a> {
 
         let stats = SendStats::none(run.len());
         let longest = run::longest(run);
-        let mut copier =
-            Self { run, longest, components, whole: None, plain: None, bare: None, stats };
+        let mut copier = Self { run, longest, components, whole: None, bare: None, stats };
         copier.execute_actions(fx, actions, copies, on_first);
         copier.stats
     }
@@ -162,7 +160,7 @@ impl<'a> Copier<'a> {
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
                 // Count only the copies that congestion control holds up, and not those that need
-                // chunks or wait for the peer's features.
+                // chunks or wait for a capability reply.
                 let waiting =
                     run.iter().filter(|it| is_bare || Form::unchunked(fx, to, it).is_some());
                 if let count @ 1.. = waiting.count() {
@@ -203,7 +201,6 @@ impl<'a> Copier<'a> {
         let Some(form) = form else { return false };
         let frames = match form {
             Form::Bare => &mut self.bare,
-            Form::Plain => &mut self.plain,
             _ => &mut self.whole,
         };
         let (frames, lengths) = frames.get_or_insert_with(|| {

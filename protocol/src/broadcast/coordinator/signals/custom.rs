@@ -1,14 +1,12 @@
-//! Custom signals: the control messages that a strategy defines for itself. They are sent only to
-//! peers that support them.
+//! Custom signals: the control messages that a strategy defines for itself.
 //!
-//! A signal for a peer whose features are unknown waits for the reply to a *capability probe*,
-//! which asks for them. Signals may be lost anyway, so there is no timer: the next signal for that
-//! peer repeats the probe.
+//! A signal waits until its receiver has answered a capability probe. Signals may be lost anyway, so
+//! there is no timer: the next signal for that peer repeats the probe.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::datagram::extension::{CustomSignal, Extension, SIGNALS};
+use crate::datagram::extension::{CustomSignal, Extension};
 use crate::datagram::frame::Frame;
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
@@ -27,8 +25,6 @@ pub(super) struct CustomSignals {
     waiting: VecDeque<Waiting>,
     /// When the receivers of those signals were last probed.
     probed: BTreeMap<NodeId, Monotonic>,
-    /// A peer that does not support custom signals. It is kept here until the node has reported it.
-    pub(super) too_old: Option<NodeId>,
 }
 
 #[derive(Debug)]
@@ -40,18 +36,19 @@ struct Waiting {
 }
 
 impl CustomSignals {
-    /// Sends a signal or lets it wait. Returns `false` if the peer is known to lack the feature.
+    /// Sends a signal or lets it wait.
     pub(super) fn send(
         &mut self,
         fx: &mut Effects,
         to: NodeId,
         purpose: Purpose,
         signal: CustomSignal,
-    ) -> bool {
+    ) {
         let signal = Waiting { to, since: fx.now, purpose, signal: Extension::Signal(signal) };
-        if let Some(is_sent) = signal.try_send(fx, &mut self.too_old) {
-            return is_sent;
+        if signal.try_send(fx) {
+            return;
         }
+
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.pop_front();
             fx.counters.limit_control_dropped += 1;
@@ -61,34 +58,24 @@ impl CustomSignals {
             self.probed.insert(to, fx.now);
             fx.send(to, &fx.capability_probe());
         }
-        true
     }
 
     /// Sends the waiting signals whose receivers have replied.
     pub(super) fn flush(&mut self, fx: &mut Effects) {
-        let Self { waiting, probed, too_old } = self;
-        waiting.retain(|signal| {
-            if fx.now.since(signal.since) >= WAIT_MAX {
-                return false;
-            }
-            // Keep it while the receiver's features are unknown.
-            signal.try_send(fx, too_old).is_none()
-        });
-        probed.retain(|_, at| fx.now.since(*at) < PROBE_INTERVAL);
+        self.waiting.retain(|signal| fx.now.since(signal.since) < WAIT_MAX && !signal.try_send(fx));
+        self.probed.retain(|_, at| fx.now.since(*at) < PROBE_INTERVAL);
     }
 }
 
 impl Waiting {
-    /// Returns whether the signal was sent, or `None` if the peer's features are unknown.
-    fn try_send(&self, fx: &mut Effects, too_old: &mut Option<NodeId>) -> Option<bool> {
-        let is_supported = fx.sessions.supports(self.to, SIGNALS)?;
-        if is_supported {
+    /// Sends the signal if its receiver has answered, and returns whether it has.
+    fn try_send(&self, fx: &mut Effects) -> bool {
+        let has_answered = fx.sessions.has_answered(self.to);
+        if has_answered {
             let (kind, body) = self.signal.encode();
             fx.counters.signals_sent += 1;
             fx.send_for(self.purpose, self.to, &Frame::Extension { kind, body: &body });
-        } else {
-            *too_old = Some(self.to);
         }
-        Some(is_supported)
+        has_answered
     }
 }

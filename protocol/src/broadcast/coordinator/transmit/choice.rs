@@ -18,7 +18,6 @@ use super::ANNOUNCED_ABOVE_BYTES;
 use crate::broadcast::transport::Channel;
 use crate::broadcast::transport::form::{Form, strategy_whole_bytes_max};
 use crate::config::MEDIUM_BYTES_MAX;
-use crate::datagram::extension::SEARCHES;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -55,7 +54,7 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// Returns `None` until the peer's features are known.
+    /// Returns `None` if the form has to wait until the peer has answered a capability probe.
     pub(super) fn new(
         fx: &Effects,
         channel: &mut Channel,
@@ -73,7 +72,7 @@ impl Choice {
         let bytes = rumor.payload.len();
         let takes_push = (is_parent || is_flood_origin)
             && bytes <= MEDIUM_BYTES_MAX
-            && fx.sessions.supports(channel.node, SEARCHES) == Some(true);
+            && fx.sessions.has_answered(channel.node);
         let is_announced =
             is_late || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
 
@@ -87,9 +86,7 @@ impl Choice {
             false => Form::for_channel(fx, channel, rumor, whole_bytes_max)?,
         };
         let form = match preferred {
-            Form::Whole | Form::Plain if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => {
-                Form::Bare
-            }
+            Form::Whole if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => Form::Bare,
             Form::Manifest if is_late && takes_push => Form::Bare,
             form => form,
         };
