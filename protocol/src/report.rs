@@ -312,7 +312,7 @@ counters! {
     repair_bytes_sent,
     /// Message copies received for a pending repair request.
     repairs_received,
-    /// Messages that failed to reach a peer despite its repeated requests.
+    /// Always 0. It counted messages that could not reach a peer of an early release.
     messages_stuck,
     /// Datagrams sent with only control frames.
     control_datagrams_sent,
@@ -479,8 +479,7 @@ pub enum Event {
         /// The peer at the other end.
         node: NodeId,
     },
-    /// A message fails to reach a peer despite its repeated requests. Retransmissions back off to
-    /// twice a minute.
+    /// No node reports this any more. It keeps its place, because events travel by position.
     MessageStuck {
         /// The message id.
         id: MessageId,

@@ -437,9 +437,9 @@ impl Broadcast {
         match extension {
             Extension::LargeBackPressure(wave) => self.on_wave(fx, from, Pause::Large, *wave),
             Extension::LongBackPressure(wave) => self.on_wave(fx, from, Pause::Long, *wave),
-            Extension::Dates(dates) => {
+            Extension::Dates(dates, why) => {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-                anti_entropy.dates.on_dates(&mut cx, from, dates);
+                anti_entropy.dates.on_dates(&mut cx, from, dates, *why);
             }
             Extension::StoreSummary(summary) if self.links.to(from).is_some() => {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);

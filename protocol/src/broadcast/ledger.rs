@@ -20,6 +20,7 @@
 use gaps::Gaps;
 use room::Room;
 
+use crate::datagram::extension::Unsent;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{MessageId, NodeId, Origin};
@@ -164,19 +165,13 @@ impl Ledger {
         self.change(id.origin, |entry| entry.remove_slots(IdRange::one(id)));
     }
 
-    /// Notes the date of a message that is too old to be stored, if its sender has an entry.
-    pub(crate) fn set_date(&mut self, origin: Origin, date: Date) {
+    /// Notes the date of a message that is not stored, if its sender has an entry.
+    pub(crate) fn set_date(&mut self, origin: Origin, date: Date, why: Unsent) {
         if let Some(entry) = self.entries.get_mut(origin) {
             entry.date.update(date);
-            entry.evicted = entry.evicted.max(date.sequence);
-        }
-    }
-
-    /// Like [`Ledger::set_date`], for a message that is too large for this node. Others may still
-    /// hold it and all earlier ones.
-    pub(crate) fn set_date_of_oversize(&mut self, origin: Origin, date: Date) {
-        if let Some(entry) = self.entries.get_mut(origin) {
-            entry.date.update(date);
+            if why == Unsent::Evicted {
+                entry.evicted = entry.evicted.max(date.sequence);
+            }
         }
     }
 

@@ -37,6 +37,7 @@ pub(crate) use waits::held_back_share;
 use super::ledger::{Date, Entry, Ledger};
 pub(crate) use super::ledger::{Lookup, Slot};
 use crate::config::Limits;
+use crate::datagram::extension::Unsent;
 use crate::datagram::frame::Rumor;
 use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{MessageId, NodeId};
@@ -94,14 +95,6 @@ pub(crate) struct Store {
     inserted_bytes: u64,
     evicted_bytes: u64,
     acknowledged_bytes: u64,
-}
-
-/// Why a node does not store a new message.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Refusal {
-    /// It has expired, or lies behind the horizon.
-    TooOld,
-    TooLarge,
 }
 
 /// A range `first..end` of messages in arrival order. It also holds the total [`in_flight_bytes`]
@@ -367,16 +360,11 @@ impl Store {
 
     /// Records an unknown message without storing it, so that later copies are ignored, and reports
     /// it as a gap. If it is a new retained value, its topic becomes unknown.
-    pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>, why: Refusal) {
+    pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>, why: Unsent) {
         let id = rumor.id;
         self.ledger.refuse(now, id, rumor.stamp());
-
         let date = Date::new(id.sequence, rumor.sent_at, now, rumor.age());
-        match why {
-            Refusal::TooOld => self.ledger.set_date(id.origin, date),
-            Refusal::TooLarge => self.ledger.set_date_of_oversize(id.origin, date),
-        }
-
+        self.ledger.set_date(id.origin, date, why);
         if let Some((topic, _)) = rumor.retained().filter(|_| self.is_new_value(rumor)) {
             self.refuse_value(topic, values::stamp_of(rumor));
         }

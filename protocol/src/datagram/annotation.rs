@@ -21,9 +21,7 @@ pub(crate) const ANNOTATION_BYTES_MAX: usize = 320;
 /// A message younger than this travels without its age, so that a fresh copy needs no annotation.
 const ANNOTATED_AGE_MIN: Duration = Duration::from_secs(1);
 
-/// The topic of a [`Retain::Marker`] on the wire. A marker does not use the topic that it clears,
-/// because a node of release dc9e2ea delivers it as an ordinary message, and subscribers there
-/// would mistake it for a new value.
+/// The topic of a [`Retain::Marker`] on the wire. The topic that it clears is its payload.
 pub(crate) const MARKER_TOPIC: &str = "$cleared";
 
 /// What a message does to the *retained value* of a topic, which nodes keep even when they evict

@@ -85,7 +85,7 @@ pub(crate) enum Extension {
     /// request, which is called a *wave*.
     LargeBackPressure(u64),
     /// 17: when evicted messages were sent.
-    Dates(Vec<Dated>),
+    Dates(Vec<Dated>, Unsent),
     /// 23: precedes the summary of a heartbeat.
     StoreSummary(StoreSummary),
     /// 24: requests the heads that have changed since this version.
@@ -282,6 +282,15 @@ pub(crate) struct Page {
     pub(crate) bytes: Vec<u8>,
 }
 
+/// Why the sender of a date does not supply that message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unsent {
+    /// The message is too old for a store, and so are the earlier ones of its sender.
+    Evicted,
+    /// It is too large for that node, or the node does not relay. Other nodes may still hold it.
+    Declined,
+}
+
 /// What a wave of back-pressure asks for. Each kind numbers its waves separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Pause {
@@ -324,7 +333,8 @@ impl Extension {
                 SearchStep::Coming(ids) => (COMING, codec::encode(&(token, ids))),
                 SearchStep::Overdue(heads) => (OVERDUE, codec::encode(&(token, heads))),
             },
-            Self::Dates(dates) => (EVICTED_DATES, codec::encode(dates)),
+            Self::Dates(dates, Unsent::Evicted) => (EVICTED_DATES, codec::encode(dates)),
+            Self::Dates(dates, Unsent::Declined) => (EVICTED_DATES, codec::encode(&(dates, true))),
             Self::StoreSummary(summary) => (STORE_SUMMARY, codec::encode(summary)),
             Self::StoreAck(summary) => (STORE_ACK, codec::encode(summary)),
             Self::CatchingUp(frame) => (CATCHING_UP, codec::encode(frame)),
@@ -360,7 +370,10 @@ impl Extension {
             HELD => search(body, SearchStep::Held)?,
             COMING => search(body, SearchStep::Coming)?,
             OVERDUE => search(body, SearchStep::Overdue)?,
-            EVICTED_DATES => Self::Dates(prefix(body)?),
+            EVICTED_DATES => match prefix(body) {
+                Some((dates, true)) => Self::Dates(dates, Unsent::Declined),
+                _ => Self::Dates(prefix(body)?, Unsent::Evicted),
+            },
             STORE_SUMMARY => Self::StoreSummary(prefix(body)?),
             STORE_ACK => Self::StoreAck(prefix(body)?),
             CATCHING_UP => Self::CatchingUp(prefix(body)?),
@@ -402,7 +415,7 @@ impl Extension {
                 let is_invalid = |entry: &Fetching| matches!(entry.item, Lacked::Messages(ids) if ids.last().is_none());
                 report.len() <= FETCHING_MAX && !report.iter().any(is_invalid)
             }
-            Self::Dates(dates) => dates.len() <= DATES_MAX,
+            Self::Dates(dates, _) => dates.len() <= DATES_MAX,
             Self::Request(Request { envelope, query, .. }) => {
                 query.len() <= QUERY_BYTES_MAX && envelope.has_valid_route()
             }
@@ -466,7 +479,7 @@ mod tests {
         let id = MessageId::new(u32::MAX, u64::MAX, u64::MAX);
         let dated = Dated { id, age_ms: u64::MAX, sent_at: Wall(u64::MAX) };
         for count in [DATES_MAX, DATES_MAX + 1] {
-            let (kind, body) = Extension::Dates(vec![dated; count]).encode();
+            let (kind, body) = Extension::Dates(vec![dated; count], Unsent::Declined).encode();
             assert!(
                 codec::encode(&Frame::Extension { kind, body: &body }).len() <= FRAME_BYTES_MAX
             );

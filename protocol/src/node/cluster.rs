@@ -245,7 +245,7 @@ impl Node {
             Extension::Receipt(verdict, ids) => self.on_receipt(from.node, verdict, &ids),
             Extension::LargeBackPressure(_)
             | Extension::LongBackPressure(_)
-            | Extension::Dates(_)
+            | Extension::Dates(..)
             | Extension::Search { .. }
             | Extension::StoreSummary(_)
             | Extension::StoreAck(_)

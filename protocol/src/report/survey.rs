@@ -47,8 +47,7 @@ pub enum Query {
     Delivery,
     /// [`Node::security_status`](crate::Node::security_status).
     Security,
-    /// [`Node::statistics`](crate::Node::statistics). A member of release 0.1.1 is
-    /// [unsupported](MemberState::Unsupported).
+    /// [`Node::statistics`](crate::Node::statistics).
     Statistics,
     /// The names of a member's current and former neighbours, including dead ones. Only members
     /// that have a name collect them.

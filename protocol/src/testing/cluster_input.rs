@@ -14,7 +14,7 @@ use crate::datagram::discovery::{CONTACTS_MAX, Discover, Discovery, Identity};
 use crate::datagram::extension::{
     CatchingUp, CaughtUp, ClockReading, CustomSignal, Dated, Envelope, Extension, Fetching, Head,
     HeadsPage, Lacked, Outcome, PAGE_BYTES, Page, QUERY_BYTES_MAX, ROUTE_NODES_MAX, Request,
-    Response, SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Verdict,
+    Response, SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Unsent, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
@@ -153,7 +153,11 @@ impl Input<'_> {
                 wall: Wall(self.skewed_u64()),
                 stamp: self.skewed_u64(),
             }),
-            9 => Extension::Dates((0..self.below(4)).map(|_| self.dated()).collect()),
+            9 => {
+                let dates = Vec::from_iter((0..self.below(4)).map(|_| self.dated()));
+                let why = if dates.len() == 2 { Unsent::Declined } else { Unsent::Evicted };
+                Extension::Dates(dates, why)
+            }
             8 if self.flag() => Extension::LongBackPressure(self.skewed_u64()),
             8 => Extension::LargeBackPressure(self.skewed_u64()),
             7 => {

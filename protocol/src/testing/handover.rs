@@ -2,8 +2,7 @@
 //! messages survive it. Its peers refuse messages or stop too.
 //!
 //! A *replica* is another node that is known to store a message. A *receipt* is a frame in which a
-//! peer says that it keeps or has refused a message, or that it is stopping too. Release 0.1.1 has
-//! no receipts. A *probe* asks a peer whether it has certain messages.
+//! peer says that it keeps or has refused a message, or that it is stopping too. A *probe* asks a peer whether it has certain messages.
 //!
 //! The last tests cover back-pressure: while a neighbour lags behind, a node *holds* new messages
 //! by asking their senders to pause.

@@ -138,7 +138,7 @@ impl Simulation {
         let timeout = options.gap_timeout;
         if !self.config.spreading.repair
             || timeout < NodeOptions::default().gap_timeout
-            || observed.has_any_evicted_from(id)
+            || self.has_any_evicted_from(id)
         {
             return None;
         }
@@ -157,6 +157,17 @@ impl Simulation {
         let has_replicas = confirmed.contains(&id) && self.has_ended(id.origin);
         let holders = observed.holders(id).map(|(holder, _)| holder);
         holders.filter(|holder| *holder == id.origin.node || has_replicas).find(is_awaited)
+    }
+
+    /// Whether any member has evicted this message or a later one of its sender, also since its last audit.
+    fn has_any_evicted_from(&self, id: MessageId) -> bool {
+        let observed = &self.checker.observed;
+        let mut later = self.checker.sent.range(id..=MessageId { sequence: u64::MAX, ..id });
+        let has_evicted =
+            |member: &Member, id| observed.stored_at(member, id).is_some() && !member.holds(id);
+
+        observed.has_any_evicted_from(id)
+            || later.any(|(id, _)| self.alive().any(|member| has_evicted(member, *id)))
     }
 
     /// Whether a member may be waiting for a partition to heal: it cannot reach the start that sent the

@@ -177,6 +177,8 @@ fn hole_without_a_holder_closes_no_window() {
         let mut setup = Setup::line(2, LAN);
         setup.options.limits = Arc::new(Limits { messages_max: 200, ..Limits::default() });
         let mut simulation = setup.start();
+        // Node 1 would otherwise hold its sender instead of evicting.
+        simulation.change_options(|options| options.slow_peers = gossip_protocol::SlowPeers::Skip);
         simulation.crash(2);
         simulation.feed_bytes(1, 300, bytes);
         simulation.run_for(secs(15)).unwrap();

@@ -517,9 +517,24 @@ fn burst_before_the_first_link_keeps_its_only_copies() {
     run(8_842_000_858, &[&ALL, &BUSY[..13]].concat());
 }
 
-/// An early gap's search missed a holder.
+/// The only holder was three hops away, behind a queue as long as the gap timeout of 1 s.
 #[test]
 #[ignore = "slow"]
 fn early_gap_finds_every_holder() {
     run_on_trees_with(8_842_000_971, &[&ALL, &BUSY[..13]].concat());
+}
+
+/// Only nodes for which a lost message was too large knew it, and a new follower needed its date.
+#[test]
+#[ignore = "slow"]
+fn refused_message_is_dated() {
+    run(9_100_000_000, &[&ALL, &BUSY[..13]].concat());
+}
+
+/// Each first contact of a transitional node looked like a member that does not encrypt, so a new
+/// cluster never caught up.
+#[test]
+#[ignore = "slow"]
+fn key_exchanges_do_not_prolong_the_wait_of_a_new_cluster() {
+    run(9_100_000_003, &[&ALL, &BUSY[..13]].concat());
 }

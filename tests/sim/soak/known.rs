@@ -13,15 +13,6 @@ use super::scenario::run_plan;
 use crate::plan::Plan;
 
 pub(super) const KNOWN: &[Known<'static>] = &[
-    // The store holds 96 messages, and 5.187 arrives 1.7 s before the gap.
-    Known {
-        seed: 1_009_350,
-        violation: "node 3 after 40.112488542s: read a gap of 25 messages, 5.193 to 5.217, but has \
-                    not given up 5.210",
-        page: "docs/embed/delivery.md",
-        sentence: "That time begins once the sender's earlier messages have arrived, so a store that \
-                   fills faster can still evict those behind it.",
-    },
     // The store holds 263 messages, and over 60 arrive while 1.23 is said to be on its way.
     Known {
         seed: 1_009_989,

@@ -6,8 +6,8 @@
 //! retransmitted, because a lost one costs only an unnecessary gap, or a later one.
 //!
 //! **A date is also the news of an eviction.** The peer stops waiting through a partition for that
-//! message and all earlier ones, so a node never sends the date of a message that it can supply,
-//! or that was only too large for it.
+//! message and all earlier ones, so a node never sends the date of a message that it can supply.
+//! The date of one that it merely [declines](Unsent::Declined) is marked, and ends no wait.
 //!
 //! Dates wait until the peer has answered a capability probe. A neighbour is sent one at once. A
 //! non-neighbour is not probed,
@@ -20,7 +20,7 @@ use std::time::Duration;
 use super::Context;
 use crate::broadcast::ledger::Date;
 use crate::broadcast::store::Store;
-use crate::datagram::extension::{DATES_MAX, Dated, Extension};
+use crate::datagram::extension::{DATES_MAX, Dated, Extension, Unsent};
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
@@ -32,7 +32,15 @@ const WAITING_MAX: usize = 32;
 pub(crate) struct Dates {
     waiting: Vec<Waiting>,
     /// The dates that are passed on once their messages are given up.
-    postponed: BTreeMap<Origin, Date>,
+    postponed: BTreeMap<Origin, SenderDate>,
+}
+
+/// The date of one of a sender's messages, and why this node does not supply that.
+#[derive(Clone, Copy, Debug)]
+struct SenderDate {
+    origin: Origin,
+    date: Date,
+    why: Unsent,
 }
 
 /// Dates that wait until a peer has answered. They are looked up when they are queued,
@@ -40,7 +48,7 @@ pub(crate) struct Dates {
 #[derive(Debug)]
 struct Waiting {
     to: NodeId,
-    dates: Vec<(Origin, Date)>,
+    dates: Vec<SenderDate>,
 }
 
 impl Dates {
@@ -49,7 +57,7 @@ impl Dates {
         self.send_or_queue(cx, to, dates_of(cx.store, evicted));
     }
 
-    fn send_or_queue(&mut self, cx: &mut Context<'_>, to: NodeId, dates: Vec<(Origin, Date)>) {
+    fn send_or_queue(&mut self, cx: &mut Context<'_>, to: NodeId, dates: Vec<SenderDate>) {
         let Context { fx, links, .. } = cx;
         if fx.sessions.has_answered(to) || dates.is_empty() {
             return send_dates(fx, to, &dates);
@@ -85,6 +93,7 @@ impl Dates {
         cx: &mut Context<'_>,
         from: NodeId,
         dates: &[Dated],
+        why: Unsent,
     ) {
         let mut news = Vec::new();
         for &Dated { id, age_ms, sent_at } in dates {
@@ -102,7 +111,7 @@ impl Dates {
             }
 
             let date = Date::new(id.sequence, sent_at, now, Duration::from_millis(age_ms));
-            ledger.set_date(id.origin, date);
+            ledger.set_date(id.origin, date, why);
         }
 
         let news = dates_of(cx.store, &news);
@@ -111,7 +120,7 @@ impl Dates {
         } else {
             // The neighbours could not search for them all, and would give up on earlier messages
             // that this node is still fetching.
-            self.postponed.extend(news);
+            self.postponed.extend(news.into_iter().map(|date| (date.origin, date)));
         }
     }
 
@@ -119,10 +128,10 @@ impl Dates {
     pub(in crate::broadcast) fn tick(&mut self, cx: &mut Context<'_>) {
         let mut lost = Vec::new();
         self.postponed.retain(|&origin, date| {
-            let id = MessageId { origin, sequence: date.sequence };
+            let id = MessageId { origin, sequence: date.date.sequence };
             let is_awaited = cx.store.ledger.awaits_up_to(id);
             if !is_awaited && !cx.store.knows(id) {
-                lost.push((origin, *date));
+                lost.push(*date);
             }
             is_awaited
         });
@@ -131,7 +140,7 @@ impl Dates {
         }
     }
 
-    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[(Origin, Date)]) {
+    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[SenderDate]) {
         let links = cx.links;
         for link in links.alive().filter(|link| Some(link.node) != from) {
             self.send_or_queue(cx, link.node, news.to_vec());
@@ -173,23 +182,28 @@ impl Context<'_> {
     }
 }
 
-fn dates_of(store: &Store, evicted: &[IdRange]) -> Vec<(Origin, Date)> {
-    let date = |range: &IdRange| Some((range.origin, store.date_near(range.last_id()?)?));
-    let is_eviction = |(origin, date): &(Origin, Date)| {
-        let id = MessageId { origin: *origin, sequence: date.sequence };
-        id.sequence <= store.ledger.last_evicted(id.origin) || store.slot(id).is_some()
+fn dates_of(store: &Store, unsent: &[IdRange]) -> Vec<SenderDate> {
+    let date_of = |range: &IdRange| {
+        let (origin, date) = (range.origin, store.date_near(range.last_id()?)?);
+        let is_evicted = date.sequence <= store.ledger.last_evicted(origin);
+        let why = if is_evicted { Unsent::Evicted } else { Unsent::Declined };
+        Some(SenderDate { origin, date, why })
     };
-    evicted.iter().filter_map(date).filter(is_eviction).collect()
+    unsent.iter().filter_map(date_of).collect()
 }
 
-fn send_dates(fx: &mut Effects, to: NodeId, dates: &[(Origin, Date)]) {
-    let dated = |&(origin, date): &(Origin, Date)| {
+fn send_dates(fx: &mut Effects, to: NodeId, dates: &[SenderDate]) {
+    let now = fx.now;
+    let dated = |&SenderDate { origin, date, .. }: &SenderDate| {
         let id = MessageId { origin, sequence: date.sequence };
-        Dated { id, age_ms: date.age_ms(fx.now), sent_at: date.sent_at }
+        Dated { id, age_ms: date.age_ms(now), sent_at: date.sent_at }
     };
-    let mut dates: Vec<Dated> = dates.iter().map(dated).collect();
-    dates.dedup();
-    for dates in dates.chunks(DATES_MAX) {
-        fx.send_repair(to, &Extension::Dates(dates.to_vec()));
+
+    for why in [Unsent::Evicted, Unsent::Declined] {
+        let mut dates = Vec::from_iter(dates.iter().filter(|date| date.why == why).map(dated));
+        dates.dedup();
+        for dates in dates.chunks(DATES_MAX) {
+            fx.send_repair(to, &Extension::Dates(dates.to_vec(), why));
+        }
     }
 }

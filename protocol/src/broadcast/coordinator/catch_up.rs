@@ -45,8 +45,9 @@ impl Broadcast {
         if let Some(attempt) = catch_up.attempt_mut() {
             // A neighbour's first summary can come an RTT after its first heartbeat, or be lost.
             links.alive().for_each(|link| attempt.on_neighbour(link.node));
-            // A member to which the node cannot link may be in a cluster that has caught up.
-            if !fx.sessions.mismatches().is_empty() {
+            // A member to which the node cannot link may be in a cluster that has caught up. A key
+            // exchange that is under way does not count: in a large cluster, some always is.
+            if fx.sessions.mismatches().iter().any(|mismatch| mismatch.is_lasting(fx.now)) {
                 attempt.on_lead(fx.now);
             }
         }

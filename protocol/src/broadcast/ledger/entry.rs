@@ -46,7 +46,7 @@ pub(crate) struct Entry {
     pub(super) horizon: Option<u64>,
     /// The date of the last message that this node or a peer has evicted or refused.
     pub(crate) date: Date,
-    /// The number of the last such message that was not merely too large for this node.
+    /// The number of the last message that this node or a peer has evicted, or refused as too old.
     pub(super) evicted: u64,
     /// The ledger's version at the last change of this entry.
     pub(crate) version: u64,

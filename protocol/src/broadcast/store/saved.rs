@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Arrival, Date, Record, SentCopies, Slot, Store};
 use crate::config::RELAYS_MAX;
-use crate::datagram::extension::Head;
+use crate::datagram::extension::{Head, Unsent};
 use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
 use crate::ids::link::LinkId;
@@ -133,7 +133,7 @@ impl Store {
         for ((stamp, sequence, sent_at, age_ms), range) in senders {
             self.ledger.insert_gone(now, range, if stamp == 0 { unstamped } else { stamp });
             let date = Date::new(sequence, sent_at, now, Duration::from_millis(age_ms));
-            self.ledger.set_date(range.origin, date);
+            self.ledger.set_date(range.origin, date, Unsent::Evicted);
         }
 
         unknown.iter().for_each(|(topic, stamp)| self.set_unknown(topic, *stamp));

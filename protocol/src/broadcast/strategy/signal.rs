@@ -38,9 +38,7 @@ impl SignalKind {
 
     /// Returns a kind that the strategy defines itself.
     ///
-    /// Only a strategy of the same name receives it, so two strategies may use the same number. It
-    /// is not sent to peers of releases without custom signals; the node reports such peers with
-    /// [`Notice::SignalsUnsupported`](crate::Notice::SignalsUnsupported).
+    /// Only a strategy of the same name receives it, so two strategies may use the same number.
     #[must_use]
     pub const fn custom(number: u8) -> Self {
         Self(Kind::Custom(number))

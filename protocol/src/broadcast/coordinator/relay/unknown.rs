@@ -8,7 +8,7 @@ use crate::broadcast::Broadcast;
 use crate::broadcast::receive_window::ReceiveWindow;
 use crate::broadcast::recovery::Recovery;
 use crate::broadcast::recovery::repair::Requested;
-use crate::broadcast::store::Refusal;
+use crate::datagram::extension::Unsent;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
@@ -130,7 +130,7 @@ impl Broadcast {
         }
 
         self.stamps.observe(fx.now, rumor.stamp());
-        let why = if is_behind_horizon || is_expired { Refusal::TooOld } else { Refusal::TooLarge };
+        let why = if is_behind_horizon || is_expired { Unsent::Evicted } else { Unsent::Declined };
         self.store.refuse(fx.now, rumor, why);
         if is_behind_horizon {
             self.give_up_before(rumor.id);
