@@ -1351,45 +1351,6 @@ wire1.frames[16] = {
   says = function(f) return ("follows the root %d"):format(f.node.value) end,
 }
 
--- The version 1 names of renamed frames, by kind. Each part has its old name, its type and, if it
--- differs, its current name. They are hidden fields on datagrams of every version.
-wire1.aliases = {
-  [16] = {
-    name = "root",
-    parts = {
-      { "node", node },
-      { "incarnation", incarnation_number },
-      { "beat", u32 },
-      { "settled", flag, "stable" },
-    },
-  },
-  [17] = { name = "no_room", parts = { { "wave", u64 } } },
-}
-for _, alias in pairs(wire1.aliases) do
-  struct(alias.parts).declare("gossip." .. alias.name, alias.name)
-end
-
-function wire1.show_alias(kind, body, tree, tvb)
-  local alias = wire1.aliases[kind]
-  if not alias then return end
-  local abbr = "gossip." .. alias.name
-  local item = tree:add(fields[abbr], bytes_of(body, tvb))
-  for _, described in ipairs(alias.parts) do
-    local part = body[described[3] or described[1]]
-    part.kind.show(part, item, tvb, abbr .. "." .. described[1])
-  end
-  item:set_hidden()
-end
-
--- Adds the old labels to the value names of `gossip.kind`, for `gossip.kind == "Root"`. Wireshark
--- reads the key "16" as the number 16, which gives that value a second name. It displays the first
--- name it finds, and Lua iterates over a table's array part first.
-function wire1.with_alias_labels(kinds)
-  local labels = { [0] = kinds[0], table.unpack(kinds) }
-  for kind, alias in pairs(wire1.aliases) do labels[tostring(kind)] = label(alias.name) end
-  return labels
-end
-
 --------------------------------------------------------------------------------------------------
 -- A datagram
 --------------------------------------------------------------------------------------------------
@@ -1852,8 +1813,7 @@ fields["gossip.form"] = ProtoField.uint8("gossip.form", "Form", base.DEC, forms)
 for _, described in pairs(headers) do
   for _, part in ipairs(described.parts) do part[2].declare("gossip." .. part[1], part[1]) end
 end
-fields["gossip.kind"] =
-  ProtoField.uint32("gossip.kind", "Kind", base.DEC, wire1.with_alias_labels(kinds))
+fields["gossip.kind"] = ProtoField.uint32("gossip.kind", "Kind", base.DEC, kinds)
 ciphertext.declare("gossip.encrypted", "encrypted frames")
 fields["gossip.tag"] = ProtoField.bytes("gossip.tag", "Tag")
 fields["gossip.transfer"] = ProtoField.string("gossip.transfer", "Transfer")
@@ -1919,7 +1879,6 @@ local function show_frame(one, tree, tvb, pinfo, whole)
   item:set_text(("%s: node %d %s"):format(label(described.name), whole.sender.value, described.says(body)))
   u32.show(one.kind, item, tvb, "gossip.kind")
   body.kind.show_parts(body, item, tvb, abbr)
-  wire1.show_alias(one.kind.value, body, tree, tvb)
   -- A datagram that a node drops is no copy, nor is one that an ICMP error quotes.
   local counts = not whole.problem and not pinfo.in_error_pkt
   if described.name == "rumor" and counts then show_copy(body, item, tvb, pinfo, "gossip.rumor.") end

@@ -9,8 +9,6 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::compat;
-
 mod clusters;
 mod messages;
 mod networks;
@@ -23,15 +21,13 @@ pub(crate) use networks::*;
 pub(crate) use nodes::*;
 pub(crate) use studies::*;
 
-/// The format version. It increases if a field is removed or changes meaning, not if one is added.
+/// The format version. It increases if a field changes meaning, or is removed without having been
+/// deprecated.
 pub(crate) const FORMAT: u32 = 1;
 
 /// A top-level JSON document.
 pub(crate) trait Document: Serialize + Sized {
-    /// The name of its type in the schema.
-    const NAME: &'static str;
-
-    /// Returns the document with its format version and deprecated fields.
+    /// Returns the document with its format version.
     fn written(&self) -> Value {
         #[derive(Serialize)]
         struct Numbered<T> {
@@ -39,17 +35,13 @@ pub(crate) trait Document: Serialize + Sized {
             #[serde(flatten)]
             fields: T,
         }
-        let mut document = json!(Numbered { format: FORMAT, fields: self });
-        compat::json::add_fields(Self::NAME, &mut document);
-        document
+        json!(Numbered { format: FORMAT, fields: self })
     }
 }
 
 macro_rules! documents {
     ($($name:ident: $commands:literal,)*) => {
-        $(impl Document for $name {
-            const NAME: &'static str = stringify!($name);
-        })*
+        $(impl Document for $name {})*
 
         fn all(generator: &mut SchemaGenerator) -> Vec<(Schema, &'static str)> {
             vec![$((generator.subschema_for::<$name>(), $commands),)*]
@@ -146,15 +138,13 @@ pub fn json_schema() -> Value {
     let titled =
         |(schema, title): (Schema, &str)| json!({ "title": title, "$ref": schema.get("$ref") });
     let documents: Vec<Value> = all(&mut generator).into_iter().map(titled).collect();
-    let mut schema = json!({
+    json!({
         "$schema": generator.settings().meta_schema,
         "properties": { "format": { "const": FORMAT, "description": "The format version." } },
         "required": ["format"],
         "anyOf": documents,
         "$defs": generator.take_definitions(true),
-    });
-    compat::json::add_to_schema(&mut schema);
-    schema
+    })
 }
 
 /// Allows seeds to be strings, which is how integers above 2⁵³ are printed.

@@ -63,7 +63,6 @@ pub use help::completions::answer_shell;
 use help::{completions, hints, man_pages};
 
 pub use crate::api::json_schema;
-use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
 
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
@@ -87,13 +86,9 @@ pub struct Cli {
 struct GlobalOptions {
     /// Network to use [default: $GOSSIP_NETWORK, the only running one, or "default"]
     #[arg(long, global = true, value_name = "NAME", value_parser = args::network_name)]
-    // A released abbreviation that `run-node --name` would make ambiguous.
-    #[arg(alias = "n")]
     network: Option<String>,
     /// Print results and errors as JSON
     #[arg(long, global = true)]
-    // A released abbreviation that `--join` would make ambiguous.
-    #[arg(alias = "j")]
     json: bool,
     /// Print only results and errors
     #[arg(short, global = true)]
@@ -104,8 +99,6 @@ struct GlobalOptions {
     verbose: bool,
     /// When to use colours; auto uses them on terminals
     #[arg(long, global = true, value_name = "auto|always|never", default_value = "auto")]
-    // Released abbreviations that `--clear`, `--commit-interval` and `--columns` would make ambiguous.
-    #[arg(aliases = ["c", "co", "col"])]
     color: output::Colour,
 }
 
@@ -289,7 +282,9 @@ pub fn run(cli: &Cli) -> Result<(), Error> {
     let began = clock::monotonic();
 
     let global = select_network(cli)?;
-    check_compatible(&cli.command, &global)?;
+    if matches!(cli.command, Command::AddNode(_) | Command::StartNode(_)) {
+        strategy_options::check_available(&global.network)?;
+    }
     if let Some(remark) = cli.command.local_only_remark() {
         cluster_view::note_local_only(&global.network, remark);
     }
@@ -384,28 +379,7 @@ fn select_network(cli: &Cli) -> Result<Global, Error> {
     Ok(Global { network, is_named, json: cli.global.json })
 }
 
-/// Fails if the network is too old for the command, or uses a strategy that this program lacks.
-fn check_compatible(command: &Command, global: &Global) -> Result<(), Error> {
-    if command.uses_nodes(global) && OldNetwork::named(&global.network).is_some() {
-        return Err(Error::old_network(&global.network));
-    }
-    if matches!(command, Command::AddNode(_) | Command::StartNode(_)) {
-        strategy_options::check_available(&global.network)?;
-    }
-    Ok(())
-}
-
 impl Command {
-    /// Whether it starts or queries nodes of the selected network.
-    fn uses_nodes(&self, global: &Global) -> bool {
-        match self {
-            Self::StartNetwork(_) | Self::RunNode(_) | Self::AttachNode(_) => true,
-            Self::StopNetwork => false,
-            Self::Status(_) => global.is_named,
-            _ => self.needs_a_network(),
-        }
-    }
-
     /// `Some` if it addresses a whole network but reaches only the local nodes, with any
     /// consequence that the user should know.
     fn local_only_remark(&self) -> Option<&'static str> {
@@ -532,37 +506,6 @@ mod tests {
     #[test]
     fn the_definitions_are_consistent() {
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn released_abbreviations_parse() {
-        for command in ["simulate", "compare-strategies", "start-network"] {
-            let parse = |option: &str| Cli::try_parse_from(["gossip", command, option]).unwrap();
-            for end in "--ro".len().."--round-phase".len() {
-                parse(&format!("{}=aligned", &"--round-phase"[..end]));
-            }
-            parse("--la");
-            parse("--me=1");
-            parse("--o=fixed");
-            parse(if command == "start-network" { "--re=off" } else { "--g=1" });
-        }
-        for end in "--lat".len().."--latency-unit".len() {
-            let option = &"--latency-unit"[..end];
-            Cli::try_parse_from(["gossip", "simulate", "--regions=a", option, "s"]).unwrap();
-        }
-        Cli::try_parse_from(["gossip", "start-network", "--no=4"]).unwrap();
-        Cli::try_parse_from(["gossip", "run-node", "--key-file=k", "--m=1", "--t=a=1"]).unwrap();
-
-        for line in [
-            "simulate --t=1s --no=1 --do=a.dot --set=flood --parti=1 --hea --col=never",
-            "compare-strategies --tim=1s --partitio=1",
-            "run-node --key-file=k --pa=everybody --co=never --n=a --j",
-            "start-network --part=everybody --se=1",
-            "send-message 1 a --r=2",
-            "send-message 1 a --re=2",
-        ] {
-            Cli::try_parse_from(["gossip"].into_iter().chain(line.split(' '))).unwrap();
-        }
     }
 
     #[test]

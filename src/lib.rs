@@ -12,7 +12,6 @@
 
 mod api;
 pub mod cli;
-mod compat;
 mod experiment;
 pub mod network;
 mod page;
@@ -20,6 +19,5 @@ pub mod picture;
 mod platform;
 
 pub use cli::program::main_with;
-pub use compat::paths::*;
 pub use gossip_protocol::strategy;
 pub use gossip_sim::hostile;

@@ -6,7 +6,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::clusters::{ClusterView, TraceClocks};
-use crate::compat;
 
 /// A message that a node accepted.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -256,9 +255,6 @@ pub(crate) struct Traced {
     /// How times from other hosts were treated; absent if all are from one clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) clocks: Option<TraceClocks>,
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub(crate) deprecated: compat::json::TraceFields,
 }
 
 impl Reach {

@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::networks::{Graph, Spreading, Topology};
-use crate::compat;
 
 /// The network, workload and link conditions of a run.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -142,9 +141,6 @@ pub(crate) struct Simulation {
     /// One entry per node; null above 10,000 nodes or 100,000 nodes × messages. `--csv` has no
     /// such limit.
     pub(crate) node_results: Option<Vec<NodeResult>>,
-    #[serde(flatten)]
-    #[schemars(skip)]
-    pub(crate) deprecated: compat::json::SimulationFields,
 }
 
 /// One node of a simulated run.

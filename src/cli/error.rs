@@ -277,15 +277,6 @@ impl Error {
         ))
     }
 
-    /// A network of an older release was used for something other than listing and stopping.
-    pub(super) fn old_network(name: &str) -> Self {
-        Self::failed(
-            format!("network {name} was started by an older release"),
-            "its nodes use wire version 1, so this release can only list and stop it",
-            format!("run `gossip stop-network --network {name}`, then start it again"),
-        )
-    }
-
     /// A required thread could not be spawned.
     pub(super) fn no_thread(what: &str, error: &io::Error) -> Self {
         let why = format!("cannot spawn a thread: {error}");

@@ -54,28 +54,20 @@ pub(crate) fn sync(file: impl AsFd) -> io::Result<()> {
     }
 }
 
-/// Reads a key file, with a warning if other users can read it. Any error has exit code 1.
+/// Reads a key file, with a warning if other users can read it. Any error has exit code 2, which
+/// tells a service manager not to try again.
 pub(crate) fn read(path: &Path) -> Result<Keys, Error> {
-    read_or(path, Error::failed)
-}
-
-/// Like [`read`], but with exit code 2, which tells a service manager not to try again.
-pub(crate) fn read_for_service(path: &Path) -> Result<Keys, Error> {
-    read_or(path, Error::usage)
-}
-
-fn read_or(path: &Path, error: fn(String, String, &'static str) -> Error) -> Result<Keys, Error> {
     let read = || -> io::Result<(Keys, bool)> {
         let file = File::open(path)?;
         Ok((read_keys_from(&file)?, should_be_closed(&file)?))
     };
     let (keys, is_open) = read().map_err(|cause| match cause.kind() {
-        io::ErrorKind::InvalidData => error(
+        io::ErrorKind::InvalidData => Error::usage(
             format!("there is no key in {}", path.display()),
             format!("{cause}; a key file has one key of 64 hexadecimal digits per line"),
             "create one with `gossip new-key FILE`, and use the same file for every node",
         ),
-        _ => error(
+        _ => Error::usage(
             format!("cannot read the key in {}", shown_key_path(path)),
             reason(&cause),
             "check the path and its permissions, or use another one",

@@ -5,15 +5,17 @@ use std::time::Duration;
 use gossip_protocol::{ConfigError, Limits, NodeOptions, PartnerChoice, Timing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cli::args::strategy_options;
 use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
-use crate::compat::settings as compat;
 use crate::experiment::overrides::{self, LimitsError, Timings, fields};
 use crate::experiment::value::ValueError;
 use crate::network::Settings;
+
+/// The shortest interval that the protocol accepts.
+const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// The options that override a node's limits and timings.
 #[derive(Debug, Default, clap::Args)]
@@ -88,26 +90,56 @@ impl Changes {
     }
 
     fn limits(&self, nodes: u32) -> Result<Limits, Error> {
-        let limits: Limits = changed("limit", Limits::default(), &self.limits, output::warn)?;
-        let limits = compat::raise_limits(limits, nodes, output::warn);
+        let limits: Limits = changed("limit", Limits::default(), &self.limits)?;
+        let limits = raise_limits(limits, nodes);
         overrides::check_limits(&limits, nodes)?;
         Ok(limits)
     }
 
     fn timing(&self) -> Result<Timing, Error> {
-        let mut timings = changed("timing", Timings::default(), &self.timing, output::warn)?;
-        timings.timing = compat::raise_intervals(timings.timing, output::warn);
+        let mut timings = changed("timing", Timings::default(), &self.timing)?;
+        timings.timing = raise_intervals(timings.timing);
         timings.validate().map_err(|error| contradiction(&error))?;
         Ok(timings.timing)
     }
 
-    /// Adds the timings that are node options. [`Changes::settings`] has given any warnings.
+    /// Adds the timings that are node options.
     pub(crate) fn node_options(&self, flags: &NodeOptions) -> Result<NodeOptions, Error> {
         let mut options = flags.clone();
         options.discovery_time =
-            changed("timing", Timings::default(), &self.timing, |_| ())?.discovery_time;
+            changed("timing", Timings::default(), &self.timing)?.discovery_time;
         Ok(options)
     }
+}
+
+/// Raises every limit that is below its minimum for a network of `nodes` nodes, with a warning.
+fn raise_limits(mut limits: Limits, nodes: u32) -> Limits {
+    while let Err(ConfigError::TooSmall { limit, value, least, .. }) = limits.validate_for(nodes) {
+        let name = kebab_case(limit);
+        output::warn(&format!("--limit {name}={value} is below the minimum; using {least}"));
+        limits = with_field(&limits, limit, json!(least));
+    }
+    limits
+}
+
+/// Raises every interval that is below the minimum, with a warning.
+fn raise_intervals(mut timing: Timing) -> Timing {
+    while let Err(ConfigError::TooShort { interval, value }) = timing.validate()
+        && value < INTERVAL_MIN
+    {
+        let name = kebab_case(interval);
+        output::warn(&format!(
+            "--timing {name}={value:?} is below the minimum; using {INTERVAL_MIN:?}"
+        ));
+        timing = with_field(&timing, interval, json!(INTERVAL_MIN));
+    }
+    timing
+}
+
+fn with_field<T: Serialize + DeserializeOwned>(settings: &T, name: &str, value: Value) -> T {
+    let mut fields = json!(settings);
+    fields[name] = value;
+    serde_json::from_value(fields).expect("a field's minimum has the field's type")
 }
 
 impl From<LimitsError> for Error {
@@ -203,9 +235,8 @@ fn changed<T: Serialize + DeserializeOwned>(
     option: &str,
     defaults: T,
     changes: &[String],
-    warn: fn(&str),
 ) -> Result<T, Error> {
-    compat::rename(option, changes, warn).iter().try_fold(defaults, |settings, change| {
+    changes.iter().try_fold(defaults, |settings, change| {
         overrides::apply(&settings, change).map_err(|why| {
             let what = format!("invalid value '{change}' for '--{option}'");
             let next = match why {

@@ -5,17 +5,13 @@ use gossip_node::{ShutdownError, runtime};
 use super::progress::Progress;
 use super::render::nodes_text;
 use super::{Error, Global, output};
-use crate::compat::networks::OldNetwork;
 use crate::network::{self, Outcome, StateDir, StopReport};
 
 /// Stops a network while showing a progress bar.
 pub(crate) fn with_progress(network: &str) -> Result<Outcome, network::Error> {
     let mut progress = Progress::of_nodes("stopping");
     let mut show = |now: network::Progress| progress.show(now.done, now.total);
-    match OldNetwork::named(network) {
-        Some(old) => old.stop(&mut show).map(|report| Outcome { report, ..Outcome::default() }),
-        None => StateDir::from_env()?.stop_with_outcome(network, &mut show),
-    }
+    StateDir::from_env()?.stop_with_outcome(network, &mut show)
 }
 
 /// Stops the network, unless another command already has.

@@ -24,7 +24,8 @@ use super::error::{Error, ReplayError};
 use super::observer::{Observer, unless_cancelled};
 use super::text::{Text, read_file};
 use super::{memory, simulator};
-use crate::compat;
+
+mod unversioned;
 
 /// The number of simulated runs.
 const RUNS: u64 = 20;
@@ -143,9 +144,9 @@ fn first_trace(text: &str) -> Result<Trace, ReplayError> {
     Ok(trace)
 }
 
-/// Parses the current format or, failing that, the format of an earlier release.
+/// Parses the current format or, failing that, the one without a format version.
 fn parse(text: &str) -> serde_json::Result<Document> {
-    serde_json::from_str(text).or_else(|error| match compat::trace::upgrade(text)? {
+    serde_json::from_str(text).or_else(|error| match unversioned::upgrade(text)? {
         Some(upgraded) => serde_json::from_value(upgraded),
         None => Err(error),
     })

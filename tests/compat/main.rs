@@ -9,8 +9,6 @@ mod cursor;
 mod data_dir;
 mod forwarded;
 mod http;
-mod json;
-mod restored;
 mod results;
 mod surface;
 mod trace;

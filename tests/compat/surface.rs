@@ -1,12 +1,10 @@
-//! Checks the program against each release's record: commands, flags, settings, exit codes, JSON
-//! fields, CSV columns, metrics and stored files. Names and types are compared, values are not.
+//! Checks the program against the last release's record: commands, flags, settings, exit codes, JSON
+//! fields, CSV columns and metrics. Names and types are compared, values are not. The files that
+//! any release stored must open.
 //!
-//! The surface is the part of the program that scripts can depend on. `releases/surface.json` has
-//! that of all releases from 577b404 on. d697a66 contradicts them, and so has a record of its own. A
-//! break is an incompatible change to the surface.
-//!
-//! To check a release, the tests run its recorded script with this build, and compare the output
-//! with the recorded output.
+//! The surface is the part of the program that scripts can depend on, and a break is an
+//! incompatible change to it. The tests run the script in `releases/surface.json` with this build,
+//! and compare the output with the recorded output.
 
 mod fields;
 mod record;
@@ -20,22 +18,6 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::harness::{Lab, finish};
-
-/// Expected differences from release d697a66. Where that release conflicts with 577b404, the
-/// program follows 577b404: see `docs/operate/upgrading.md`.
-const D697A66_DIFFERENCES: [&str; 5] = [
-    "plot-network: $.format is number, was string",
-    "send-message 3 unnamed: exit code 0, was 1",
-    "simulate circular -n 50 --seed 1 --time-limit 2ms: exit code 1, was 0",
-    "simulate: $.seed is string, was number",
-    "simulate: $.topology is object, was string",
-];
-
-/// Limits whose defaults have risen. Every document and setting that was valid still is.
-const RAISED_LIMITS: [&str; 2] = [
-    "json.schema.json/$defs/Limits/properties/repair_replies_max/default is 16384, was 4096",
-    "json.schema.json/$defs/Limits/properties/wanted_per_peer_max/default is 4096, was 256",
-];
 
 /// The files stored with a release's record, and the command that opens them.
 const STORED: [(&[&str], &str); 3] = [
@@ -76,45 +58,22 @@ const RELEASES: [&str; 11] = [
 #[test]
 #[ignore = "slow"]
 fn commands_and_flags_are_accepted() {
-    assert_breaks_eq(of_all_releases().rejected_flags(), &[]);
-}
-
-/// A new flag must not make the abbreviation of a released one ambiguous.
-#[test]
-#[ignore = "slow"]
-fn abbreviated_flags_are_accepted() {
-    let mut surface = of_all_releases();
-    // The record comes from the help, which hides this alias.
-    surface.commands.get_mut("start-network").unwrap().insert("--nodes=1".into());
-    surface.commands.values_mut().for_each(|flags| *flags = abbreviations(flags));
-    assert_breaks_eq(surface.rejected_flags(), &[]);
+    assert_no_breaks(&Surface::read().rejected_flags());
 }
 
 #[test]
 #[ignore = "slow"]
 fn limits_and_timings_are_accepted() {
-    assert_breaks_eq(of_all_releases().rejected_settings(), &[]);
+    assert_no_breaks(&Surface::read().rejected_settings());
 }
 
 #[test]
 #[ignore = "slow"]
 fn output_is_compatible() {
-    let surface = Surface::read(&releases());
+    let surface = Surface::read();
     let lab = Lab::new();
-    assert_breaks_eq(surface.output.breaking_changes(&script::run(&lab, &surface.script)), &[]);
-    for commit in RELEASES {
-        let mut changes = schema::breaking_changes(&lab, &releases().join(commit));
-        changes.retain(|change| !RAISED_LIMITS.contains(&change.as_str()));
-        assert_breaks_eq(changes, &[]);
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn output_is_compatible_with_d697a66() {
-    let surface = Surface::read(&releases().join("d697a66"));
-    let now = script::run(&Lab::new(), &surface.script);
-    assert_breaks_eq(surface.output.breaking_changes(&now), &D697A66_DIFFERENCES);
+    assert_no_breaks(&surface.output.breaking_changes(&script::run(&lab, &surface.script)));
+    assert_no_breaks(&schema::breaking_changes(&lab));
 }
 
 #[test]
@@ -126,33 +85,9 @@ fn releases() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/releases")
 }
 
-/// A record with the flags and settings of every release.
-fn of_all_releases() -> Surface {
-    let mut surface = Surface::read(&releases());
-    surface.add_options(Surface::read(&releases().join("d697a66")));
-    surface
-}
-
-/// Returns each prefix that only one of these flags has, with the value of that flag.
-fn abbreviations(flags: &BTreeSet<String>) -> BTreeSet<String> {
-    let names: BTreeSet<&str> = flags.iter().filter_map(|it| it.split('=').next()).collect();
-    let is_unique = |prefix: &&str| names.iter().filter(|it| it.starts_with(prefix)).count() == 1;
-
-    let mut all = BTreeSet::new();
-    for flag in flags {
-        let (name, value) = flag.split_at(flag.find('=').unwrap_or(flag.len()));
-        let prefixes = ("--x".len()..name.len()).map(|end| &name[..end]).filter(is_unique);
-        all.extend(prefixes.map(|prefix| format!("{prefix}{value}")));
-    }
-    all
-}
-
-/// Asserts that the incompatible changes `found` are exactly those `expected`, which must be
-/// sorted.
 #[track_caller]
-fn assert_breaks_eq(mut found: Vec<String>, expected: &[&str]) {
-    found.sort();
-    assert!(found == expected, "incompatible changes: {found:#?}\nexpected: {expected:#?}");
+fn assert_no_breaks(found: &[String]) {
+    assert!(found.is_empty(), "incompatible changes: {found:#?}");
 }
 
 /// Runs a command and returns its error, if it fails.
@@ -162,16 +97,8 @@ fn rejection(lab: &Lab, line: &str) -> Option<String> {
 }
 
 impl Surface {
-    fn read(directory: &Path) -> Self {
-        serde_json::from_slice(&fs::read(directory.join("surface.json")).unwrap()).unwrap()
-    }
-
-    /// Adds the flags and settings of another record.
-    fn add_options(&mut self, other: Self) {
-        for (command, flags) in other.commands {
-            self.commands.entry(command).or_default().extend(flags);
-        }
-        self.settings.extend(other.settings);
+    fn read() -> Self {
+        serde_json::from_slice(&fs::read(releases().join("surface.json")).unwrap()).unwrap()
     }
 
     /// The error for each recorded flag that this build rejects.

@@ -36,15 +36,14 @@ const PROTOCOL_DEPENDENCIES: [&str; 13] = [
 ];
 
 /// The program's modules, and the others that each may use.
-const PROGRAM_LAYERS: [(&str, &[&str]); 8] = [
+const PROGRAM_LAYERS: [(&str, &[&str]); 7] = [
     ("picture", &[]),
     ("platform", &[]),
     ("network", &["platform"]),
     ("page", &["network"]),
-    ("experiment", &["compat", "network", "platform"]),
-    ("api", &["compat", "experiment", "network"]),
-    ("compat", &["api", "cli", "network", "platform"]),
-    ("cli", &["api", "compat", "experiment", "network", "page", "picture", "platform"]),
+    ("experiment", &["network", "platform"]),
+    ("api", &["experiment", "network"]),
+    ("cli", &["api", "experiment", "network", "page", "picture", "platform"]),
 ];
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,

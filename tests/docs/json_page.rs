@@ -32,10 +32,6 @@ fn types(schema: &Value) -> impl Iterator<Item = &str> {
     several.chain([&schema["type"]]).filter_map(Value::as_str)
 }
 
-fn is_deprecated(field: &Value) -> bool {
-    field["deprecated"] == true
-}
-
 fn description(schema: &Value) -> &str {
     schema["description"].as_str().unwrap_or_default()
 }
@@ -70,7 +66,7 @@ fn json_type<'a>(definitions: &'a Value, schema: &'a Value) -> &'a str {
     }
 }
 
-/// A field name must have the same JSON type wherever it occurs, unless the field is deprecated.
+/// A field name must have the same JSON type wherever it occurs.
 #[test]
 fn field_names_have_one_type() {
     let definitions = &json_schema()["$defs"];
@@ -80,7 +76,7 @@ fn field_names_have_one_type() {
     for (_, schema) in entries(definitions).filter(|(name, _)| !exempt.contains(&name.as_str())) {
         let variants = alternatives(schema).chain([schema]);
         let fields = variants.flat_map(|variant| entries(&variant["properties"]));
-        for (field_name, field) in fields.filter(|(_, field)| !is_deprecated(field)) {
+        for (field_name, field) in fields {
             types_by_field.entry(field_name).or_default().insert(json_type(definitions, field));
         }
     }

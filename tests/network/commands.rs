@@ -436,10 +436,8 @@ fn faults_accumulate() {
     for part in ["1-2", "3-4", "20%", "50ms", "200us"] {
         assert!(injected.contains(part), "{part}: {injected}");
     }
-    // `from` and `to` are older names of `senders` and `receivers`.
     let effect = json!({
         "kind": "effect", "senders": [[1, 2]], "receivers": [[3, 4]], "loss": 0.2, "delay_us": 50_000,
-        "from": [[1, 2]], "to": [[3, 4]],
         "jitter_us": 200, "duplicate": 0.0, "reorder": 0.0, "corrupt": 0.0
     });
     let partition = json!({ "kind": "partition", "groups": [[[1, 1]], [[2, 2], [4, 4]]] });
@@ -527,4 +525,11 @@ fn enforces_control_connection_limit() {
     let has_refused_connection =
         |reply: &Value| reply["totals"]["counters"]["limit_connections_refused"].as_u64() > Some(0);
     lab.until("show-network", has_refused_connection);
+}
+
+#[test]
+fn accepts_fault_to_self() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    assert_eq!(lab.json("inject-faults --from 1 --to 1 --loss 1%")["faults"][0]["loss"], 0.01);
 }

@@ -109,20 +109,6 @@ fn assert_node_agrees(traced: &Value, shown: &Value, messages: &Value) {
     }
 }
 
-/// Returns `document`, a part of the `--json` output, without the deprecated fields that the HTML
-/// page omits. `in_page` is the same part of the page's data.
-fn without_deprecated(document: &Value, in_page: &Value) -> Value {
-    let Some(fields) = document.as_object() else { return document.clone() };
-    let schema = serde_json::to_value(gossip::cli::json_schema()).unwrap();
-    let is_deprecated = |name: &str| {
-        let mut types = schema["$defs"].as_object().unwrap().values();
-        types.any(|definition| definition["properties"][name]["deprecated"] == true)
-    };
-    let kept =
-        fields.iter().filter(|(name, _)| in_page.get(name).is_some() || !is_deprecated(name));
-    kept.map(|(name, field)| (name.clone(), without_deprecated(field, &in_page[name]))).collect()
-}
-
 /// Checks the data embedded in the HTML page against the trace. The page abbreviates two keys: `n`
 /// is a node's number, and `t` its delivery time.
 #[track_caller]
@@ -131,7 +117,7 @@ fn assert_page_agrees(trace: &Value, page: &str) {
     let data: Value = serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap();
     let message = &data["messages"][0];
     assert_eq!(message["id"], trace["id"]);
-    assert_eq!(message["figures"], without_deprecated(&trace["figures"], &message["figures"]));
+    assert_eq!(message["figures"], trace["figures"]);
     for (index, traced) in list(&trace["nodes"]).iter().enumerate() {
         assert_eq!(data["nodes"][index]["n"], traced["node"]);
         assert_eq!(message["has"][index], traced["has"]);

@@ -8,10 +8,13 @@ use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Child;
+use std::time::Duration;
 
 use crate::harness::{
-    Lab, Lines, Run, TEST_TIMEOUT, finish, path_to_program, signal, try_within, wait_for,
+    Lab, Lines, Run, TEST_TIMEOUT, UnrelatedProcess, finish, path_to_program, signal, try_within, wait_for,
 };
+use gossip::network::{NodeRecord, ProcessId};
+use gossip_protocol::{MAGIC, NodeId, VERSION};
 use rustix::process::{Pid, Signal, getpgid};
 use serde_json::{Value, json};
 
@@ -511,4 +514,60 @@ fn foreground_stops_on_closed_stdout() {
     });
     assert_eq!(child.wait().unwrap().code(), Some(0));
     lab.until_empty();
+}
+
+#[test]
+fn settings_below_their_minimum_are_raised() {
+    let lab = Lab::new();
+    let run = lab.run(&format!(
+        "start-network circular -n 2 --ports-origin {} --limit messages-max=1 --limit sample-max=1 \
+         --timing probe-interval=1us",
+        lab.ports_origin()
+    ));
+    for name in ["messages-max", "sample-max", "probe-interval"] {
+        assert_eq!(run.stderr.matches(name).count(), 1, "{name}: {run:?}");
+    }
+    run.ok("start-network");
+
+    let settings = lab.record().settings;
+    assert_eq!((settings.limits.messages_max, settings.limits.sample_max), (32, 8));
+    assert_eq!(settings.timing.probe_interval, Duration::from_millis(1));
+}
+
+#[test]
+fn never_kills_unrelated_processes() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+
+    // A third node in the record points to a process that is not a node.
+    let mut bystander = UnrelatedProcess::new();
+    let mut record = lab.record();
+    let process = ProcessId::of(bystander.pid()).unwrap();
+    record.nodes.push(NodeRecord { node: NodeId(3), process, ..record.nodes[0].clone() });
+    let file = lab.network_dir("default").join("network.json");
+    fs::write(file, json!(record).to_string()).unwrap();
+
+    let run = lab.run("stop-network");
+    assert!(bystander.echoes(), "{run:?}");
+    assert_eq!(run.code, Some(1));
+}
+
+#[test]
+fn reports_version_mismatch_once() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let peers = [0, 1].map(|index| UdpSocket::bind(lab.spare_addr(index)).unwrap());
+    let datagram = [&MAGIC[..], &[VERSION + 1], &[0; 40]].concat();
+    for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {
+        peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();
+    }
+
+    // How often the node's log mentions a peer. The second peer sent last, so once it is reported,
+    // all three datagrams of the first have been handled.
+    let reports = |peer: &UdpSocket| {
+        let log = fs::read_to_string(lab.network_dir("default").join("logs/node-1.log")).unwrap();
+        log.matches(&peer.local_addr().unwrap().to_string()).count()
+    };
+    wait_for("the second peer to be reported", || reports(&peers[1]) == 1);
+    assert_eq!(reports(&peers[0]), 1);
 }

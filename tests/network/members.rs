@@ -50,9 +50,8 @@ fn follows_hosts_through_tags_a_crash_and_a_leave() {
             && list["table_complete"] == true
             && list["members"][1]["tags"] == tags
     });
-    // `--t` must remain an abbreviation of `--timeout`, although `--tag` starts the same way.
     let matching =
-        |filter| web.lab.json(&format!("list-members --t 30s {filter}"))["members"].take();
+        |filter| web.lab.json(&format!("list-members --timeout 30s {filter}"))["members"].take();
     assert_eq!(field_of_each(&matching("--tag role=db --tag zone=b"), "node"), json!([2]));
     assert_eq!(matching("--tag role=db --tag zone=c"), json!([]));
 

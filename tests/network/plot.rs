@@ -119,3 +119,18 @@ fn says_how_to_pipe_or_redirect_the_picture() {
     let redirected = lab.command("plot-network --network farm").stdout(file).spawn().unwrap();
     assert_eq!(harness::finish(redirected).stderr, run.stderr);
 }
+
+#[test]
+#[ignore = "needs Graphviz"]
+fn pictures_accept_any_extension() {
+    let lab = Lab::new();
+    lab.start("circular -n 3 --plot start.txt");
+    lab.ok("send-message 1 apple");
+    lab.ok("plot-network overlay.txt");
+    lab.ok("plot-network overlay.svg --format dot");
+    lab.ok("trace-message last --dot tree.txt --html page.txt");
+    for file in ["start.txt", "overlay.txt", "overlay.svg", "tree.txt"] {
+        assert!(lab.tool("dot").args(["-Tplain", file]).output().unwrap().status.success());
+    }
+    assert!(fs::read_to_string(lab.directory().join("page.txt")).unwrap().contains("<html"));
+}

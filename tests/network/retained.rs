@@ -248,9 +248,8 @@ fn refuses_what_it_cannot_do() {
     assert!(lab.fails("send-message 1 --topic b --retain x").contains("id-ranges-max"));
     assert_eq!(lab.ok("send-message 1 --topic a/2 y"), "1.2\n");
 
-    // A cursor file works only with the filter that it was created with. `--topi` abbreviates
-    // `--topic`, not `--topic-prefix`.
+    // A cursor file works only with the filter that it was created with.
     assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["x"]);
-    lab.run("follow-messages 1 --topi a/ --cursor cursor").fails_usage("another filter");
+    lab.run("follow-messages 1 --topic a/ --cursor cursor").fails_usage("another filter");
     assert_eq!(texts(&followed(&lab, "1 --topic-prefix a/ --cursor cursor -n 1")), ["y"]);
 }

@@ -5,8 +5,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use gossip::{codec, control, protocol};
-use gossip_node::control::Request;
+use gossip_node::control::{self, Request};
+use gossip_protocol::{self as protocol, codec};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt, SeedableRng};
 

@@ -5,7 +5,6 @@ use std::ffi::OsString;
 
 use crate::cli::render::listing;
 use crate::cli::{Error, args};
-use crate::compat::networks::OldNetwork;
 use crate::network::StateDir;
 
 /// The environment variable that sets the default for `--network`.
@@ -23,14 +22,7 @@ pub(crate) fn named(given: Option<&str>) -> Result<String, Error> {
 pub(crate) fn running(given: Option<&str>) -> Result<String, Error> {
     match chosen(given)? {
         Some(name) => Ok(name),
-        None => {
-            let state = StateDir::from_env()?;
-            let mut names = state.running()?;
-            if names.is_empty() {
-                names.extend(OldNetwork::all(&state).into_iter().map(|old| old.record.name));
-            }
-            only(names)
-        }
+        None => only(StateDir::from_env()?.running()?),
     }
 }
 

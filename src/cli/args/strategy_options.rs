@@ -34,25 +34,17 @@ pub(crate) struct Switches {
     /// Retransmit lost copies and deliver to nodes that the strategy missed. If off, a message may
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
-    // A released abbreviation that `start-network --retention-age` would make ambiguous.
-    #[arg(alias = "re")]
     repair: OnOff,
     /// Replace lost neighbours or not [default: healing; a study may fix it]
     #[arg(long, value_name = "healing|fixed", value_enum)]
-    // A released abbreviation that `start-network --open` would make ambiguous.
-    #[arg(alias = "o")]
     overlay: Option<Overlay>,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
     /// topology of more than 100 nodes]
     #[arg(long, value_name = "neighbours|everybody", value_enum)]
-    // Released abbreviations that `--partition-wait` would make ambiguous.
-    #[arg(aliases = ["pa", "par", "part"])]
     partners: Option<Partners>,
     /// Start rounds at a random offset on each node, or at the same time on all (round-based
     /// strategies only)
     #[arg(long, value_name = "random|aligned", default_value_t, value_enum)]
-    // Released abbreviations that `--round-trip` would make ambiguous.
-    #[arg(aliases = ["ro", "rou", "roun", "round", "round-"])]
     round_phase: Phase,
 }
 

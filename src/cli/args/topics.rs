@@ -8,8 +8,6 @@ use gossip_protocol::Topic;
 pub(crate) struct Topics {
     /// Only this topic; '' is for messages without one [default: all]
     #[arg(long, value_name = "T")]
-    // Released abbreviations that `--topic-prefix` would make ambiguous.
-    #[arg(aliases = ["to", "top", "topi"])]
     pub(crate) topic: Option<Topic>,
     /// Only the topics that begin with P
     #[arg(long, value_name = "P", conflicts_with = "topic")]

@@ -29,8 +29,7 @@ pub(crate) struct TopologyWords {
     #[arg(long)]
     undirected: bool,
     /// Use only the largest connected component of a topology file
-    // A released abbreviation that `--latency-unit` would make ambiguous.
-    #[arg(long, alias = "la")]
+    #[arg(long)]
     largest_piece: bool,
     /// Column separator of an edge list: comma, semicolon, tab, pipe, space, arrow or mixed
     /// [default: detected]

@@ -38,8 +38,6 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
 const FINGERPRINT_DIGITS: usize = 8;
 
 #[derive(Debug, clap::Args)]
-// A released abbreviation that `--tag` would make ambiguous.
-#[command(mut_arg("timeout", |arg| arg.alias("t")))]
 pub(crate) struct Args {
     /// List only the members that have this tag; can be repeated, and all must match
     #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = member_table::tag)]

@@ -5,7 +5,6 @@ use crate::cli::network_text::{ports, ports_text};
 use crate::cli::render::columns::table;
 use crate::cli::render::{kind_json, links_text};
 use crate::cli::{Error, Global, output};
-use crate::compat::networks::OldNetwork;
 use crate::network::{self, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -17,11 +16,6 @@ Examples:
 pub(crate) fn run(global: &Global) -> Result<(), Error> {
     let state = StateDir::from_env()?;
     let mut networks = state.list()?;
-    for old in OldNetwork::all(&state) {
-        output::warn(&Error::old_network(&old.record.name).on_one_line());
-        networks.push((old.record.name.clone(), Ok(old.record)));
-    }
-
     for network::Elsewhere { name, host, directory } in state.elsewhere() {
         output::note(&format!(
             "network {name} of host {host} was started in another boot or container and is \

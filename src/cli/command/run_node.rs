@@ -50,8 +50,7 @@ Each option of this command can be set in the environment: GOSSIP_NODE for the n
 for --join, GOSSIP_KEY_FILE for --key-file, and so on; GOSSIP_JSON=true stands for --json. Separate
 repeated values with commas. The command line takes precedence, and an empty variable is ignored.
 
-Exit code 2 means that the configuration is invalid, so a restart will not help. With --join or
-without a number, that includes an unusable key file.";
+Exit code 2 means that the configuration or the key file is invalid, so a restart will not help.";
 
 const CANNOT_RUN: &str = "cannot run this node";
 
@@ -62,9 +61,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(mut_args(args::with_variable))]
 // On the command line, a tag's value may contain commas.
 #[command(mut_arg("tags", |arg| arg.value_delimiter(None)))]
-// Released abbreviations that `--events` and `--tag` would make ambiguous.
-#[command(mut_arg("encrypt", |arg| arg.alias("e")))]
-#[command(mut_arg("timing", |arg| arg.alias("t")))]
 pub(crate) struct Args {
     /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
     #[arg(value_name = "N", value_parser = args::node)]
@@ -83,8 +79,6 @@ pub(crate) struct Args {
     listen: Option<SocketAddr>,
     /// Address at which others reach this node, if a port mapping changes it
     #[arg(long, value_name = "IP:PORT")]
-    // A released abbreviation that `--api` would make ambiguous.
-    #[arg(alias = "a")]
     advertise: Option<SocketAddr>,
     /// Name in member lists [default: the host name]
     #[arg(long, value_name = "NAME", value_parser = name)]
@@ -108,8 +102,6 @@ pub(crate) struct Args {
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health, /ready and /caught-up over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
-    // Released abbreviations that `--member-table` would make ambiguous.
-    #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
     /// Serve the HTTP API: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics, requires = "api_token_file")]
@@ -165,7 +157,7 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 impl Args {
-    /// Whether the command line is one for a cluster, which release 577b404 did not accept.
+    /// Whether the command line is one for a cluster, whose nodes pick their own neighbours.
     fn is_for_cluster(&self) -> bool {
         self.node.is_none() || !self.join.is_empty()
     }
@@ -305,9 +297,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     let settings = checked_settings(args, node)?;
     strategy_options::warn(&settings.spreading);
 
-    // Release 577b404 exits with 1 for the command lines that it accepts.
-    let read = if args.is_for_cluster() { key_file::read_for_service } else { key_file::read };
-    let keys = read(&args.key_file)?;
+    let keys = key_file::read(&args.key_file)?;
     let stop_timeout = args
         .handover_timeout
         .unwrap_or(runtime::HANDOVER_TIMEOUT)

@@ -20,7 +20,6 @@ use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::study::{description, no_effect};
 use crate::cli::{Error, Global, args, interrupt, output};
-use crate::compat;
 use crate::experiment::folder::deliveries_csv;
 use crate::experiment::{
     self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
@@ -272,7 +271,6 @@ fn run_once(
             run: outcome::json(&setup, seed, &outcome, &sent),
             graph: graph::document(&figures),
             node_results,
-            deprecated: compat::json::SimulationFields::new(&outcome.spread),
         };
         let text = outcome::text(&setup, &outcome, &sent);
         output::answer(global, &document, &graph::below_headline(&text, &figures))?;

@@ -54,8 +54,6 @@ pub(crate) struct Args {
     topology: topology_choice::TopologyWords,
     /// Number of nodes [default: 16, or as many as the topology file has]
     #[arg(short, long, alias = "nodes", value_name = "N")]
-    // A released abbreviation that `--no-browser` would make ambiguous.
-    #[arg(alias = "no")]
     num_nodes: Option<u32>,
     /// Draw the topology as DOT, or with Graphviz if FILE ends in .svg or .png; - writes only the
     /// drawing to stdout [default FILE: gossip-<network>.dot]
@@ -67,14 +65,10 @@ pub(crate) struct Args {
     ports_origin: Option<u16>,
     /// Seed for the graph and the protocol [default: random, and printed]
     #[arg(long, value_name = "S")]
-    // A released abbreviation that `--separator` would make ambiguous.
-    #[arg(alias = "se")]
     seed: Option<u64>,
     /// Serve /metrics, /health, /ready and /caught-up over HTTP, node N on port P+N; ADDR is P
     /// (loopback) or IP:P
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
-    // Released abbreviations that `--member-table` would make ambiguous.
-    #[arg(aliases = ["m", "me"])]
     metrics: Option<SocketAddr>,
     /// Join the nodes to the cluster at this seed [default PORT: 7000]; can be repeated. They listen
     /// on all addresses, are named HOSTNAME-1, HOSTNAME-2, ... and are numbered from a random base

@@ -8,7 +8,6 @@ use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::trace::covered;
 use crate::cli::render::{clocks, cluster, count, delivery, faults, links_text, slow_peers};
 use crate::cli::{Error, Global, output};
-use crate::compat::networks::OldNetwork;
 use crate::network::cluster::Cluster;
 use crate::network::trace::{self, Gathered};
 use crate::network::{self, Record, StateDir};
@@ -32,14 +31,9 @@ In a cluster, it covers the nodes on all hosts and names those that did not answ
 /// Summarises every network, or only the named one.
 pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error> {
     let state = StateDir::from_env()?;
-    let networks: Vec<_> = match global.is_named {
-        true => vec![(global.network.clone(), state.load(&global.network).map_err(Error::from))],
-        false => {
-            let current =
-                state.list()?.into_iter().map(|(name, record)| (name, record.map_err(Error::from)));
-            let old = OldNetwork::all(&state).into_iter().map(|old| old.record.name);
-            current.chain(old.map(|name| (name.clone(), Err(Error::old_network(&name))))).collect()
-        }
+    let networks = match global.is_named {
+        true => vec![(global.network.clone(), state.load(&global.network))],
+        false => state.list()?,
     };
 
     if networks.is_empty() && !global.json {
@@ -50,7 +44,7 @@ pub(crate) fn run(global: &Global, options: &SurveyOptions) -> Result<(), Error>
     let mut texts = Vec::new();
     let mut documents = Vec::new();
     for (name, record) in networks {
-        let (text, document) = match record {
+        let (text, document) = match record.map_err(Error::from) {
             Ok(record) => one(&record, options),
             Err(error) if global.is_named => return Err(error),
             Err(error) => {

@@ -93,7 +93,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     args.pictures.write(&plot::cluster_scene(&record, cluster), &annotations, &traces)?;
 
     if global.json {
-        let mut document = render::document(&record.name, &traces, &trace::faults(&record));
+        let mut document = render::document(&record.name, &traces);
         document.cluster = cluster::json(cluster);
         for (traced, one) in document.traces.iter_mut().zip(&gathered) {
             let text = Payload::of_trace(one).json();

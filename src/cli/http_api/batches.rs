@@ -62,9 +62,7 @@ pub(super) struct LinesUnfinished {
     last: Option<String>,
 }
 
-impl Document for LinesUnfinished {
-    const NAME: &'static str = "LinesUnfinished";
-}
+impl Document for LinesUnfinished {}
 
 pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     // The body is read even for a refusal, which keeps the connection open.

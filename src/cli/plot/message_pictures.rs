@@ -16,8 +16,6 @@ pub(crate) struct Pictures {
     /// Draw the infection tree as DOT, or with Graphviz if FILE ends in .svg, .png, .jpg, .gif,
     /// .pdf, .ps or .eps; - writes only the drawing to stdout
     #[arg(long, value_name = "FILE")]
-    // A released abbreviation that `--downlink` would make ambiguous.
-    #[arg(alias = "do")]
     dot: Option<PathBuf>,
     /// Write a self-contained HTML page that replays the spread; - for stdout
     #[arg(long, value_name = "FILE")]

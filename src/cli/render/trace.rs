@@ -1,7 +1,7 @@
 //! Formats message traces for `trace-message`.
 
 use gossip_protocol::{NodeId, StrategyChoice, What};
-use gossip_sim::analysis::trace::{Coverage, Faults, Figure, Has, Lacks, Point, Trace};
+use gossip_sim::analysis::trace::{Coverage, Figure, Has, Lacks, Point, Trace};
 
 use super::columns::{display_width, table};
 use super::time::{self, Detail, span_of_us};
@@ -9,7 +9,6 @@ use super::tree::{self, View};
 use super::{count, escape, faults, listing, percent};
 use crate::api::{Traced, Traces};
 use crate::cli::args;
-use crate::compat;
 
 /// The coverage curve's height in lines and default width. On a wider terminal it takes three
 /// fifths of the width.
@@ -25,14 +24,13 @@ pub(crate) fn text(traces: &[Trace], view: &View) -> String {
 }
 
 /// Converts traces to JSON. The shape is the same for any number of messages.
-pub(crate) fn document(network: &str, traces: &[Trace], faults: &Faults) -> Traces {
+pub(crate) fn document(network: &str, traces: &[Trace]) -> Traces {
     let traced = |trace: &Trace| Traced {
         trace: trace.clone(),
         text_exact: true,
         payload_bytes: Some(trace.text.len() as u64),
         sent_at: time::rfc3339(trace.sent_at),
         clocks: None,
-        deprecated: compat::json::TraceFields::new(faults),
     };
     Traces { network: network.into(), traces: traces.iter().map(traced).collect(), cluster: None }
 }
@@ -406,7 +404,7 @@ pub(crate) mod tests {
 
     #[test]
     fn json_is_complete() {
-        let document = json!(document("default", &[trace(ring(8))], &Faults::default()));
+        let document = json!(document("default", &[trace(ring(8))]));
         let trace = &document["traces"][0];
         assert_eq!((&trace["id"], &trace["origin"]), (&json!("1.1"), &json!(1)));
         assert_eq!(trace["sent_at"], "2026-07-31T12:03:22.000000000Z");

@@ -39,22 +39,12 @@ fn help(key: &str) -> (Option<&'static str>, &'static str) {
     (Some(value), help)
 }
 
-/// Released abbreviations that `--partition-wait`, `--settle` and `--header` would make ambiguous.
-fn abbreviations(key: &str) -> &'static [&'static str] {
-    match key {
-        "partition" => &["parti", "partit", "partiti", "partitio"],
-        "set-strategy" => &["set"],
-        "heal" => &["hea"],
-        _ => &[],
-    }
-}
-
 impl clap::Args for FaultOptions {
     fn augment_args(command: Command) -> Command {
         let arg = |(key, parse): (&'static str, Parser)| {
             let (value_name, help) = help(key);
             let arg =
-                Arg::new(key).long(key).aliases(abbreviations(key)).help(help).value_parser(parse);
+                Arg::new(key).long(key).help(help).value_parser(parse);
             let arg = arg.help_heading("Faults").action(ArgAction::Append);
             match value_name {
                 Some(name) => arg.value_name(name),

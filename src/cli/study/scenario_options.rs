@@ -23,8 +23,6 @@ pub(crate) struct ScenarioOptions {
     /// Number of messages to send
     #[arg(short, long, value_name = "M", default_value_t = 1)]
     #[arg(value_parser = |text: &str| value::integer(text, MESSAGES))]
-    // Released abbreviations that `--member-table` would make ambiguous.
-    #[arg(aliases = ["m", "me"])]
     messages: u32,
     /// Number of unmeasured messages to send first, one at a time, for strategies that learn routes
     #[arg(long, value_name = "W", default_value_t = 0)]
@@ -51,18 +49,12 @@ pub(crate) struct ScenarioOptions {
     until: StopCondition,
     /// Simulated time at which to stop [default: 60s after last message or fault]
     #[arg(long, value_name = "TIME", value_parser = value::simulated_time)]
-    // Released abbreviations that `--timing` would make ambiguous.
-    #[arg(aliases = ["t", "ti", "tim"])]
     time_limit: Option<Duration>,
     /// Separate seed for the graph
     #[arg(long, value_name = "S")]
-    // A released abbreviation that `--gap-timeout` would make ambiguous.
-    #[arg(alias = "g")]
     graph_seed: Option<u64>,
     /// Separate seed for partners, timers, losses and delays
     #[arg(long, value_name = "S")]
-    // A released abbreviation that `--non-relaying` would make ambiguous.
-    #[arg(alias = "no")]
     noise_seed: Option<u64>,
 }
 

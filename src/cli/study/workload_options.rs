@@ -74,10 +74,6 @@ impl clap::Args for WorkloadOptions {
             let arg = Arg::new(key).long(key).value_name(value_name).help(help);
             let arg = match key {
                 "placement" => arg.requires("regions"),
-                // Released abbreviations that `--latency-column` would make ambiguous.
-                "latency-unit" => {
-                    arg.aliases(["lat", "late", "laten", "latenc", "latency", "latency-"])
-                }
                 "round-trip" => {
                     arg.num_args(0..=1).require_equals(true).default_missing_value("yes")
                 }

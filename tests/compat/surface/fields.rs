@@ -45,16 +45,6 @@ impl Fields {
         });
     }
 
-    /// Adds the paths of a later release. A path keeps the first types that were recorded for it.
-    pub(super) fn extend(&mut self, later: Self) {
-        for (path, types) in later.0 {
-            let known = self.0.entry(path).or_default();
-            if known.is_empty() {
-                *known = types;
-            }
-        }
-    }
-
     /// Records the type of `value` at `path`, and recursively the types of its contents.
     fn visit(&mut self, path: &str, value: &Value) {
         let type_name = match value {

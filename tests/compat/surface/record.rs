@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{env, fs};
 
 use super::{
-    Output, STORED, Surface, assert_breaks_eq, open_stored_files, releases, schema, script,
+    Output, STORED, Surface, open_stored_files, releases, schema, script,
 };
 use crate::harness::{Lab, finish};
 
@@ -21,7 +21,8 @@ const VALUES: &str = "1 4 info 1s 1% 1.1 1/2 2-3 flood on auto dot fixed everybo
 /// all runs share is recorded.
 const RUNS: usize = 3;
 
-/// Records `$GOSSIP_RECORD_RELEASE` in `releases`, or else in a temporary directory.
+/// Records `$GOSSIP_RECORD_RELEASE` in `releases`, or else in a temporary directory. Its surface
+/// and schemas replace those of the release before.
 #[test]
 #[ignore = "slow"]
 fn this_build_can_be_recorded() {
@@ -36,7 +37,7 @@ fn this_build_can_be_recorded() {
 
     open_stored_files(&directory);
     // Commands and flags are parsed from the help. Check that its layout can still be parsed.
-    let old = Surface::read(&releases());
+    let old = Surface::read();
     for command in old.commands.keys() {
         assert!(new.commands[command].iter().any(|flag| flag == "--help"), "{command}");
     }
@@ -46,25 +47,8 @@ fn this_build_can_be_recorded() {
     for setting in ["--limit paths-max=", "--timing suspect-after="] {
         assert!(new.settings.iter().any(|found| found.starts_with(setting)), "{setting}");
     }
-    let json = serde_json::to_string_pretty(&merge(old, new)).unwrap();
+    let json = serde_json::to_string_pretty(&new).unwrap();
     fs::write(directory.with_file_name("surface.json"), json + "\n").unwrap();
-}
-
-/// Adds a new release's surface to that of all earlier ones.
-fn merge(mut all: Surface, mut new: Surface) -> Surface {
-    let removed = all.script.iter().filter(|step| !new.script.contains(step));
-    assert_breaks_eq(removed.cloned().collect(), &[]);
-    all.script = std::mem::take(&mut new.script);
-    let Output { exits, fields, names } = std::mem::take(&mut new.output);
-    for (step, code) in exits {
-        all.output.exits.entry(step).or_insert(code);
-    }
-    for (source, fields) in fields {
-        all.output.fields.entry(source).or_default().extend(fields);
-    }
-    all.output.names.extend(names);
-    all.add_options(new);
-    all
 }
 
 /// Runs the script `runs` times, and writes the stored files to `directory`.
@@ -83,7 +67,7 @@ fn record(lab: &Lab, directory: &Path, runs: usize) -> Surface {
     // lines a meaning. The exception is the step that is meant to stay invalid.
     output.exits.retain(|step, code| *code != 2 || step.contains("--no-such-option"));
 
-    schema::record(lab, directory);
+    schema::record(lab, directory.parent().unwrap());
     for (files, _) in STORED {
         let copy = lab.tool("cp").arg("-r").args(files).arg(directory).spawn().unwrap();
         finish(copy).ok("copying stored files");

@@ -1,4 +1,4 @@
-//! Compares the JSON Schema and the OpenAPI document with those of a release. They also describe
+//! Compares the JSON Schema and the OpenAPI document with those of the last release. They also describe
 //! the fields, parameters and statuses that no step of the script produces.
 
 use std::fs;
@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::releases;
 use crate::harness::Lab;
 
 /// The documents of this build, by file name. The script must have run in `lab`.
@@ -16,33 +17,17 @@ fn documents(lab: &Lab) -> [(&'static str, Value); 2] {
     ]
 }
 
-pub(super) fn record(lab: &Lab, release: &Path) {
+pub(super) fn record(lab: &Lab, directory: &Path) {
     for (name, mut document) in documents(lab) {
         remove_prose(&mut document);
-        fs::write(release.join(name), format!("{document}\n")).unwrap();
+        fs::write(directory.join(name), format!("{document}\n")).unwrap();
     }
 }
 
-/// Lists what this build's documents lack. Releases up to 0.1.2 recorded none.
-pub(super) fn breaking_changes(lab: &Lab, release: &Path) -> Vec<String> {
-    if !release.join("openapi.json").exists() {
-        return Vec::new();
-    }
-    let compare = |(name, now)| changes(name, &narrow_tags(read(&release.join(name))), &now);
+/// Lists what this build's documents lack.
+pub(super) fn breaking_changes(lab: &Lab) -> Vec<String> {
+    let compare = |(name, now)| changes(name, &read(&releases().join(name)), &now);
     documents(lab).into_iter().flat_map(compare).collect()
-}
-
-/// Release 0.1.3 described the answer of `PATCH /v1/tags` as that of any of eight commands. This
-/// leaves the one that the route returned.
-fn narrow_tags(mut document: Value) -> Value {
-    if let Some(Value::Object(answer)) = document.pointer_mut("/components/schemas/NodeChanged")
-        && let Some(Value::Array(variants)) = answer.remove("anyOf")
-    {
-        let tags = variants.iter().find_map(|variant| variant["properties"].get("tags"));
-        answer["properties"]["tags"] = tags.unwrap().clone();
-        answer["required"].as_array_mut().unwrap().push("tags".into());
-    }
-    document
 }
 
 fn read(path: &Path) -> Value {

@@ -1,9 +1,7 @@
-//! Captures and display filters of earlier releases keep working.
+//! Stored captures of wire version 1 still dissect.
 //!
-//! The files in `released/` were recorded with those releases, which are named by their commits.
-//! Release d697a66 used wire version 1, and 577b404 uses version 2.
+//! The files in `released/` were recorded with release d697a66, which used that version.
 //!
-//! - `fields.txt`: every field that the dissectors of d697a66 and 577b404 registered.
 //! - `wire1.pcap`: a ring of three d697a66 nodes starts, spreads "banana" from node 1, and stops.
 //! - `wire1-golden.txt`: the golden frames of d697a66's `docs/internals/wire-format.md`, then eight that add
 //!   optional fields, IPv6 and large numbers. Each datagram, without its tag, is followed by the
@@ -41,15 +39,6 @@ fn matching(tshark: &Tshark, filter: &str) -> Vec<usize> {
 
 #[test]
 #[ignore = "needs tshark"]
-fn released_fields_compile_in_filters() {
-    let lab = Lab::new();
-    let tshark = Pcap::of(&[wire1("09"), datagram("09")]).into_tshark(lab.directory());
-    let filter = include_str!("released/fields.txt").trim().replace('\n', " || ");
-    assert_eq!(matching(&tshark, &filter), [1, 2]);
-}
-
-#[test]
-#[ignore = "needs tshark"]
 fn wire_1_fields_match_recording() {
     let lab = Lab::new();
     let (datagrams, filters) = golden();
@@ -82,35 +71,6 @@ fn dissects_wire_1_capture() {
         tshark.fields(banana, &["gossip.rumor.path.node", "gossip.receiver"]),
         [["1", "2"], ["1", "3"], ["1,3", "2"], ["1,2", "3"], ["1,3,2", "1"], ["1,2,3", "1"]]
     );
-}
-
-#[test]
-#[ignore = "needs tshark"]
-fn renamed_fields_match_both_names() {
-    let lab = Lab::new();
-    // Two component frames and a back-pressure frame. They are packets 1 to 3 in wire version 1,
-    // and packets 4 to 6 in version 2.
-    let frames = ["10 08 02 05 01", "10 07 01 04 00", "11 05"];
-    let datagrams = [frames.map(wire1), frames.map(datagram)].concat();
-    let tshark = Pcap::of(&datagrams).into_tshark(lab.directory());
-    let root = "gossip.root.node == 8 && gossip.root.incarnation == 2 && gossip.root.beat == 5";
-    // Each case is a filter with the old names, the same with the current names, and the packets
-    // that both must match.
-    let cases: [(&str, &str, &[usize]); 7] = [
-        ("gossip.root", "gossip.component", &[1, 2, 4, 5]),
-        (root, &root.replace("root", "component"), &[1, 4]),
-        ("gossip.root.settled == 0", "gossip.component.stable == 0", &[2, 5]),
-        ("gossip.no_room", "gossip.back_pressure", &[3, 6]),
-        ("gossip.no_room.wave == 5", "gossip.back_pressure.wave == 5", &[3, 6]),
-        (r#"gossip.kind == "Root""#, r#"gossip.kind == "Component""#, &[1, 2, 4, 5]),
-        (r#"gossip.kind == "No room""#, r#"gossip.kind == "Back pressure""#, &[3, 6]),
-    ];
-    for (old, current, packets) in cases {
-        assert_eq!(matching(&tshark, old), packets, "{old}");
-        assert_eq!(matching(&tshark, current), packets, "{current}");
-    }
-    let details = tshark.read(&["-V", "-O", "gossip"]);
-    assert!(!details.contains("Root") && !details.contains("No room"), "{details}");
 }
 
 /// The same five frames are malformed in version 1 (packets 1 to 5), and valid in version 2.

@@ -13,8 +13,6 @@ use crate::network::{Client, Record};
 pub(super) struct Options {
     /// Maximum copies that a node sends on each link, 1 to 16
     #[arg(short, long, value_name = "R", default_value_t = 1, value_parser = args::relays())]
-    // Released abbreviations that `--replicas` would make ambiguous.
-    #[arg(aliases = ["r", "re"])]
     pub(super) relays: u8,
     /// Topic by which followers filter, up to 255 bytes [default: none]
     #[arg(long, value_name = "T")]

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 ///
 /// Returns `None` for a file of a later release, and fails on a JSON syntax error. Values of the
 /// wrong type are left for the caller to report.
-pub(crate) fn upgrade(text: &str) -> serde_json::Result<Option<Value>> {
+pub(super) fn upgrade(text: &str) -> serde_json::Result<Option<Value>> {
     let mut document: Value = serde_json::from_str(text)?;
     // Every later release writes a format version.
     if document.get("format").is_some() {
