@@ -17,6 +17,7 @@ pub mod network;
 mod page;
 pub mod picture;
 mod platform;
+mod settings;
 
 pub use cli::program::main_with;
 pub use gossip_protocol::strategy;

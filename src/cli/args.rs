@@ -14,7 +14,7 @@ use rand::TryRng;
 use rand::rngs::SysRng;
 
 use crate::cli::Error;
-pub(crate) use crate::experiment::value::{delay, fraction, merge_ranges, node};
+pub(crate) use crate::settings::value::{delay, fraction, merge_ranges, node};
 
 mod latency_table;
 pub(crate) mod network_choice;

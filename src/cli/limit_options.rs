@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use crate::cli::args::strategy_options;
 use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
-use crate::experiment::overrides::{self, LimitsError, Timings, fields};
-use crate::experiment::value::ValueError;
+use crate::settings::overrides::{self, LimitsError, Timings, fields};
+use crate::settings::value::ValueError;
 use crate::network::Settings;
 
 /// The shortest interval that the protocol accepts.
@@ -251,11 +251,6 @@ fn changed<T: Serialize + DeserializeOwned>(
 /// A field's value as the options take it.
 pub(super) fn shown(value: &Value) -> String {
     serde_json::from_value(value.clone()).map_or_else(|_| value.to_string(), exact)
-}
-
-/// Parses a non-zero duration such as `250ms`, `1.5s` or `2min`.
-pub(crate) fn span(text: &str) -> Option<Duration> {
-    gossip_protocol::parse_duration(text).ok().filter(|span| !span.is_zero())
 }
 
 #[cfg(test)]

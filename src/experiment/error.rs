@@ -11,7 +11,7 @@ use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::{Dialect, ImportError};
 use gossip_sim::topology::{self, kind::KindError};
 
-use super::overrides::LimitsError;
+use crate::settings::overrides::LimitsError;
 use super::workload::latency_matrix::MatrixError;
 use crate::network::{self, query::QueryError, trace::TraceError};
 

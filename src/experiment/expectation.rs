@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::case::Case;
 use super::comparison::Comparison;
 use super::error::ExpectationError;
-use super::value;
+use crate::settings::value;
 
 /// One `[[expect]]` table.
 #[derive(Clone, Debug, Deserialize)]

@@ -19,7 +19,8 @@ use super::shard::Shard;
 use super::sweep::{Parameter, Sweep};
 use super::text::{self, line_at};
 use super::workload::{self, OVERRIDE_KEYS};
-use super::{memory, processes, refusal, scenario, value};
+use super::{memory, processes, refusal, scenario};
+use crate::settings::value;
 
 /// The name of the copy in a results folder.
 pub(crate) const EXPERIMENT: &str = "experiment.toml";

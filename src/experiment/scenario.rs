@@ -14,7 +14,7 @@ use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
-use super::value::{self, deserializers, integer, keyword};
+use crate::settings::value::{self, deserializers, integer, keyword};
 use super::workload::{self, TableOptions, WorkloadSpec};
 
 pub(crate) mod defaults;

@@ -4,7 +4,7 @@ use gossip_protocol::{PartnerChoice, RoundPhase, Spreading, StrategyChoice};
 use gossip_sim::topology::Kind;
 use serde::Deserialize;
 
-use super::value::{deserializers, keyword};
+use crate::settings::value::{deserializers, keyword};
 
 /// The largest full topology in which, by default, every pair of nodes keeps a link alive.
 pub(crate) const FULL_WATCHED_MAX: u32 = 100;

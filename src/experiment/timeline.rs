@@ -11,7 +11,7 @@ use gossip_sim::topology;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use super::error::ScenarioError;
-use super::value::{self, Scalar, ValueError};
+use crate::settings::value::{self, Scalar, ValueError};
 
 /// The default one-way delay of a link.
 const LATENCY: Duration = Duration::from_millis(1);

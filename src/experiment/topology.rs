@@ -17,7 +17,7 @@ use serde::Deserialize;
 use super::error::{FileReading, TopologyError};
 use super::release::Release;
 use super::spreading::SpreadingSpec;
-use super::value::{self, ValueError, deserializers};
+use crate::settings::value::{self, ValueError, deserializers};
 use super::workload::latency_matrix::TableOptions;
 
 /// The prefix of a topology that is read from a file.

@@ -15,8 +15,8 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use super::error::{Error, InputKind, WorkloadError};
 use super::topology::{BuiltTopology, yes_or_no};
-use super::value::{self, Scalar, ValueError};
-use super::{node_options, overrides};
+use crate::settings::value::{self, Scalar, ValueError};
+use crate::settings::{node_options, overrides};
 
 mod classes;
 pub(crate) mod latency_matrix;
@@ -33,7 +33,7 @@ pub(crate) const PACKET_PAYLOAD_BYTES: usize = 1_060;
 
 /// The keys of a workload, which are also the names of its flags.
 pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    OWN_KEYS.into_iter().chain(node_options::KEYS.iter().map(|key| key.name)).collect()
+    OWN_KEYS.into_iter().chain(node_options::without_disk().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
 pub(crate) const OWN_KEYS: [&str; 16] = [
@@ -152,9 +152,9 @@ impl WorkloadSpec {
                 self.node_options.discovery_time = timings.discovery_time;
             }
             _ => {
-                let option = node_options::KEYS.iter().find(|option| option.name == key);
+                let option = node_options::without_disk().find(|option| option.name == key);
                 let option = option.ok_or_else(|| ValueError::Keyword(KEYS.clone()))?;
-                (option.set)(&mut self.node_options, text)?;
+                option.set(&mut self.node_options, text)?;
             }
         }
         Ok(())

@@ -36,14 +36,15 @@ const PROTOCOL_DEPENDENCIES: [&str; 13] = [
 ];
 
 /// The program's modules, and the others that each may use.
-const PROGRAM_LAYERS: [(&str, &[&str]); 7] = [
+const PROGRAM_LAYERS: [(&str, &[&str]); 8] = [
     ("picture", &[]),
     ("platform", &[]),
     ("network", &["platform"]),
     ("page", &["network"]),
-    ("experiment", &["network", "platform"]),
+    ("settings", &[]),
+    ("experiment", &["network", "platform", "settings"]),
     ("api", &["experiment", "network"]),
-    ("cli", &["api", "experiment", "network", "page", "picture", "platform"]),
+    ("cli", &["api", "experiment", "network", "page", "picture", "platform", "settings"]),
 ];
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,

@@ -10,5 +10,6 @@ mod generated;
 mod json_page;
 mod limits;
 mod metrics;
+mod options;
 mod recipes;
 mod transcripts;

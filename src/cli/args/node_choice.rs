@@ -5,7 +5,7 @@ use gossip_protocol::{ClusterOptions, NodeId, NodeRanges, Query};
 use crate::cli::render::cluster::{gaps_text, member_text};
 use crate::cli::render::{count, listing};
 use crate::cli::{Error, Global};
-use crate::experiment::value::{self, ValueError};
+use crate::settings::value::{self, ValueError};
 use crate::network::cluster::{Cluster, SURVEY_TIMEOUT};
 use crate::network::{CONTROL_TIMEOUT, NodeRecord, Record, StateDir};
 

@@ -11,28 +11,43 @@ use serde_json::Value;
 use crate::cli::Error;
 use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::time::micros;
-use crate::experiment::node_options::{KEYS, Key};
-use crate::experiment::overrides::changed;
+use crate::settings::node_options::{KEYS, Key};
+use crate::settings::overrides::changed;
 
-/// The flags. With `VARIABLES`, each can also be set in the environment. A simulation ignores the
-/// environment, so that its command line reproduces it.
+/// The flags of the simulator. It ignores the environment, so that a command line reproduces a run.
+pub(crate) type SimulatorFlags = NodeOptionFlags<false, false>;
+/// The flags of `start-network`.
+pub(crate) type LauncherFlags = NodeOptionFlags<true, false>;
+/// The flags of `run-node`.
+pub(crate) type RunNodeFlags = NodeOptionFlags<true, true>;
+
+/// The flags. With `VARIABLES`, each can also be set in the environment. `DISK` adds those that need
+/// a data directory.
 #[derive(Debug, Default)]
-pub(crate) struct NodeOptionFlags<const VARIABLES: bool>(pub(crate) NodeOptions);
+pub(crate) struct NodeOptionFlags<const VARIABLES: bool, const DISK: bool>(pub(crate) NodeOptions);
 
-impl<const VARIABLES: bool> clap::Args for NodeOptionFlags<VARIABLES> {
+impl<const VARIABLES: bool, const DISK: bool> NodeOptionFlags<VARIABLES, DISK> {
+    fn keys() -> impl Iterator<Item = &'static Key> {
+        KEYS.iter().filter(|key| DISK || !key.needs_disk)
+    }
+
+    fn flag(key: &'static Key) -> Arg {
+        let validate =
+            |text: &str| key.set(&mut NodeOptions::default(), text).map(|()| text.to_owned());
+        let flag = Arg::new(key.name).long(key.name).value_name(key.value_name());
+        let flag = flag.value_parser(validate).help_heading("Node options").hide_short_help(true);
+        if !VARIABLES {
+            return flag.help(key.help());
+        }
+
+        let variable = super::variable(key.name);
+        super::with_variable(flag).help(format!("{}. Also set by {variable}", key.help()))
+    }
+}
+
+impl<const VARIABLES: bool, const DISK: bool> clap::Args for NodeOptionFlags<VARIABLES, DISK> {
     fn augment_args(command: Command) -> Command {
-        let flag = |&Key { name, value_name, help, set }| {
-            let validate =
-                move |text: &str| set(&mut NodeOptions::default(), text).map(|()| text.to_owned());
-            let flag = Arg::new(name).long(name).value_name(value_name).value_parser(validate);
-            let flag = flag.help_heading("Node options").hide_short_help(true).help(help);
-            if !VARIABLES {
-                return flag;
-            }
-            let variable = super::variable(name);
-            super::with_variable(flag).help(format!("{help}. Also set by {variable}"))
-        };
-        command.args(KEYS.iter().map(flag))
+        command.args(Self::keys().map(Self::flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -40,7 +55,7 @@ impl<const VARIABLES: bool> clap::Args for NodeOptionFlags<VARIABLES> {
     }
 }
 
-impl<const VARIABLES: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES> {
+impl<const VARIABLES: bool, const DISK: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES, DISK> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut flags = Self::default();
         flags.update_from_arg_matches(matches)?;
@@ -48,10 +63,10 @@ impl<const VARIABLES: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES> 
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        for key in KEYS {
+        for key in Self::keys() {
             if let Some(text) = matches.get_one::<String>(key.name) {
                 let invalid = |error| clap::Error::raw(ErrorKind::ValueValidation, error);
-                (key.set)(&mut self.0, text).map_err(invalid)?;
+                key.set(&mut self.0, text).map_err(invalid)?;
             }
         }
         Ok(())

@@ -15,9 +15,8 @@ use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::runs_csv;
-use crate::experiment::{
-    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds, value,
-};
+use crate::experiment::{Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds};
+use crate::settings::value;
 use crate::picture::results_page::{Block, Page};
 
 pub(crate) const USAGE: &str = "gossip compare-strategies [TOPOLOGY] [OPTIONS]";

@@ -46,7 +46,7 @@ fn in_two_groups(groups: &[NodeRanges]) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::experiment::value;
+    use crate::settings::value;
 
     #[test]
     fn a_node_is_in_one_group_only() {

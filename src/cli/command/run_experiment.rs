@@ -11,7 +11,8 @@ use crate::cli::study::{no_effect, notices, results, versions};
 use crate::cli::{Error, Global, interrupt, output};
 use crate::experiment::Error::OutOfMemory;
 use crate::experiment::batch::Batch;
-use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard, value};
+use crate::experiment::{ExperimentFile, PlannedRun, Runner, SEEDS_MAX, Shard};
+use crate::settings::value;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

@@ -17,7 +17,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 use crate::cli::args::OnOff;
 use crate::cli::args::node_choice::{self, NodeChoice};
-use crate::cli::args::node_options::NodeOptionFlags;
+use crate::cli::args::node_options::RunNodeFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::logging::{Log, LogLevel};
@@ -26,7 +26,7 @@ use crate::cli::{
     Error, Global, args, http_api, interrupt, key_changes, key_file, limit_options, member_table,
     output, stop, stopping,
 };
-use crate::experiment::node_options;
+use crate::settings::value;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
 
 mod error;
@@ -68,7 +68,7 @@ pub(crate) struct Args {
     /// File with one or more network keys; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// Seed through which to find the cluster; can be repeated
+    /// Seed through which to find the cluster, on port 7000 unless given; can be repeated
     #[arg(long, value_name = "HOST[:PORT]", value_parser = seed)]
     join: Vec<Seed>,
     /// Fixed neighbour; can be repeated
@@ -92,13 +92,8 @@ pub(crate) struct Args {
     /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Commit to --data-dir once in this time, at most 1min, so that no send waits for the disk. A crash
-    /// of all holders then loses the last messages [default: off]
-    #[arg(long, value_name = "TIME|off", value_parser = node_options::commit_interval)]
-    #[arg(hide_short_help = true)]
-    commit_interval: Option<Duration>,
     /// How long a stopping node serves its neighbours and hands over messages [default: 8s]
-    #[arg(long, value_name = "TIME", value_parser = node_options::positive)]
+    #[arg(long, value_name = "TIME", value_parser = value::positive_time)]
     handover_timeout: Option<Duration>,
     /// Serve /metrics, /health, /ready and /caught-up over HTTP: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
@@ -128,7 +123,7 @@ pub(crate) struct Args {
     #[arg(hide_short_help = true)]
     incarnation: Option<Incarnation>,
     #[command(flatten)]
-    options: NodeOptionFlags<true>,
+    options: RunNodeFlags,
     #[command(flatten)]
     security: SecurityChoice,
 
@@ -312,7 +307,6 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         .timing(settings.timing)
         .spreading(settings.spreading)
         .options(args.changes.node_options(&args.options.0)?)
-        .commit_interval(args.commit_interval.unwrap_or_default())
         .offload(args.offload == OnOff::On)
         .control_port();
 

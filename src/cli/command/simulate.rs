@@ -21,10 +21,8 @@ use crate::cli::study::setup::Setup;
 use crate::cli::study::{description, no_effect};
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::deliveries_csv;
-use crate::experiment::{
-    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
-    simulator, trace, unless_cancelled, value, workload,
-};
+use crate::experiment::{self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results, simulator, trace, unless_cancelled, workload};
+use crate::settings::value;
 use crate::picture::Annotations;
 
 mod capture_file;

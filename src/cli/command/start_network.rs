@@ -13,7 +13,7 @@ use gossip_sim::topology::measure::Figures;
 use super::open_network;
 use crate::api;
 use crate::cli::args::OnOff;
-use crate::cli::args::node_options::NodeOptionFlags;
+use crate::cli::args::node_options::LauncherFlags;
 use crate::cli::args::security::SecurityChoice;
 use crate::cli::args::strategy_options;
 use crate::cli::args::topology_choice;
@@ -27,7 +27,7 @@ use crate::cli::{
     Error, Global, args, event_stream, key_file, launched, limit_options, network_text, output,
     stop,
 };
-use crate::experiment::node_options;
+use crate::settings::node_options;
 use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::network::{self, Join, LaunchOptions, Record, StartSpec, StateDir};
 use crate::picture::Picture;
@@ -78,7 +78,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", requires = "join")]
     key_file: Option<PathBuf>,
     #[command(flatten)]
-    options: NodeOptionFlags<true>,
+    options: LauncherFlags,
     #[command(flatten)]
     security: SecurityChoice,
 

@@ -20,7 +20,7 @@ use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::count;
 use crate::cli::render::faults::{effect_text, percent};
 use crate::cli::render::time::{exact, unrounded};
-use crate::experiment::overrides::changed;
+use crate::settings::overrides::changed;
 use crate::experiment::scenario::defaults;
 use crate::experiment::spreading::{FULL_WATCHED_MAX, SpreadingSpec};
 use crate::experiment::topology::TopologySpec;

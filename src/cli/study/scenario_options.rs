@@ -10,7 +10,8 @@ use super::workload_options::WorkloadOptions;
 use crate::cli::args::strategy_options::Switches;
 use crate::cli::args::topology_choice::TopologyWords;
 use crate::experiment::scenario::{MESSAGES, NODES, WARM_UP};
-use crate::experiment::{Scenario, value};
+use crate::experiment::Scenario;
+use crate::settings::value;
 
 /// Everything in a scenario but the strategy.
 #[derive(Debug, clap::Args)]

@@ -8,7 +8,8 @@ use gossip_sim::topology::file::link_traits::parse_bandwidth;
 
 use crate::experiment::timeline::Entry;
 use crate::experiment::workload::syntax;
-use crate::experiment::{Case, Scenario, value};
+use crate::experiment::{Case, Scenario};
+use crate::settings::value;
 
 /// The fewest distinct values that make an axis.
 const VALUES_MIN: usize = 3;

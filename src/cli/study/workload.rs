@@ -13,7 +13,7 @@ use crate::cli::render::count;
 use crate::cli::render::faults::{percent, ranges};
 use crate::cli::render::time::{micros, unrounded};
 use crate::experiment::Backend;
-use crate::experiment::overrides::changed;
+use crate::settings::overrides::changed;
 use crate::experiment::topology::BuiltTopology;
 use crate::experiment::workload::{Bandwidths, Class, Classes, Hosting, WorkloadSpec};
 

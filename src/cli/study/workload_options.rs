@@ -5,7 +5,7 @@
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::cli::args::node_options::NodeOptionFlags;
+use crate::cli::args::node_options::SimulatorFlags;
 use crate::experiment::workload::{OVERRIDE_KEYS, OWN_KEYS, WorkloadSpec};
 
 /// The workload flags.
@@ -83,7 +83,7 @@ impl clap::Args for WorkloadOptions {
             arg.help_heading("Workload").hide_short_help(true).action(action).value_parser(validate)
         };
 
-        NodeOptionFlags::<false>::augment_args(command.args(OWN_KEYS.map(arg)))
+        SimulatorFlags::augment_args(command.args(OWN_KEYS.map(arg)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -99,7 +99,7 @@ impl clap::FromArgMatches for WorkloadOptions {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.spec.node_options = NodeOptionFlags::<false>::from_arg_matches(matches)?.0;
+        self.spec.node_options = SimulatorFlags::from_arg_matches(matches)?.0;
         for key in OWN_KEYS {
             for text in matches.get_many::<String>(key).into_iter().flatten() {
                 let invalid = |error| clap::Error::raw(ErrorKind::ValueValidation, error);

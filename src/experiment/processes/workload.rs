@@ -9,7 +9,7 @@ use gossip_sim::simulator::experiment::Incident;
 use crate::experiment::case::{Backend, Case};
 use crate::experiment::error::{Error, Unsupported};
 use crate::experiment::timeline::Entry;
-use crate::experiment::value::merge_ranges;
+use crate::settings::value::merge_ranges;
 use crate::experiment::workload::Hosting;
 use crate::network::FAULTS_MAX;
 

@@ -11,7 +11,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 
 use super::latency_matrix::REGIONS_MAX;
-use crate::experiment::value::{self, ValueError};
+use crate::settings::value::{self, ValueError};
 
 /// The most classes in one list: one for each region.
 const CLASSES_MAX: usize = REGIONS_MAX;

@@ -8,7 +8,7 @@ use gossip_sim::topology::file::link_traits::parse_bandwidth;
 
 use super::{Bandwidths, Classes, RegionSource};
 use crate::experiment::topology::FILE_PREFIX;
-use crate::experiment::value::{self, ValueError};
+use crate::settings::value::{self, ValueError};
 
 /// The highest bandwidth, in bits per second.
 const BANDWIDTH_MAX: u64 = 1_000_000_000_000;
@@ -29,7 +29,7 @@ pub(crate) fn size(text: &str) -> Result<usize, ValueError> {
     };
     match (number.parse::<f64>().map_err(|_| ValueError::Size)? * bytes_per_unit).round() as usize {
         0 => Err(ValueError::Size),
-        bytes if bytes > MESSAGE_BYTES_MAX => Err(ValueError::TooLarge("16MiB")),
+        bytes if bytes > MESSAGE_BYTES_MAX => Err(ValueError::TooLarge("16MiB".into())),
         bytes => Ok(bytes),
     }
 }
@@ -41,7 +41,7 @@ pub(crate) fn bandwidths(text: &str) -> Result<Bandwidths, ValueError> {
 
 fn bandwidth(text: &str) -> Result<Option<NonZeroU64>, ValueError> {
     match parse_bandwidth(text) {
-        Some(bits) if bits.get() > BANDWIDTH_MAX => Err(ValueError::TooLarge("1Tbit")),
+        Some(bits) if bits.get() > BANDWIDTH_MAX => Err(ValueError::TooLarge("1Tbit".into())),
         None if text != "unlimited" => Err(ValueError::Bandwidth),
         bits => Ok(bits),
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, de};
 /// The longest injected delay: no request waits longer for its response.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest simulated time.
-pub(super) const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const SIMULATED_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// An optional, case-insensitive prefix of node numbers, as earlier programs named their nodes.
 const NODE_PREFIX: &str = "gossip-node-";
 
@@ -32,7 +32,7 @@ pub(crate) enum ValueError {
     #[error("expected off, or a duration with a unit, such as 50ms, 1.5s or 2min")]
     DurationOrOff,
     #[error("must be at most {0}")]
-    TooLarge(&'static str),
+    TooLarge(String),
     #[error("expected a node number, starting at 1")]
     Node,
     #[error("expected node numbers and ranges starting at 1, such as 1-8,12")]
@@ -116,7 +116,7 @@ pub(crate) fn fraction(text: &str) -> Result<f64, ValueError> {
 
 /// Parses the delay of a datagram: from zero to 60 s.
 pub(crate) fn delay(text: &str) -> Result<Duration, ValueError> {
-    duration(text, DELAY_MAX, "60s")
+    duration(text, DELAY_MAX)
 }
 
 /// Parses a simulated time: positive, and at most 24 hours.
@@ -129,14 +129,36 @@ pub(crate) fn simulated_time(text: &str) -> Result<Duration, ValueError> {
 
 /// Parses the time until an event: from zero to 24 hours.
 pub(crate) fn event_time(text: &str) -> Result<Duration, ValueError> {
-    duration(text, SIMULATED_MAX, "24 hours")
+    duration(text, SIMULATED_MAX)
+}
+
+/// Parses a duration above zero.
+pub(crate) fn positive_time(text: &str) -> Result<Duration, ValueError> {
+    parse_duration(text).ok().filter(|time| !time.is_zero()).ok_or(ValueError::PositiveDuration)
+}
+
+/// Parses a duration of at most `max`, or `off`, which means zero.
+pub(super) fn time_or_off(text: &str, max: Duration) -> Result<Duration, ValueError> {
+    match duration(text, max) {
+        Err(ValueError::Duration) if text == "off" => Ok(Duration::ZERO),
+        Err(ValueError::Duration) => Err(ValueError::DurationOrOff),
+        time => time,
+    }
+}
+
+/// Writes a bound in whole hours or seconds, as in `24h`.
+pub(super) fn whole_duration(time: Duration) -> String {
+    match time.as_secs() {
+        seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
+        seconds => format!("{seconds}s"),
+    }
 }
 
 /// Parses a duration of at most `max`. Zero needs no unit.
-fn duration(text: &str, max: Duration, max_text: &'static str) -> Result<Duration, ValueError> {
+fn duration(text: &str, max: Duration) -> Result<Duration, ValueError> {
     match parse_duration(text) {
         Ok(duration) if duration <= max => Ok(duration),
-        Ok(_) => Err(ValueError::TooLarge(max_text)),
+        Ok(_) => Err(ValueError::TooLarge(whole_duration(max))),
         Err(_) if text == "0" => Ok(Duration::ZERO),
         Err(_) => Err(ValueError::Duration),
     }
@@ -202,7 +224,7 @@ pub(crate) fn degrees(text: &str) -> Result<Bounds, ValueError> {
 }
 
 /// Deserializes a string, number or boolean by passing its text to `parse`.
-pub(super) fn deserialize<'de, D: Deserializer<'de>, T, E: Display>(
+pub(crate) fn deserialize<'de, D: Deserializer<'de>, T, E: Display>(
     deserializer: D,
     parse: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<T, D::Error> {
@@ -212,7 +234,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>, T, E: Display>(
 /// A single value of any type that an option accepts.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a string, number or boolean")]
-pub(super) enum Scalar {
+pub(crate) enum Scalar {
     Text(String),
     Integer(u64),
     Float(f64),
@@ -221,7 +243,7 @@ pub(super) enum Scalar {
 
 impl Scalar {
     /// The value as it would be typed on the command line.
-    pub(super) fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         match self {
             Self::Text(text) => text,
             Self::Integer(number) => number.to_string(),
@@ -235,11 +257,11 @@ impl Scalar {
 macro_rules! deserializers {
     ($($name:ident -> $type:ty = $parse:expr;)*) => {$(
         fn $name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<$type, D::Error> {
-            $crate::experiment::value::deserialize(deserializer, $parse)
+            $crate::settings::value::deserialize(deserializer, $parse)
         }
     )*};
 }
-pub(super) use deserializers;
+pub(crate) use deserializers;
 
 #[cfg(test)]
 mod tests {

@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{ConfigError, Limits, NodeOptions, Timing, parse_duration};
+use gossip_protocol::{ConfigError, Limits, NodeOptions, Timing};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::value::ValueError;
+use super::value::{self, ValueError};
 
 /// Why a set of limits cannot be used in a network.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(crate) enum LimitsError {
     },
 }
 
-/// All that `--timing` sets. The released [`Timing`] cannot gain a field.
+/// All that `--timing` sets. [`Timing`] travels by position, so it cannot gain a field.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Timings {
     #[serde(flatten)]
@@ -56,15 +56,14 @@ pub(crate) fn apply<T: Serialize + DeserializeOwned>(
     settings: &T,
     change: &str,
 ) -> Result<T, ValueError> {
-    let (name, value) = change.split_once('=').ok_or(ValueError::Override)?;
+    let (name, text) = change.split_once('=').ok_or(ValueError::Override)?;
     let mut fields = fields(settings);
     let field = fields.get_mut(&name.replace('-', "_"));
     let field = field.ok_or_else(|| ValueError::UnknownName(name.into()))?;
     *field = if field.is_object() {
-        let span = parse_duration(value).ok().filter(|span| !span.is_zero());
-        json!(span.ok_or(ValueError::PositiveDuration)?)
+        json!(value::positive_time(text)?)
     } else {
-        let number = value.replace('_', "").parse::<u64>().ok().filter(|number| *number > 0);
+        let number = text.replace('_', "").parse::<u64>().ok().filter(|number| *number > 0);
         json!(number.ok_or(ValueError::PositiveInteger)?)
     };
     serde_json::from_value(Value::Object(fields)).map_err(ValueError::Field)
