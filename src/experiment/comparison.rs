@@ -1,7 +1,6 @@
 //! Runs grouped by case, and compared with theory.
 
 use gossip_sim::analysis::run_metrics::{IDLE_RATES, RunMetrics, Summary};
-use gossip_sim::analysis::summary::Measured;
 use gossip_sim::analysis::theory::{Law, Shape, laws};
 use gossip_sim::topology::{Graph, Kind, measure};
 
@@ -52,9 +51,9 @@ impl<'a> Comparison<'a> {
         self.groups.iter().map(Vec::len).sum()
     }
 
-    /// The basic metrics of one case's runs, with those of each message.
-    pub(crate) fn measured(&self, case: usize) -> Vec<&'a Measured> {
-        self.groups[case].iter().map(|run| &run.metrics.measured).collect()
+    /// The metrics of one case's runs, with those of each message.
+    pub(crate) fn measured(&self, case: usize) -> Vec<&'a RunMetrics> {
+        self.groups[case].iter().map(|run| &run.metrics).collect()
     }
 
     /// The runs of one case that measure the named metric: all, or the first few for an idle rate.

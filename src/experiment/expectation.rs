@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use gossip_sim::analysis::run_metrics::{RunMetrics, Summary, metric};
+use gossip_sim::analysis::run_metrics::{Figure, RunMetrics, Summary, Unit, metric};
 use gossip_sim::analysis::statistics::{Estimate, student_errors};
 use gossip_sim::analysis::statistics::{Method, quantile};
-use gossip_sim::analysis::summary::{Figure, Unit};
 use serde::Deserialize;
 
 use super::case::Case;
@@ -244,7 +243,7 @@ impl Expectation {
 /// mean. Other metrics may be exact.
 fn error_min(figure: &str, runs: &[&RunMetrics], is: f64) -> f64 {
     let messages =
-        || runs.iter().flat_map(|run| &run.measured.messages).filter(|it| it.has_counts());
+        || runs.iter().flat_map(|run| &run.messages).filter(|it| it.has_counts());
     let (fraction, count) = match figure {
         "coverage" | "residue" => (is, messages().map(|message| message.nodes as f64).sum()),
         "atomic_share" => (is, messages().count() as f64),

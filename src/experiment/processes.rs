@@ -14,9 +14,8 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Effect, FaultRule, MessageId, Monotonic, NodeId};
 use gossip_sim::analysis::accounting::{Accounting, IdleRate};
 use gossip_sim::analysis::metrics::{Delivery, Message, Spread};
-use gossip_sim::analysis::run_metrics::RunMetrics;
+use gossip_sim::analysis::run_metrics::{Account, RunMetrics};
 use gossip_sim::analysis::statistics::Proportion;
-use gossip_sim::analysis::summary::Account;
 use gossip_sim::analysis::trace::Trace;
 use gossip_sim::simulator::Action;
 use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Plan, Workload};
@@ -128,7 +127,7 @@ fn run_one(
     let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
 
-    let short = metrics.measured.messages.iter().find(|message| message.reached < message.nodes);
+    let short = metrics.messages.iter().find(|message| message.reached < message.nodes);
     let shortfall = short.map(|it| Shortfall::Unreached {
         after: None,
         id: it.id,

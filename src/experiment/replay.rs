@@ -12,9 +12,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use gossip_protocol::{Counters, Effect, MessageId, PartnerChoice, Spreading, StrategyChoice};
+use gossip_sim::analysis::accounting::Accounting;
 use gossip_sim::analysis::metrics::{Delivery, Message, Spread};
-use gossip_sim::analysis::run_metrics::RunMetrics;
-use gossip_sim::analysis::summary::{Account, Measured};
+use gossip_sim::analysis::run_metrics::{Account, RunMetrics};
 use gossip_sim::simulator::experiment::{Experiment, STEPS, Seeds};
 use gossip_sim::topology::Graph;
 use gossip_sim::topology::file::link_traits::LinkTraits;
@@ -92,7 +92,7 @@ pub(crate) struct Replay {
     pub(crate) loss: f64,
     /// The strategy and switches of the simulated runs.
     pub(crate) spreading: Spreading,
-    pub(crate) real: Measured,
+    pub(crate) real: RunMetrics,
     /// One run for each consecutive seed.
     pub(crate) simulated: Vec<RunMetrics>,
 }
@@ -172,7 +172,7 @@ fn simulate(
             return Err(Error::ReplayCancelled { done: run, total: RUNS });
         }
 
-        simulated.push(Measured::of(outcome.into(), &experiment.spreading).into());
+        simulated.push(RunMetrics::of(outcome.into(), &Accounting::default(), &experiment.spreading));
     }
     Ok(simulated)
 }
@@ -247,7 +247,7 @@ impl Trace {
     }
 
     /// The metrics of the real message.
-    fn measured(&self, spreading: &Spreading) -> Measured {
+    fn measured(&self, spreading: &Spreading) -> RunMetrics {
         let spread = self.spread();
         let message = Message {
             id: self.id.parse().unwrap_or(MessageId::new(self.origin, 1, 1)),
@@ -266,7 +266,7 @@ impl Trace {
 
         let nodes = self.nodes.len() as u32;
         let account = Account { nodes, spread, messages: vec![message], counters, load: 0 };
-        Measured::of(account, spreading)
+        RunMetrics::of(account, &Accounting::default(), spreading)
     }
 
     /// When the message reached each node other than its origin.

@@ -11,7 +11,7 @@ use gossip_protocol::{Timing, TrafficCounters, Volume};
 use super::misses::Misses;
 
 /// The traffic and repair measurements of a run, which supplement its raw results in
-/// [`Account`](super::summary::Account). The default value means that nothing was measured.
+/// [`Account`](super::run_metrics::Account). The default value means that nothing was measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Accounting {

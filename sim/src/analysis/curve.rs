@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::metrics::{Message, STEPS, coverage};
 use super::statistics::{Estimate, rank};
-use super::summary::Measured;
+use super::run_metrics::RunMetrics;
 
 /// The number of intervals that the time axis is divided into. Each gets at most one sample, which
 /// limits the size of a curve.
@@ -37,8 +37,8 @@ pub struct Scale {
 impl Scale {
     /// Chooses an axis that shows every curve. Each group of runs is one curve.
     #[must_use]
-    pub fn of(groups: &[Vec<&Measured>]) -> Self {
-        let sorted_rises = |runs: &Vec<&Measured>| -> Vec<Duration> {
+    pub fn of(groups: &[Vec<&RunMetrics>]) -> Self {
+        let sorted_rises = |runs: &Vec<&RunMetrics>| -> Vec<Duration> {
             let times = runs.iter().flat_map(|run| rise_times(run)).filter(|time| !time.is_zero());
             times.collect::<BTreeSet<_>>().into_iter().collect()
         };
@@ -81,9 +81,9 @@ impl Scale {
 
 /// Returns the coverage at each time, averaged over the messages of a run and then over runs.
 #[must_use]
-pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
+pub fn curve(runs: &[&RunMetrics], moments: &[Duration]) -> Vec<Point> {
     let point_at = |after: &Duration| {
-        let mean = |run: &&Measured| {
+        let mean = |run: &&RunMetrics| {
             // Once the run's last delivery has happened, the exact final coverage is known.
             let is_over = last_delivery(run).is_some_and(|last| last <= *after);
             let coverage_of = |message: &Message| match is_over {
@@ -99,13 +99,13 @@ pub fn curve(runs: &[&Measured], moments: &[Duration]) -> Vec<Point> {
 }
 
 /// The times at which the curve of a run rises, in no order.
-fn rise_times(run: &Measured) -> impl Iterator<Item = Duration> {
+fn rise_times(run: &RunMetrics) -> impl Iterator<Item = Duration> {
     let levels = run.messages.iter().flat_map(|message| message.reached_after.iter().flatten());
     levels.copied().chain(last_delivery(run))
 }
 
 /// The time by which every message of a run has its final coverage.
-fn last_delivery(run: &Measured) -> Option<Duration> {
+fn last_delivery(run: &RunMetrics) -> Option<Duration> {
     run.value("last_delivery_us").map(|micros| Duration::from_nanos((micros * 1e3).round() as u64))
 }
 
@@ -121,6 +121,7 @@ mod tests {
     use gossip_protocol::{Effect, Spreading};
 
     use super::*;
+    use crate::analysis::accounting::Accounting;
     use crate::simulator::experiment::Experiment;
     use crate::topology::{self, Kind};
 
@@ -139,7 +140,7 @@ mod tests {
             let (graph, _) = topology::build(kind, 150, 1).unwrap();
             let outcome = experiment.run(&graph).unwrap();
             let spread = outcome.spread.clone();
-            let run = Measured::of(outcome.into(), &experiment.spreading);
+            let run = RunMetrics::of(outcome.into(), &Accounting::default(), &experiment.spreading);
             let before_first_hop = experiment.latency - Duration::from_nanos(1);
             assert_eq!(curve(&[&run], &[before_first_hop])[0].1.mean, 1.0 / 150.0);
             let scale = Scale::of(&[vec![&run]]);
@@ -158,7 +159,7 @@ mod tests {
         let run = |latency| {
             let (graph, _) = topology::build(Kind::Circular, 100, 1).unwrap();
             let outcome = Experiment { latency, ..Experiment::default() }.run(&graph).unwrap();
-            Measured::of(outcome.into(), &Spreading::default())
+            RunMetrics::of(outcome.into(), &Accounting::default(), &Spreading::default())
         };
         let (fast, slow) = (run(Duration::from_millis(1)), run(Duration::from_millis(100)));
         let scale = Scale::of(&[vec![&fast], vec![&slow]]);

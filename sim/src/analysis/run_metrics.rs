@@ -1,151 +1,54 @@
-//! All named metrics of a run, and their means over runs with confidence intervals.
+//! The named metrics of a run, and their means over runs with confidence intervals.
 //!
-//! The basic metrics in [`FIGURES`] and [`Measured`] cannot be extended, because their number is
-//! part of the public API. [`metrics`] and [`RunMetrics`] cover the basic metrics and all later
-//! ones. To add a metric, append it to `ADDED`.
+//! An [`Account`] holds the raw results of a run, taken from a simulation's [`Outcome`] or from the
+//! reports of node processes. A [`Figure`] names one metric, [`RunMetrics`] holds the values of all
+//! [`metrics`] in one run, and a [`Summary`] describes one metric over several runs.
 //!
-//! The type that defines a metric is called [`Figure`].
+//! With several messages, values are per message, except `copies`, `repairs`, `with_text`, `bytes`,
+//! `control_datagrams` and `control_bytes`, which are totals. Copies include those without a
+//! payload, such as the flood's acknowledgements, and control traffic grows with the length of the
+//! run. To compare costs, use the metrics that end in `_per_message`.
 
-use gossip_protocol::{Spreading, TrafficCounters, Volume};
+use gossip_protocol::{Counters, Spreading};
 
 use super::accounting::Accounting;
-use super::metrics::{Cost, Message, micros};
-use super::misses::Cause;
-use super::statistics::{Estimate, Interval, Method, Proportion, quantile};
-use super::summary::{
-    Account as RunResults, FIGURES, Figure, Measured, Unit, figure, place as index_of,
-};
+use super::metrics::{Message, Spread};
+use super::statistics::{Estimate, Interval, Proportion};
+use crate::simulator::experiment::Outcome;
 
-/// Computes a metric; `None` if it is unknown or undefined.
-type Formula = fn(&RunResults, &Accounting) -> Option<f64>;
+mod table;
 
-/// The metrics that follow [`FIGURES`] in results files.
-const ADDED: [(Figure, Formula); 29] = [
-    (figure("repaired_share", "delivered by repair", Unit::Share), |_, accounting| {
-        accounting.repaired_share
-    }),
-    (figure("payloads_per_node", "payloads per node", Unit::Number(2)), |run, accounting| {
-        Some(
-            accounting.per_message(Cost::of(&run.counters).payloads, run.messages.len())?
-                / f64::from(run.nodes),
-        )
-    }),
-    (figure("payload_load", "maximum payload load", Unit::Number(1)), |run, accounting| {
-        accounting.per_message(accounting.payload_load, run.messages.len())
-    }),
-    (
-        figure("datagrams_per_message", "datagrams per message", Unit::Number(0)),
-        |run, accounting| datagrams(run, accounting, TrafficCounters::for_messages),
-    ),
-    (
-        figure("payload_datagrams_per_message", "payload datagrams", Unit::Number(0)),
-        |run, accounting| datagrams(run, accounting, |traffic| traffic.payload),
-    ),
-    (
-        figure("signal_datagrams_per_message", "signal datagrams", Unit::Number(0)),
-        |run, accounting| datagrams(run, accounting, |traffic| traffic.signals),
-    ),
-    (
-        figure("repair_datagrams_per_message", "repair datagrams", Unit::Number(0)),
-        |run, accounting| datagrams(run, accounting, |traffic| traffic.repair),
-    ),
-    (figure("bytes_per_message", "bytes per message", Unit::Number(0)), |run, accounting| {
-        bytes(run, accounting, TrafficCounters::for_messages)
-    }),
-    (figure("payload_bytes_per_message", "payload bytes", Unit::Number(0)), |run, accounting| {
-        bytes(run, accounting, |traffic| traffic.payload)
-    }),
-    (figure("signal_bytes_per_message", "signal bytes", Unit::Number(0)), |run, accounting| {
-        bytes(run, accounting, |traffic| traffic.signals)
-    }),
-    (figure("repair_bytes_per_message", "repair bytes", Unit::Number(0)), |run, accounting| {
-        bytes(run, accounting, |traffic| traffic.repair)
-    }),
-    (
-        figure(IDLE_RATES[0], "idle datagrams per node per second", Unit::Number(1)),
-        |_, accounting| Some(accounting.idle?.datagrams),
-    ),
-    (figure(IDLE_RATES[1], "idle bytes per node per second", Unit::Number(0)), |_, accounting| {
-        Some(accounting.idle?.bytes)
-    }),
-    (figure("median_time_to_100_us", "median time to 100 %", Unit::Time), |run, _| {
-        let to_all = |message: &Message| Some((*message.reached_after.last()?)?.as_nanos());
-        let micros = run.messages.iter().map(|message| Some(to_all(message)? as f64 / 1e3));
-        quantile(&micros.collect::<Option<Vec<f64>>>()?, 0.5, Method::Linear)
-    }),
-    (figure("total_datagrams", "total datagrams", Unit::Number(0)), |_, accounting| {
-        accounting.is_complete.then_some(accounting.traffic.total().datagrams as f64)
-    }),
-    (figure("queue_drops", "queue drops", Unit::Number(1)), |_, accounting| {
-        Some(accounting.queue_drops? as f64)
-    }),
-    (figure("missed_down", "missed: down", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::Down)
-    }),
-    (figure("missed_cut_off", "missed: cut off", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::CutOff)
-    }),
-    (figure("missed_lost", "missed: lost", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::Lost)
-    }),
-    (figure("missed_queue", "missed: dropped in a queue", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::Queue)
-    }),
-    (figure("missed_never_sent", "missed: never sent to", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::NeverSent)
-    }),
-    (figure("missed_pending", "missed: run ended first", Unit::Share), |run, accounting| {
-        missed(run, accounting, Cause::Pending)
-    }),
-    (figure("first_detection_us", "first detection", Unit::Time), |_, accounting| {
-        accounting.detection?.first.map(micros)
-    }),
-    (figure("last_detection_us", "last detection", Unit::Time), |_, accounting| {
-        accounting.detection?.last.map(micros)
-    }),
-    (figure("false_suspicions", "false suspicions", Unit::Number(1)), |_, accounting| {
-        Some(accounting.detection?.false_suspicions as f64)
-    }),
-    (figure("false_deaths", "false deaths", Unit::Number(1)), |_, accounting| {
-        Some(accounting.detection?.false_deaths as f64)
-    }),
-    (figure("undetected_crashes", "undetected crashes", Unit::Number(1)), |_, accounting| {
-        Some(accounting.detection?.undetected_crashes as f64)
-    }),
-    (figure("off_topology_share", "delivered off the topology", Unit::Share), |_, accounting| {
-        accounting.off_topology_share
-    }),
-    (figure("copies_announced", "copies announced", Unit::Number(1)), |_, accounting| {
-        Some(accounting.copies_announced? as f64)
-    }),
-];
+use table::{METRICS, Run};
 
 /// The names of the metrics that come from [`Accounting::idle`].
+#[doc(hidden)]
 pub const IDLE_RATES: &[&str] = &["idle_datagrams_per_node_second", "idle_bytes_per_node_second"];
 
-/// Selects a part of the traffic.
-type TrafficSelector = fn(&TrafficCounters) -> Volume;
-
-/// The datagrams per message in the selected part of the traffic.
-fn datagrams(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
-    accounting.per_message(select(&accounting.traffic).datagrams, run.messages.len())
+/// A metric: its name, title and unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Figure {
+    /// The stable name used in JSON, CSV and experiment files.
+    pub name: &'static str,
+    /// The label in tables and charts. Leading spaces mark a subtotal.
+    pub title: &'static str,
+    /// The unit of its values.
+    pub unit: Unit,
 }
 
-/// The bytes per message in the selected part of the traffic.
-fn bytes(run: &RunResults, accounting: &Accounting, select: TrafficSelector) -> Option<f64> {
-    accounting.per_message(select(&accounting.traffic).bytes, run.messages.len())
-}
-
-/// The fraction of nodes that messages missed for this cause. These fractions sum to the residue,
-/// which is 1 − coverage.
-fn missed(run: &RunResults, accounting: &Accounting, cause: Cause) -> Option<f64> {
-    let count = accounting.misses?.count(cause);
-    (!run.messages.is_empty()).then(|| count as f64 / run.spread.nodes as f64)
+/// The unit of a metric, which determines how it is formatted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    /// A fraction from 0 to 1.
+    Share,
+    /// Microseconds.
+    Time,
+    /// A number, shown with this many decimal places.
+    Number(u8),
 }
 
 /// Returns all metrics, in the column order of results files.
 pub fn metrics() -> impl Iterator<Item = Figure> {
-    FIGURES.into_iter().chain(ADDED.iter().map(|(figure, _)| *figure))
+    METRICS.iter().map(|definition| definition.figure)
 }
 
 /// Returns the metric with this name.
@@ -154,58 +57,70 @@ pub fn metric(name: &str) -> Option<Figure> {
     metrics().find(|figure| figure.name == name)
 }
 
+/// The raw results of a run, simulated or real.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// The number of nodes.
+    pub nodes: u32,
+    /// The deliveries of all messages combined.
+    pub spread: Spread,
+    /// The metrics of each message, in the order sent.
+    pub messages: Vec<Message>,
+    /// The sum of all nodes' counters while these messages spread.
+    pub counters: Counters,
+    /// The largest number of copies sent by one node.
+    pub load: u64,
+}
+
+impl From<Outcome> for Account {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            nodes: outcome.nodes,
+            messages: outcome.messages.iter().map(Message::from).collect(),
+            spread: outcome.spread,
+            counters: outcome.counters,
+            load: outcome.load,
+        }
+    }
+}
+
 /// The value of each of the [`metrics`] in one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunMetrics {
-    /// The basic metrics of the run ([`FIGURES`]), and the metrics of each message.
-    pub measured: Measured,
-    /// The value of each metric in `ADDED`.
-    added: [Option<f64>; ADDED.len()],
+    values: [Option<f64>; METRICS.len()],
+    /// The metrics of each message.
+    pub messages: Vec<Message>,
 }
 
 impl RunMetrics {
-    /// Computes the metrics of a run.
+    /// Computes the metrics of a run. With the default [`Accounting`], its costs per message, causes
+    /// of misses and failure detection are unknown.
     #[must_use]
-    pub fn of(results: RunResults, accounting: &Accounting, spreading: &Spreading) -> Self {
-        let added = ADDED.map(|(_, formula)| formula(&results, accounting));
-        let mut measured = Measured::of(results, spreading);
-        // Coverage is defined by the surviving nodes, so it is unknown if all went down.
-        if accounting.is_extinct {
-            for index in ["coverage", "residue"].into_iter().filter_map(index_of) {
-                measured.values[index] = None;
-            }
-        }
-        Self { measured, added }
+    pub fn of(account: Account, accounting: &Accounting, spreading: &Spreading) -> Self {
+        let run = Run::new(&account, accounting, spreading);
+        let values = std::array::from_fn(|index| (METRICS[index].formula)(&run));
+        Self { values, messages: account.messages }
     }
 
     /// Restores the stored metrics of a run by calling `value` with each metric's name. The result
     /// has no per-message metrics.
+    #[doc(hidden)]
     #[must_use]
     pub fn from_values(mut value: impl FnMut(&str) -> Option<f64>) -> Self {
-        let values = FIGURES.map(|figure| value(figure.name));
-        let added = ADDED.map(|(figure, _)| value(figure.name));
-        Self { measured: Measured { values, messages: Vec::new() }, added }
+        let values = std::array::from_fn(|index| value(METRICS[index].figure.name));
+        Self { values, messages: Vec::new() }
     }
 
-    /// Returns the named metric, or `None` if it is unknown or undefined for this run.
+    /// Returns the named metric, or `None` if it is unknown or undefined for this run, such as the
+    /// time to 100 % when some nodes were never reached.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<f64> {
-        match index_of(name) {
-            Some(index) => self.measured.values[index],
-            None => self.added[ADDED.iter().position(|(figure, _)| figure.name == name)?],
-        }
+        self.values[metrics().position(|figure| figure.name == name)?]
     }
 
     /// Returns all values, in the order of [`metrics`].
     pub fn values(&self) -> impl Iterator<Item = Option<f64>> {
-        self.measured.values.into_iter().chain(self.added)
-    }
-}
-
-impl From<Measured> for RunMetrics {
-    /// Leaves the metrics that are not in [`FIGURES`] unknown.
-    fn from(measured: Measured) -> Self {
-        Self { measured, added: [None; ADDED.len()] }
+        self.values.into_iter()
     }
 }
 
@@ -239,7 +154,7 @@ impl Summary {
         let estimate = Estimate::of(&values)?;
 
         let proportion = (name == "atomic_share").then(|| {
-            let messages = runs.iter().flat_map(|run| &run.measured.messages);
+            let messages = runs.iter().flat_map(|run| &run.messages);
             let messages = messages.filter(|message| message.has_counts());
             Proportion::of(messages.map(|message| message.reached == message.nodes))
         });

@@ -27,7 +27,7 @@ pub fn push_sum(nodes: usize) -> f64 {
 /// A theoretical prediction: the value that one model gives for one metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Law {
-    /// The name of the metric in [`FIGURES`](super::summary::FIGURES).
+    /// The name of the metric in [`metrics`](super::run_metrics::metrics).
     pub figure: &'static str,
     /// The predicted value.
     pub value: f64,

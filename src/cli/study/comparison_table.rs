@@ -1,7 +1,6 @@
 //! A comparison as tables and as JSON: one row per case.
 
-use gossip_sim::analysis::run_metrics::{Summary, metrics};
-use gossip_sim::analysis::summary::Figure;
+use gossip_sim::analysis::run_metrics::{Figure, Summary, metrics};
 use gossip_sim::simulator::experiment::Until;
 
 use super::comparison_columns::{

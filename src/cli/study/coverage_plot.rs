@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_sim::analysis::curve::{Scale, curve};
 use gossip_sim::analysis::metrics::Message;
-use gossip_sim::analysis::summary::{Measured, Unit};
+use gossip_sim::analysis::run_metrics::{RunMetrics, Unit};
 
 use super::metric_format;
 use crate::picture::results_page::{Axis, Plot, Point, Series, Style, Value};
@@ -20,7 +20,7 @@ const THEORY_NOTE: &str = "Squares mark the final coverage that theory predicts.
 pub(crate) struct Group<'a> {
     pub(crate) name: String,
     pub(crate) colour: usize,
-    pub(crate) runs: Vec<&'a Measured>,
+    pub(crate) runs: Vec<&'a RunMetrics>,
     /// The final coverage that a model predicts.
     pub(crate) theory: Option<f64>,
 }
@@ -60,7 +60,7 @@ pub(crate) fn plot(mut groups: Vec<Group>, bound: &[(Duration, f64)]) -> Plot {
     }
 }
 
-fn has_curve(run: &Measured) -> bool {
+fn has_curve(run: &RunMetrics) -> bool {
     !run.messages.is_empty() && run.messages.iter().all(Message::has_counts)
 }
 

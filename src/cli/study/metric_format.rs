@@ -1,8 +1,7 @@
 //! Formats metric values for display.
 
-use gossip_sim::analysis::run_metrics::Summary;
+use gossip_sim::analysis::run_metrics::{Summary, Unit};
 use gossip_sim::analysis::statistics::Interval;
-use gossip_sim::analysis::summary::Unit;
 
 use crate::cli::render::time::span_of_us;
 use crate::picture::results_page::Cell;

@@ -45,7 +45,7 @@ pub(crate) fn warn_after(axes: &[String], cases: &[Case], runs: &[Run]) -> Resul
     for Run { planned, metrics, .. } in runs {
         let micros = metrics.value("last_delivery_us");
         // An unknown count, which a results folder may hold, is the largest number.
-        let reached = metrics.measured.messages.iter().map(|message| message.reached);
+        let reached = metrics.messages.iter().map(|message| message.reached);
         deliveries[planned.case].push(Deliveries {
             count: reached.fold(0, u64::saturating_add),
             slowest: micros.map(|it| Duration::from_micros(it.ceil() as u64)),

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_sim::analysis::run_metrics::metric;
-use gossip_sim::analysis::summary::Figure;
+use gossip_sim::analysis::run_metrics::{Figure, metric};
 
 use super::grouping::grouped;
 use super::sweep_scale::Scale;

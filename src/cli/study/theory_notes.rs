@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gossip_sim::analysis::summary::Unit;
+use gossip_sim::analysis::run_metrics::Unit;
 use gossip_sim::analysis::theory;
 
 use super::metric_format;

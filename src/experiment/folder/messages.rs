@@ -41,7 +41,7 @@ pub(super) fn rows(run: &Run) -> impl Iterator<Item = Vec<String>> {
         if value == unknown { String::new() } else { format(value) }
     }
     let unknown = unknown();
-    run.metrics.measured.messages.iter().map(move |message| {
+    run.metrics.messages.iter().map(move |message| {
         let first = [
             run.planned.number.to_string(),
             cell(message.id, unknown.id, |id| id.to_string()),
@@ -80,7 +80,7 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
             return Err(row.error(&columns[1], CellError::RepeatedMessage));
         }
 
-        let messages = &mut runs[index].metrics.measured.messages;
+        let messages = &mut runs[index].metrics.messages;
         if messages.is_empty() {
             messages.reserve_exact(file.cases[planned.case].scenario.messages as usize);
         }
@@ -89,7 +89,7 @@ pub(super) fn read(folder: &Path, file: &ExperimentFile, stored: &mut Stored) ->
     })?;
 
     for run in runs {
-        run.metrics.measured.messages.sort_by_key(|message| message.sent_after);
+        run.metrics.messages.sort_by_key(|message| message.sent_after);
     }
     stored.truncated.extend(outcome.truncated.flatten());
     sheet.report(&outcome, stored);

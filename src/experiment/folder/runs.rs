@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use gossip_sim::analysis::run_metrics::{RunMetrics, metrics};
-use gossip_sim::analysis::summary::Unit;
+use gossip_sim::analysis::run_metrics::{RunMetrics, Unit, metrics};
 
 use super::Stored;
 use super::sheet::{self, Column, Row, Sheet};

@@ -79,7 +79,7 @@ fn implied_version(manifest: Option<&Manifest>) -> Option<&'static str> {
 /// Whether a run's metrics disagree with its rows in `messages.csv`, which means that some are
 /// lost.
 fn lacks_messages(run: &RunMetrics) -> bool {
-    let messages = &run.measured.messages;
+    let messages = &run.messages;
     if messages.is_empty() {
         return run.value("coverage").is_some();
     }
@@ -101,7 +101,7 @@ fn check_node_counts(folder: &Path, file: &ExperimentFile, runs: &[Run]) -> Resu
         }
 
         let nodes = u64::from(case.topology.nodes());
-        let mut messages = runs.iter().flat_map(|run| &run.metrics.measured.messages);
+        let mut messages = runs.iter().flat_map(|run| &run.metrics.messages);
         if let Some(other) = messages.find(|it| it.has_counts() && it.nodes != nodes) {
             let error = FolderError::NodeCount { file: name.into(), nodes, stored: other.nodes };
             return Err(Error::folder(folder, error));

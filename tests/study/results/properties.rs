@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use gossip_protocol::{Effect, PartnerChoice, Spreading};
 use gossip_sim::analysis::misses::Cause;
-use gossip_sim::analysis::run_metrics::{RunMetrics, metrics};
-use gossip_sim::analysis::summary::Unit;
+use gossip_sim::analysis::run_metrics::{RunMetrics, Unit, metrics};
 use gossip_sim::simulator::experiment::{
     Chosen, Churn, Ending, Experiment, Incident, Seeds, Workload,
 };

@@ -6,8 +6,8 @@ use gossip_protocol::{TrafficCounters, Volume};
 use gossip_sim::analysis::accounting::{Accounting, Detection};
 use gossip_sim::analysis::metrics::Cost;
 use gossip_sim::analysis::misses::Cause;
-use gossip_sim::analysis::run_metrics::metric;
-use gossip_sim::analysis::summary::{self, Unit};
+use gossip_sim::analysis::run_metrics::{Unit, metric};
+use gossip_sim::analysis::summary::Measured;
 use gossip_sim::simulator::experiment::{Course, Ending, Outcome, REACHED, Running};
 
 use crate::api;
@@ -125,7 +125,7 @@ fn rounds(setup: &Setup, outcome: &Outcome) -> Option<u64> {
     let spreading = &setup.experiment.spreading;
     // The deliveries of several messages are not worth copying.
     spreading.strategy.round().filter(|_| outcome.messages.len() == 1)?;
-    let measured = summary::Measured::of(outcome.clone().into(), spreading);
+    let measured = Measured::of(outcome.clone().into(), spreading);
     measured.value("rounds").map(|rounds| rounds as u64)
 }
 

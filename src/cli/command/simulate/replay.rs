@@ -69,7 +69,7 @@ pub(super) fn json(replay: &Replay, seed: u64) -> api::Replay {
 
 /// A page with both coverage curves.
 pub(super) fn page(replay: &Replay, seed: u64) -> Page {
-    let simulated = replay.simulated.iter().map(|run| &run.measured).collect();
+    let simulated = replay.simulated.iter().collect();
     let groups = [("measured", 0, vec![&replay.real]), ("simulated", 1, simulated)];
     let groups =
         groups.map(|(name, colour, runs)| Group { name: name.into(), colour, runs, theory: None });

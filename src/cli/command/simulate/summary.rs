@@ -1,7 +1,6 @@
 //! The output of `simulate --seeds K`: the mean of each metric over all runs.
 
-use gossip_sim::analysis::run_metrics::{Summary, metrics};
-use gossip_sim::analysis::summary::Figure;
+use gossip_sim::analysis::run_metrics::{Figure, Summary, metrics};
 use gossip_sim::simulator::experiment::Until;
 use serde_json::Number;
 
