@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use gossip::network::{CONTROL_TIMEOUT, StateDir};
+use gossip::internals::{CONTROL_TIMEOUT, StateDir};
 use gossip_node::control::cluster::ClusterClient;
 use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response, Token};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use gossip::network::CONTROL_TIMEOUT;
+use gossip::internals::CONTROL_TIMEOUT;
 use gossip_node::control::payloads::PayloadClient;
 use gossip_node::control::{Request, Response, Token};
 use gossip_node::runtime::clock;

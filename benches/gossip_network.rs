@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::process::{Command, Stdio};
 
-use gossip::network::{Record, StateDir};
+use gossip::internals::{Record, StateDir};
 use gossip_node::control::client::Client;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};

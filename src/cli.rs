@@ -23,7 +23,7 @@ mod http_api;
 mod interrupt;
 mod key_changes;
 mod key_file;
-pub mod launched;
+pub(crate) mod launched;
 mod limit_options;
 mod lines;
 mod logging;
@@ -57,12 +57,11 @@ use command::{
     simulate, start_network, start_node, status, stop_network, trace_message, wait_message,
     wait_network, watch_network,
 };
-pub use error::Error;
+pub(crate) use error::Error;
 use gossip_node::runtime::clock;
-pub use help::completions::answer_shell;
+pub(crate) use help::completions::answer_shell;
 use help::{completions, hints, man_pages};
 
-pub use crate::api::json_schema;
 use crate::network::StateDir;
 
 const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
@@ -265,7 +264,7 @@ enum Command {
 /// # Errors
 ///
 /// Returns clap's error if the arguments are invalid, or if they ask for help or the version.
-pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     help::parse(arguments)
 }
 
@@ -274,7 +273,7 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 /// # Errors
 ///
 /// Returns a printable [`Error`], which mentions any changes made before the failure.
-pub fn run(cli: &Cli) -> Result<(), Error> {
+pub(crate) fn run(cli: &Cli) -> Result<(), Error> {
     interrupt::keep_ignored();
     let GlobalOptions { quiet, verbose, color, .. } = cli.global;
     output::configure(output::Options { quiet, verbose, colour: color });
@@ -422,7 +421,7 @@ impl Command {
 
 /// Converts a clap error; `None` if it is only help or the version.
 #[must_use]
-pub fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
+pub(crate) fn misuse(found: &clap::Error, arguments: &[OsString]) -> Option<Error> {
     dashed_text(arguments).or_else(|| Error::from_clap(found, arguments))
 }
 
@@ -460,7 +459,7 @@ fn names_option(word: &str, option: &clap::Arg) -> bool {
 
 /// Whether the arguments contain `--json`. Works even if they do not parse.
 #[must_use]
-pub fn is_for_programs(arguments: &[OsString]) -> bool {
+pub(crate) fn is_for_programs(arguments: &[OsString]) -> bool {
     words_before_separator(arguments).any(|word| word.len() > 2 && "--json".starts_with(word))
 }
 
@@ -471,7 +470,7 @@ fn words_before_separator(arguments: &[OsString]) -> impl Iterator<Item = &str> 
 
 /// Reports that the help or version could not be written. A broken pipe is not an error.
 #[must_use]
-pub fn unwritten(error: &io::Error) -> ExitCode {
+pub(crate) fn unwritten(error: &io::Error) -> ExitCode {
     let error = Error::output(error);
     error.print(false);
     error.exit_code()
@@ -479,15 +478,11 @@ pub fn unwritten(error: &io::Error) -> ExitCode {
 
 /// The output of `-V`, which is the same for every command.
 #[must_use]
-pub fn version() -> String {
+pub(crate) fn version() -> String {
     format!("gossip {}\n", env!("CARGO_PKG_VERSION"))
 }
 
 /// Installs a panic hook that prints one line and no backtrace.
-pub fn write_panics_on_one_line() {
-    blame_panics_on("gossip");
-}
-
 fn blame_panics_on(suspects: &'static str) {
     std::panic::set_hook(Box::new(move |panic| {
         let payload = panic.payload();

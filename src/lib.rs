@@ -11,11 +11,13 @@
 //! the module map.
 
 mod api;
-pub mod cli;
+mod cli;
 mod experiment;
-pub mod network;
+#[doc(hidden)]
+pub mod internals;
+mod network;
 mod page;
-pub mod picture;
+mod picture;
 mod platform;
 mod settings;
 

@@ -44,25 +44,23 @@ mod stop;
 pub(crate) mod test_support;
 pub(crate) mod trace;
 
-pub use changes::Changes;
 pub(crate) use client::Client;
 pub(crate) use connections::KeptConnections;
-pub use error::{Error, ProcessLimit, TooFewFiles, Transport};
-pub use faults::{FAULTS_MAX, Fault, History, Matter, TROUBLES_MAX, Trouble};
-pub use host::limits::allow_files;
-pub use host::node_log::{CappedLog, LOG_BYTES_MAX};
-pub use host::process_id::Holder;
+pub(crate) use error::{Error, ProcessLimit, TooFewFiles, Transport};
+pub(crate) use faults::{FAULTS_MAX, Fault, History, Matter, Trouble};
+pub(crate) use host::limits::allow_files;
+pub(crate) use host::node_log::CappedLog;
+pub(crate) use host::process_id::Holder;
 pub(crate) use host::process_id::is_attachment;
 use host::{limits, node_log, ports};
 pub(crate) use node_spec::{NodeSpec, Started, listen_ip};
-pub use reconfigure::Rewired;
-pub(crate) use state::NetworkDir;
+pub(crate) use state::NAME_CHARS_MAX;
+pub use state::RECORD_VERSION;
 pub(crate) use state::join::Join;
 pub(crate) use state::options::LaunchOptions;
 use state::place;
-pub use state::place::Elsewhere;
+pub(crate) use state::place::Elsewhere;
 pub(crate) use state::place::host as host_name;
-pub use state::{NAME_CHARS_MAX, RECORD_VERSION};
 pub(crate) use stop::Outcome;
 
 /// The timeout for a request to a node's control port.
@@ -70,23 +68,23 @@ pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The parameters of [`StateDir::start`].
 #[derive(Clone, Debug)]
-pub struct StartSpec {
+pub(crate) struct StartSpec {
     /// The network's name.
-    pub name: String,
+    pub(crate) name: String,
     /// The kind of topology.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The nodes and links.
-    pub graph: Graph,
+    pub(crate) graph: Graph,
     /// Node labels and link properties from a topology file.
-    pub particulars: Particulars,
+    pub(crate) particulars: Particulars,
     /// Node N uses port `ports_origin + N`.
-    pub ports_origin: u16,
+    pub(crate) ports_origin: u16,
     /// The seed from which the nodes' RNG seeds are derived.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The executable for nodes. It must support `run-node --launched`.
-    pub program: PathBuf,
+    pub(crate) program: PathBuf,
     /// The settings of all nodes.
-    pub settings: Settings,
+    pub(crate) settings: Settings,
 }
 
 /// Settings shared by all nodes of a network.
@@ -106,7 +104,7 @@ pub struct Settings {
 
 /// Returns a node's metrics address, or `None` if the port would exceed 65535.
 #[must_use]
-pub fn metrics_addr(origin: SocketAddr, node: NodeId) -> Option<SocketAddr> {
+pub(crate) fn metrics_addr(origin: SocketAddr, node: NodeId) -> Option<SocketAddr> {
     Some(SocketAddr::new(origin.ip(), origin.port().checked_add(node.0.try_into().ok()?)?))
 }
 
@@ -192,27 +190,27 @@ pub struct StateDir(PathBuf);
 
 /// The progress of starting or stopping a network.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// The number of nodes started or stopped so far.
-    pub done: u32,
+    pub(crate) done: u32,
     /// The total number of nodes.
-    pub total: u32,
+    pub(crate) total: u32,
 }
 
 /// A network's name, with its record or the error from reading it.
-pub type Listed = (String, Result<Record, Error>);
+pub(crate) type Listed = (String, Result<Record, Error>);
 
 /// The outcome of [`StateDir::stop`] for each node.
 #[derive(Clone, Debug, Default)]
-pub struct StopReport {
+pub(crate) struct StopReport {
     /// Nodes that exited on request.
-    pub asked: Vec<NodeId>,
+    pub(crate) asked: Vec<NodeId>,
     /// Nodes that had to be terminated by a signal.
-    pub signalled: Vec<NodeId>,
+    pub(crate) signalled: Vec<NodeId>,
     /// Nodes that had already exited.
-    pub gone: Vec<NodeId>,
+    pub(crate) gone: Vec<NodeId>,
     /// Nodes that could not be terminated.
-    pub left: Vec<NodeId>,
+    pub(crate) left: Vec<NodeId>,
 }
 
 impl StateDir {
@@ -224,7 +222,7 @@ impl StateDir {
     ///
     /// Fails if neither `XDG_STATE_HOME` nor `HOME` is an absolute path, and that private directory
     /// cannot be created or trusted.
-    pub fn from_env() -> Result<Self, Error> {
+    pub(crate) fn from_env() -> Result<Self, Error> {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
         Self::from_variables(variable("XDG_STATE_HOME"), variable("HOME"))
     }
@@ -235,28 +233,15 @@ impl StateDir {
         Self(path.to_owned())
     }
 
-    pub(crate) fn path(&self) -> &Path {
-        &self.0
-    }
-
     /// Starts a network and waits until every node responds. On failure, or if `interrupted`
-    /// becomes true, all started processes and the state are removed.
+    /// becomes true, all started processes and the state are removed. With `cluster`, the nodes use
+    /// its key and join it.
     ///
     /// # Errors
     ///
     /// Fails if a port is in use, a system limit is too low or a network with this name is running;
     /// these are checked before any process starts. Also fails if a node does not start.
-    pub fn start(
-        &self,
-        spec: &StartSpec,
-        progress: &mut dyn FnMut(Progress),
-        interrupted: &AtomicBool,
-    ) -> Result<Record, Error> {
-        self.start_joining(spec, None, &LaunchOptions::default(), progress, interrupted)
-    }
-
-    /// Like [`StateDir::start`]. With `cluster`, the nodes use its key and join it.
-    pub(crate) fn start_joining(
+    pub(crate) fn start(
         &self,
         spec: &StartSpec,
         cluster: Option<&(Join, Key)>,
@@ -401,7 +386,7 @@ impl Record {
     /// # Errors
     ///
     /// Fails if the node does not exist, was removed or is down.
-    pub fn find_up(&self, node: NodeId) -> Result<&NodeRecord, Error> {
+    pub(crate) fn find_up(&self, node: NodeId) -> Result<&NodeRecord, Error> {
         let found = self.find(node)?;
         match (found.removed, self.is_up(found)) {
             (true, _) => Err(Error::NodeRemoved(node)),
@@ -440,7 +425,7 @@ impl Record {
 
     /// Whether the node's process exists.
     #[must_use]
-    pub fn is_up(&self, node: &NodeRecord) -> bool {
+    pub(crate) fn is_up(&self, node: &NodeRecord) -> bool {
         node.process.is_alive()
     }
 

@@ -15,18 +15,17 @@ use gossip_sim::topology::file::Labels;
 use gossip_sim::topology::{Graph, Kind};
 use serde::Serialize;
 
-pub mod dot;
-pub mod look;
+pub(crate) mod dot;
+pub(crate) mod look;
 mod overlay;
 mod page;
-pub mod results_page;
+pub(crate) mod results_page;
 mod tree;
 
 use look::{LinkLook, NodeLook, Sample};
-pub use overlay::overlay;
-pub(crate) use page::annotated_page;
+pub(crate) use overlay::overlay;
 pub use page::page;
-pub use tree::tree;
+pub(crate) use tree::tree;
 
 /// A picture of a network, ready for [`dot::to_dot`].
 #[derive(Clone, Debug, Default)]
@@ -65,7 +64,7 @@ pub struct Scene {
 
 /// What a picture of a cluster or a simulation shows in addition to its [`Scene`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Annotations {
+pub struct Annotations {
     /// Node names. Unlike [`Labels`], these allow for sparse node numbers.
     pub(crate) names: BTreeMap<NodeId, String>,
     /// Lines of text below the title.

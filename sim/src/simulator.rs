@@ -661,6 +661,7 @@ impl Simulation {
 
     /// Returns a node's last known state: like [`Simulation::node`], but a node that has crashed or
     /// left is returned as it was when it stopped.
+    #[doc(hidden)]
     #[must_use]
     pub fn node_at_last(&self, node: u32) -> Option<&Node> {
         let member = &self.members[node as usize - 1];

@@ -13,18 +13,22 @@ use rand::{RngExt, SeedableRng, seq};
 mod bounded_degree;
 mod deterministic;
 pub mod file;
+#[doc(hidden)]
 pub mod kind;
+#[doc(hidden)]
 pub mod measure;
 mod powerlaw;
 mod regular;
 mod stochastic;
 
+#[doc(inline)]
 pub use kind::Kind;
 
 /// A graph of nodes. Node index `i` is node number `i + 1`, which is also its weight.
 pub type Graph = UnGraph<u32, ()>;
 
 /// The default degree of a random topology.
+#[doc(hidden)]
 pub const DEGREE_DEFAULT: u32 = 3;
 
 /// The maximum number of links. Larger topologies are rejected before allocation.
@@ -52,6 +56,7 @@ const DEGREE_RANGE_DEFAULT: u32 = 2;
 
 impl Bounds {
     /// Fills in missing bounds with defaults that suit a network of `nodes` nodes.
+    #[doc(hidden)]
     #[must_use]
     pub fn given(min: Option<u32>, max: Option<u32>, nodes: u32) -> Self {
         // The default minimum is lowered to fit `max` and the number of other nodes, but not to 0.
@@ -63,6 +68,7 @@ impl Bounds {
 
 /// Why no graph satisfies the degree bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum NoBounds {
     /// The minimum is 0, which allows isolated nodes.
     NoLinks,
@@ -198,6 +204,7 @@ pub enum Adapted {
 }
 
 /// Formats the side lengths of a grid, such as `5 × 6`.
+#[doc(hidden)]
 #[must_use]
 pub fn listed(sides: &[u32]) -> String {
     sides.iter().map(u32::to_string).collect::<Vec<_>>().join(" × ")
@@ -272,6 +279,7 @@ fn with_default_degree(nodes: u32, rng: &mut Generator, adapted: &mut Vec<Adapte
 /// # Errors
 ///
 /// Returns an [`Error`] if no such graph exists or it would be too large.
+#[doc(hidden)]
 pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Error> {
     let Bounds { min, max } = bounds;
     let refuse = |why| Err(Error::Bounds { bounds, nodes, why });
@@ -295,6 +303,7 @@ pub fn build_within(nodes: u32, bounds: Bounds, seed: u64) -> Result<Graph, Erro
 }
 
 /// Returns a node's neighbours in ascending order; empty if the node does not exist.
+#[doc(hidden)]
 #[must_use]
 pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
     let Some(index) = node.checked_sub(1) else { return Vec::new() };
@@ -310,6 +319,7 @@ pub fn neighbours(graph: &Graph, node: u32) -> Vec<u32> {
 /// The result and its order are deterministic. Each node's sample is independent of the others, so
 /// nodes that use their samples as contacts can reconnect a network even after half of it has
 /// failed.
+#[doc(hidden)]
 #[must_use]
 pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
     // Give each node its own seed. The generator scrambles its seed, so similar seeds give
@@ -332,6 +342,7 @@ pub fn sample(nodes: u32, node: u32, count: usize, seed: u64) -> Vec<u32> {
 /// # Errors
 ///
 /// Returns an [`Error`] if the parameters are impossible.
+#[doc(hidden)]
 pub fn estimate_links(kind: Kind, nodes: u32) -> Result<u64, Error> {
     check(kind, nodes).map(|()| expected_links(kind, nodes))
 }

@@ -258,7 +258,7 @@ pub(crate) enum Health {
         clocks: Box<ClockReport>,
         /// The nodes that say that they have not caught up.
         not_caught_up: Box<[NotCaughtUp]>,
-        /// The nodes that say that they wait through a partition. Those before release 0.1.9 never do.
+        /// The nodes that say that they wait through a partition.
         waiting_nodes: Box<[WaitingNode]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -336,7 +336,7 @@ pub(crate) struct WrongClock {
 pub(crate) struct DeliveryReport {
     /// The nodes that reported, on all hosts.
     pub(crate) nodes: Vec<NodeDelivery>,
-    /// The live nodes that did not report, because they are silent or run an older release.
+    /// The live nodes that did not report in time.
     pub(crate) unknown_at: Vec<NodeId>,
 }
 
@@ -366,7 +366,7 @@ pub(crate) struct SlowPeerReport {
     pub(crate) held_for_disk: Vec<NodeId>,
     /// The nodes that run with `--slow-peers skip`.
     pub(crate) skipping: Vec<NodeId>,
-    /// The live nodes that did not report, because they are silent or run an older release.
+    /// The live nodes that did not report in time.
     pub(crate) unknown_at: Vec<NodeId>,
 }
 

@@ -23,7 +23,7 @@ mod usage;
 /// A command's error: what happened, why, what to do next, and the exit code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("error: {}\n{}  next: {}", line(.what), self.why_line(), line(.next))]
-pub struct Error {
+pub(crate) struct Error {
     kind: Kind,
     what: String,
     why: String,
@@ -127,7 +127,7 @@ impl Error {
 
     /// Writes the error to stderr with control characters escaped: as JSON if `is_for_program` is
     /// true, and otherwise as text.
-    pub fn print(&self, is_for_program: bool) {
+    pub(crate) fn print(&self, is_for_program: bool) {
         match self.kind {
             Kind::ReaderLeft => {}
             _ if self.what.is_empty() => {}
@@ -148,7 +148,7 @@ impl Error {
 
     /// Returns 1 for a failure, 2 for a usage error, and 0 if the reader closed stdout.
     #[must_use]
-    pub fn exit_code(&self) -> ExitCode {
+    pub(crate) fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.kind as u8)
     }
 

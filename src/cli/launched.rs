@@ -30,7 +30,7 @@ const SPEC_BYTES_MAX: u64 = 1 << 20;
 
 /// Whether the arguments, including the program name, are `run-node --launched`.
 #[must_use]
-pub fn is_meant_by(arguments: &[OsString]) -> bool {
+pub(crate) fn is_meant_by(arguments: &[OsString]) -> bool {
     match arguments {
         [_, command, rest @ ..] => {
             command == "run-node" && rest.iter().any(|arg| arg == "--launched")
@@ -41,7 +41,7 @@ pub fn is_meant_by(arguments: &[OsString]) -> bool {
 
 /// Runs the node until it exits.
 #[must_use]
-pub fn run() -> ExitCode {
+pub(crate) fn run() -> ExitCode {
     detach();
     let runtime = match read_spec().and_then(start) {
         Ok(runtime) => runtime,

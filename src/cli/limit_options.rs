@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::cli::args::strategy_options;
 use crate::cli::render::time::exact;
 use crate::cli::{Error, output};
+use crate::network::Settings;
 use crate::settings::overrides::{self, LimitsError, Timings, fields};
 use crate::settings::value::ValueError;
-use crate::network::Settings;
 
 /// The shortest interval that the protocol accepts.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);

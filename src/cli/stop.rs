@@ -11,7 +11,7 @@ use crate::network::{self, Outcome, StateDir, StopReport};
 pub(crate) fn with_progress(network: &str) -> Result<Outcome, network::Error> {
     let mut progress = Progress::of_nodes("stopping");
     let mut show = |now: network::Progress| progress.show(now.done, now.total);
-    StateDir::from_env()?.stop_with_outcome(network, &mut show)
+    StateDir::from_env()?.stop(network, &mut show)
 }
 
 /// Stops the network, unless another command already has.

@@ -11,9 +11,9 @@ use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::{Dialect, ImportError};
 use gossip_sim::topology::{self, kind::KindError};
 
-use crate::settings::overrides::LimitsError;
 use super::workload::latency_matrix::MatrixError;
 use crate::network::{self, query::QueryError, trace::TraceError};
+use crate::settings::overrides::LimitsError;
 
 /// Why an experiment cannot be read, run or stored.
 #[derive(Debug)]

@@ -242,8 +242,7 @@ impl Expectation {
 /// proportion has at least binomial variance, and so has the fractional part of an integer metric's
 /// mean. Other metrics may be exact.
 fn error_min(figure: &str, runs: &[&RunMetrics], is: f64) -> f64 {
-    let messages =
-        || runs.iter().flat_map(|run| &run.messages).filter(|it| it.has_counts());
+    let messages = || runs.iter().flat_map(|run| &run.messages).filter(|it| it.has_counts());
     let (fraction, count) = match figure {
         "coverage" | "residue" => (is, messages().map(|message| message.nodes as f64).sum()),
         "atomic_share" => (is, messages().count() as f64),

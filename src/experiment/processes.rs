@@ -228,7 +228,7 @@ impl<'a> Network<'a> {
         let record = loop {
             let origin = tries.next().expect("the loop ends with the last");
             let cancellation = observer.cancellation();
-            match state.start_joining(&spec(origin)?, None, &options, &mut |_| {}, cancellation) {
+            match state.start(&spec(origin)?, None, &options, &mut |_| {}, cancellation) {
                 Err(network::Error::PortTaken { .. }) if tries.peek().is_some() => {}
                 started => break started?,
             }

@@ -172,7 +172,11 @@ fn simulate(
             return Err(Error::ReplayCancelled { done: run, total: RUNS });
         }
 
-        simulated.push(RunMetrics::of(outcome.into(), &Accounting::default(), &experiment.spreading));
+        simulated.push(RunMetrics::of(
+            outcome.into(),
+            &Accounting::default(),
+            &experiment.spreading,
+        ));
     }
     Ok(simulated)
 }

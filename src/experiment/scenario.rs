@@ -14,8 +14,8 @@ use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
-use crate::settings::value::{self, deserializers, integer, keyword};
 use super::workload::{self, TableOptions, WorkloadSpec};
+use crate::settings::value::{self, deserializers, integer, keyword};
 
 pub(crate) mod defaults;
 

@@ -8,8 +8,8 @@ use std::path::Path;
 use gossip_protocol::{NodeRanges, PartnerChoice};
 use gossip_sim::topology::file::link_traits::{HostBandwidth, LinkTraits};
 use gossip_sim::topology::file::{
-    self, Columns, Dialect, Encoding, Gap, ImportError, ImportOptions, Imported, Limit,
-    Particulars, Separator, Told, Unread, Warning,
+    self, Columns, Dialect, Encoding, Gap, GraphError, ImportError, ImportOptions, Imported, Limit,
+    Particulars, Separator, Told, Warning,
 };
 use gossip_sim::topology::{self, Adapted, Graph, Kind};
 use serde::Deserialize;
@@ -17,8 +17,8 @@ use serde::Deserialize;
 use super::error::{FileReading, TopologyError};
 use super::release::Release;
 use super::spreading::SpreadingSpec;
-use crate::settings::value::{self, ValueError, deserializers};
 use super::workload::latency_matrix::TableOptions;
+use crate::settings::value::{self, ValueError, deserializers};
 
 /// The prefix of a topology that is read from a file.
 pub(crate) const FILE_PREFIX: &str = "file:";
@@ -274,7 +274,7 @@ fn import(
                 Some(FileReading { dialect: imported.dialect, is_doubtful: true }.into()),
             ));
         }
-        Err(error @ ImportError::Graph(Unread::Pieces(_) | Unread::Directed(_))) => error,
+        Err(error @ ImportError::Graph(GraphError::Pieces(_) | GraphError::Directed(_))) => error,
         result => return result.map_err(|error| (error, None)),
     };
 

@@ -7,7 +7,7 @@ use crate::platform::Watch;
 
 /// Watches a network's record.
 #[derive(Debug)]
-pub struct Changes(Watch);
+pub(crate) struct Changes(Watch);
 
 impl StateDir {
     /// Starts watching a network's record for changes.
@@ -15,7 +15,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the network does not exist or an inotify limit is reached.
-    pub fn changes(&self, name: &str) -> Result<Changes, Error> {
+    pub(crate) fn changes(&self, name: &str) -> Result<Changes, Error> {
         let dir = self.network(name)?;
         let failed = |error: Errno| match error {
             Errno::NOENT => dir.not_running(),
@@ -29,7 +29,7 @@ impl StateDir {
 
 impl Changes {
     /// Blocks until one or more changes occur. Returns `false` if the network's state was removed.
-    pub fn wait(&mut self) -> bool {
+    pub(crate) fn wait(&mut self) -> bool {
         self.0.wait()
     }
 }

@@ -1,6 +1,5 @@
 //! Sends control requests to many nodes concurrently.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::thread;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use gossip_node::control::{Request, Response, Token};
 use gossip_protocol::{Key, NodeId};
 
 use super::ports;
-use super::{CONTROL_TIMEOUT, Client, NodeRecord, Record};
+use super::{CONTROL_TIMEOUT, Client, Record};
 
 /// How many nodes are asked at the same time.
 pub(super) const WORKERS: usize = 32;
@@ -85,25 +84,6 @@ impl Record {
         timeout: Duration,
     ) -> Result<Response, client::Error> {
         Client::connect(ports::control_addr(addr), &Token::of(&self.key), timeout)?.ask(request)
-    }
-
-    /// Runs `exchange` with each of these nodes concurrently, on one connection of protocol 11
-    /// each. Returns the results of the nodes for which it returned `Ok(Some(_))`.
-    pub fn ask_each<'a, T: Send + 'static>(
-        &self,
-        nodes: impl IntoIterator<Item = &'a NodeRecord>,
-        exchange: impl Fn(&mut client::Client) -> Result<Option<T>, client::Error>
-        + Clone
-        + Send
-        + 'static,
-    ) -> BTreeMap<NodeId, T> {
-        let token = Token::of(&self.key);
-        let nodes = nodes.into_iter().map(|node| (node.node, ports::control_addr(node.addr)));
-        let replies = map(nodes, move |(node, addr)| {
-            let client = client::Client::connect(addr, &token, CONTROL_TIMEOUT);
-            (node, client.and_then(|mut client| exchange(&mut client)))
-        });
-        answered(replies).collect()
     }
 
     /// Sends each node a request, and returns the live nodes that did not acknowledge it.

@@ -18,10 +18,10 @@ use serde::{Deserialize, Serialize};
 use super::{Error, NodeRecord, Record, StateDir};
 
 /// The maximum number of active faults. Every datagram is checked against each of them.
-pub const FAULTS_MAX: usize = 64;
+pub(crate) const FAULTS_MAX: usize = 64;
 
 /// The maximum number of incidents in a [`History`], about 100 KB.
-pub const TROUBLES_MAX: usize = 1_000;
+pub(crate) const TROUBLES_MAX: usize = 1_000;
 
 /// The kind of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -158,7 +158,7 @@ impl Fault {
 impl Record {
     /// Returns the rules of all active faults.
     #[must_use]
-    pub fn fault_rules(&self) -> Vec<FaultRule> {
+    pub(crate) fn fault_rules(&self) -> Vec<FaultRule> {
         self.faults.iter().flat_map(Fault::rules).collect()
     }
 
@@ -213,7 +213,7 @@ impl StateDir {
     ///
     /// Fails without changing anything if the network is not running, the fault names unknown
     /// nodes, or [`FAULTS_MAX`] faults are already active.
-    pub fn inject_fault(
+    pub(crate) fn inject_fault(
         &self,
         name: &str,
         fault: Fault,
@@ -238,7 +238,7 @@ impl StateDir {
     ///
     /// Fails if the network is not running, the fault does not exist or the state cannot be
     /// written.
-    pub fn heal(
+    pub(crate) fn heal(
         &self,
         name: &str,
         number: Option<NonZeroUsize>,

@@ -19,22 +19,12 @@ use super::{
 
 impl StateDir {
     /// Registers a node that runs in the current process, creating the network's record if needed.
+    /// During a rotation, the nodes that are already registered may use any of `keys`.
     ///
     /// # Errors
     ///
     /// Fails if the network uses a different key or a node with this number is up.
-    pub fn register(&self, name: &str, key: &Key, node: NodeRecord) -> Result<(), Error> {
-        self.register_with_keys(name, &(*key).into(), node)
-    }
-
-    /// Like [`StateDir::register`]. During a rotation, the nodes that are already registered may use
-    /// any of `keys`.
-    pub(crate) fn register_with_keys(
-        &self,
-        name: &str,
-        keys: &Keys,
-        node: NodeRecord,
-    ) -> Result<(), Error> {
+    pub fn register(&self, name: &str, keys: &Keys, node: NodeRecord) -> Result<(), Error> {
         let dir = self.network(name)?;
         let _lock = dir.create_and_lock(&|| false)?;
         let mut record = match dir.read()? {
@@ -100,7 +90,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the node does not exist, is already up or cannot be started.
-    pub fn start_node(
+    pub(crate) fn start_node(
         &self,
         name: &str,
         node: NodeId,
@@ -130,7 +120,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if one of the peers is not up or the node cannot be started.
-    pub fn add_node(
+    pub(crate) fn add_node(
         &self,
         name: &str,
         peers: Option<&[NodeId]>,
@@ -318,8 +308,8 @@ mod tests {
     fn first_registration_creates_state_and_last_removes_it() {
         let temp = TempDir::new();
         let state = temp.state();
-        state.register("default", &KEY, me(7)).unwrap();
-        state.register("default", &KEY, me(3)).unwrap();
+        state.register("default", &KEY.into(), me(7)).unwrap();
+        state.register("default", &KEY.into(), me(3)).unwrap();
         let record = state.load("default").unwrap();
         assert!(record.kind.is_none());
         let numbers: Vec<u32> = record.nodes.iter().map(|node| node.node.0).collect();
@@ -370,9 +360,9 @@ mod tests {
         let state = temp.state();
         let other = Helper::idle();
         write_record(&state, &record("default", &[other.process()]));
-        let twice = state.register("default", &KEY, me(1));
+        let twice = state.register("default", &KEY.into(), me(1));
         assert!(matches!(twice, Err(Error::NodeUp(NodeId(1), _))), "{twice:?}");
-        let foreign = state.register("default", &Key([8; 32]), me(2));
+        let foreign = state.register("default", &Key([8; 32]).into(), me(2));
         assert!(matches!(foreign, Err(Error::OtherKey(_))), "{foreign:?}");
         // Node 1 runs in another process, so this one cannot unregister it.
         state.unregister("default", NodeId(1)).unwrap();
@@ -383,7 +373,7 @@ mod tests {
     fn removed_node_unregisters_without_the_lock() {
         let temp = TempDir::new();
         let state = temp.state();
-        state.register("default", &KEY, me(1)).unwrap();
+        state.register("default", &KEY.into(), me(1)).unwrap();
         let dir = state.network("default").unwrap();
         let lock = dir.lock_existing().unwrap();
         let mut record = dir.read().unwrap().unwrap();
@@ -399,7 +389,7 @@ mod tests {
         let state = temp.state();
         let gone = ProcessId { pid: 1, started: u64::MAX };
         write_record(&state, &record("default", &[gone, gone]));
-        state.register("default", &Key([8; 32]), me(5)).unwrap();
+        state.register("default", &Key([8; 32]).into(), me(5)).unwrap();
         assert_eq!(state.load("default").unwrap().nodes.len(), 1);
     }
 

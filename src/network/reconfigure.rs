@@ -15,15 +15,15 @@ use super::{CONTROL_TIMEOUT, Error, NodeRecord, Record, Rewiring, StateDir};
 
 /// The outcome of a rewiring.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rewired {
+pub(crate) struct Rewired {
     /// The bounds and seed that were used.
-    pub rewiring: Rewiring,
+    pub(crate) rewiring: Rewiring,
     /// The number of running nodes that were rewired.
-    pub nodes: u32,
+    pub(crate) nodes: u32,
     /// How many links they have.
-    pub links: u64,
+    pub(crate) links: u64,
     /// The nodes that did not acknowledge the change.
-    pub deaf: Vec<NodeId>,
+    pub(crate) deaf: Vec<NodeId>,
 }
 
 impl StateDir {
@@ -34,7 +34,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the network is not running or no connected graph satisfies the bounds.
-    pub fn rewire(
+    pub(crate) fn rewire(
         &self,
         name: &str,
         (min, max): (Option<u32>, Option<u32>),
@@ -89,7 +89,11 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the network is not running.
-    pub fn set_strategy(&self, name: &str, strategy: StrategyChoice) -> Result<Vec<NodeId>, Error> {
+    pub(crate) fn set_strategy(
+        &self,
+        name: &str,
+        strategy: StrategyChoice,
+    ) -> Result<Vec<NodeId>, Error> {
         let (dir, _lock, mut record) = self.lock_running(name)?;
         let before = std::mem::replace(&mut record.settings.spreading.strategy, strategy);
         record.history.strategies.push((clock::now().wall, before));
@@ -104,7 +108,7 @@ impl StateDir {
 impl Record {
     /// Returns the strategy in use at `at`, and the time it was replaced, if it was.
     #[must_use]
-    pub fn spreading_at(&self, at: Wall) -> (Spreading, Option<Wall>) {
+    pub(crate) fn spreading_at(&self, at: Wall) -> (Spreading, Option<Wall>) {
         let mut former = self.history.strategies.iter();
         let Some(&(until, strategy)) = former.find(|(until, _)| at < *until) else {
             return (self.settings.spreading, None);

@@ -36,7 +36,7 @@ use trusted_files::{
 pub const RECORD_VERSION: u32 = 1;
 
 /// The maximum length of a network name.
-pub const NAME_CHARS_MAX: usize = 64;
+pub(crate) const NAME_CHARS_MAX: usize = 64;
 
 /// How long to wait for another command that works on the same network.
 pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(10);

@@ -61,16 +61,7 @@ impl StateDir {
     /// Fails without signalling anything if the network is not running or its state cannot be read.
     /// Nodes that cannot be terminated are not an error: they are listed in the report and stay in
     /// the state.
-    pub fn stop(
-        &self,
-        name: &str,
-        progress: &mut dyn FnMut(Progress),
-    ) -> Result<StopReport, Error> {
-        self.stop_with_outcome(name, progress).map(|outcome| outcome.report)
-    }
-
-    /// Like [`StateDir::stop`].
-    pub(crate) fn stop_with_outcome(
+    pub(crate) fn stop(
         &self,
         name: &str,
         progress: &mut dyn FnMut(Progress),
@@ -88,7 +79,7 @@ impl StateDir {
         // Members on other hosts keep running, and would mistake a silent exit for a crash.
         let has_remote_peers = Cluster::local(&record, ASK_TIMEOUT).extends_beyond(&record);
         let request = if has_remote_peers { Request::Leave } else { Request::Stop };
-        let outcome = dir.stop_by(&request, &record, attached, &lock, progress)?;
+        let outcome = dir.stop(&request, &record, attached, &lock, progress)?;
         if !outcome.report.left.is_empty() {
             let mut record = record;
             record.nodes.retain(|node| outcome.report.left.contains(&node.node));
@@ -98,19 +89,13 @@ impl StateDir {
         Ok(outcome)
     }
 
-    /// Asks a node to leave, waits for its process to exit and marks it as removed. Returns `true`
-    /// if the node did not respond and was killed, in which case its neighbours must detect the
-    /// failure.
+    /// Asks a node to leave, waits for its process to exit and marks it as removed. A node that
+    /// does not respond is killed, and its neighbours must then detect the failure.
     ///
     /// # Errors
     ///
     /// Fails if the node is not up or its process cannot be terminated.
-    pub fn remove_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
-        self.remove_with_outcome(name, node).map(|outcome| !outcome.report.signalled.is_empty())
-    }
-
-    /// Like [`StateDir::remove_node`].
-    pub(crate) fn remove_with_outcome(&self, name: &str, node: NodeId) -> Result<Outcome, Error> {
+    pub(crate) fn remove_node(&self, name: &str, node: NodeId) -> Result<Outcome, Error> {
         let dir = self.network(name)?;
         let _lock = dir.lock_existing()?;
         let record = dir.read()?.ok_or_else(|| dir.not_running())?;
@@ -132,7 +117,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the node is not up or its process cannot be terminated.
-    pub fn kill_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
+    pub(crate) fn kill_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, killed) = self.signal_node(name, node, Signal::KILL)?;
         let gone = killed.process.wait_gone(clock::now().monotonic + KILL_TIMEOUT);
         self.update_history(name, |history| history.begin(Matter::Down(node)));
@@ -144,7 +129,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the node is not up or its process cannot be signalled.
-    pub fn pause_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
+    pub(crate) fn pause_node(&self, name: &str, node: NodeId) -> Result<(), Error> {
         let (_, paused) = self.signal_node(name, node, Signal::STOP)?;
         let stopped = paused.process.wait_stopped(clock::now().monotonic + PAUSE_TIMEOUT);
         self.update_history(name, |history| history.begin(Matter::Paused(node)));
@@ -157,7 +142,7 @@ impl StateDir {
     /// # Errors
     ///
     /// Fails if the node is not up or its process cannot be signalled.
-    pub fn resume_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
+    pub(crate) fn resume_node(&self, name: &str, node: NodeId) -> Result<bool, Error> {
         let at = clock::now().wall;
         let was_paused = self.load(name)?.find_up(node)?.process.is_stopped();
         let (record, resumed) = self.signal_node(name, node, Signal::CONT)?;
@@ -210,17 +195,7 @@ fn cleanup_error(name: &str, ended: u64, error: Error) -> Error {
 
 impl NetworkDir {
     /// Terminates the nodes of `record`, and removes this directory if none is left.
-    pub(crate) fn stop(
-        &self,
-        record: &Record,
-        lock: &Lock,
-        progress: &mut dyn FnMut(Progress),
-    ) -> Result<StopReport, Error> {
-        self.stop_by(&Request::Stop, record, attached(&record.nodes), lock, progress)
-            .map(|outcome| outcome.report)
-    }
-
-    fn stop_by(
+    fn stop(
         &self,
         request: &Request,
         record: &Record,
@@ -392,7 +367,7 @@ mod tests {
 
         let mut done = 0;
         let mut progress = |progress: Progress| done = progress.done;
-        let report = temp.state().stop("default", &mut progress).unwrap();
+        let report = temp.state().stop("default", &mut progress).unwrap().report;
 
         assert_eq!(report.signalled, ids(&[1, 2, 4]));
         assert_eq!(report.gone, ids(&[3]));
@@ -443,7 +418,7 @@ mod tests {
         let unknown = state.remove_node("default", NodeId(3));
         let known = Some((NodeId(1), NodeId(2)));
         assert!(matches!(unknown, Err(Error::UnknownNode(_, found)) if found == known));
-        let report = state.stop("default", &mut |_| {}).unwrap();
+        let report = state.stop("default", &mut |_| {}).unwrap().report;
         assert_eq!(report.signalled, ids(&[2]));
         assert!(report.gone.is_empty());
     }

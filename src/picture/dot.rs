@@ -16,14 +16,9 @@ use gossip_sim::layout::{self, Arrangement};
 use super::look::{Colour, Ends, Line, LinkLook, NodeLook, Sample};
 use super::{Annotations, Link, Node, Picture, ends};
 
-/// Returns the picture as DOT source.
+/// Returns the picture as DOT source, with a cluster's names and remarks.
 #[must_use]
-pub fn to_dot(picture: &Picture) -> String {
-    to_annotated_dot(picture, &Annotations::default())
-}
-
-/// Like [`to_dot`], with a cluster's names and remarks.
-pub(crate) fn to_annotated_dot(picture: &Picture, annotations: &Annotations) -> String {
+pub fn to_dot(picture: &Picture, annotations: &Annotations) -> String {
     let drawing = Drawing::of(picture, annotations);
     write_graph(|graph| {
         drawing.write_graph_attributes(graph);
@@ -340,7 +335,7 @@ mod tests {
     #[test]
     fn writes_a_small_ring() {
         let (ring, _) = build(Kind::Circular, 3, 0).unwrap();
-        let dot = to_dot(&topology(&ring, &Kind::Circular.into(), "demo"));
+        let dot = to_dot(&topology(&ring, &Kind::Circular.into(), "demo"), &Annotations::default());
         let lines: Vec<&str> = dot.lines().map(str::trim).collect();
         assert!(lines.contains(&"graph {"));
         assert!(lines.contains(&"layout=neato;"));
@@ -364,7 +359,10 @@ mod tests {
     fn labels_become_xlabels() {
         let (pair, _) = build(Kind::Line, 2, 0).unwrap();
         let labels = Labels(vec!["Köln".into(), "\"B\"".into()]);
-        let dot = to_dot(&topology(&pair, &Scene { labels, ..Kind::Line.into() }, "demo"));
+        let dot = to_dot(
+            &topology(&pair, &Scene { labels, ..Kind::Line.into() }, "demo"),
+            &Annotations::default(),
+        );
         assert!(dot.contains("!\", xlabel=\"Köln\", "), "{dot}");
         assert!(dot.contains(r#"xlabel="\"B\"", "#), "{dot}");
     }
@@ -373,9 +371,9 @@ mod tests {
     fn obstructed_link_enables_splines() {
         let (ring, _) = build(Kind::Circular, 32, 0).unwrap();
         let mut picture = topology(&ring, &Kind::Circular.into(), "demo");
-        assert!(to_dot(&picture).contains("splines=line;"));
+        assert!(to_dot(&picture, &Annotations::default()).contains("splines=line;"));
         picture.links.push(Link { from: 1, to: 3, look: LinkLook::Made });
-        assert!(to_dot(&picture).contains("splines=true;"));
+        assert!(to_dot(&picture, &Annotations::default()).contains("splines=true;"));
     }
 
     #[test]
@@ -383,7 +381,7 @@ mod tests {
         let (pair, _) = build(Kind::Line, 2, 0).unwrap();
         let mut picture = topology(&pair, &Kind::Line.into(), "demo");
         picture.remarks.push("a <b> & c".into());
-        let dot = to_dot(&picture);
+        let dot = to_dot(&picture, &Annotations::default());
         assert!(dot.contains(">a &lt;b&gt; &amp; c<"), "{dot}");
     }
 

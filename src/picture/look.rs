@@ -140,7 +140,7 @@ const OF_NODES: [u8; 32] = [
 /// Returns a node's colour as an index into the 256-colour terminal palette. Colours repeat after
 /// 32 nodes.
 #[must_use]
-pub fn terminal_colour(node: u32) -> u8 {
+pub(crate) fn terminal_colour(node: u32) -> u8 {
     OF_NODES[node.saturating_sub(1) as usize % OF_NODES.len()]
 }
 

@@ -12,7 +12,7 @@ use super::{Link, Node, Picture, Scene, counted};
 ///
 /// `remarks` describe the active faults and appear below the title.
 #[must_use]
-pub fn overlay(
+pub(crate) fn overlay(
     network: &str,
     scene: &Scene,
     overlay: &Overlay,

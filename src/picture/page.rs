@@ -31,16 +31,7 @@ const SHADES: u32 = 64;
 /// Returns an HTML page that replays `traces`, which must be from one network, or `None` if there
 /// are none. The page loads no external resources.
 #[must_use]
-pub fn page(traces: &[Trace], scene: &Scene) -> Option<String> {
-    annotated_page(traces, scene, &Annotations::default())
-}
-
-/// Like [`page`], with names, remarks and classes of nodes.
-pub(crate) fn annotated_page(
-    traces: &[Trace],
-    scene: &Scene,
-    annotations: &Annotations,
-) -> Option<String> {
+pub fn page(traces: &[Trace], scene: &Scene, annotations: &Annotations) -> Option<String> {
     let first = traces.first()?;
     let ids: Vec<String> = traces.iter().map(|trace| trace.id.to_string()).collect();
     let title = format!("gossip {}: {}", first.network, ids.join(", "));
@@ -187,7 +178,7 @@ mod tests {
     fn page_with_text(text: &str) -> String {
         let mut trace = trace(ring(8, 1));
         trace.text = text.into();
-        page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()
+        page(&[trace], &Scene { ring: true, ..Scene::default() }, &Annotations::default()).unwrap()
     }
 
     /// Extracts the data as a browser would.
@@ -223,7 +214,12 @@ mod tests {
     #[test]
     fn includes_node_labels() {
         let labels = Labels(vec!["NL".into(), "</script>".into()]);
-        let page = page(&[trace(ring(8, 1))], &Scene { labels, ..Scene::default() }).unwrap();
+        let page = page(
+            &[trace(ring(8, 1))],
+            &Scene { labels, ..Scene::default() },
+            &Annotations::default(),
+        )
+        .unwrap();
         let nodes = &data_in(&page)["nodes"];
         assert_eq!((&nodes[0]["label"], &nodes[1]["label"]), (&json!("NL"), &json!("</script>")));
         assert!(nodes[2]["label"].is_null());
@@ -233,7 +229,12 @@ mod tests {
     fn restarted_node_shows_its_first_delivery() {
         let mut nodes = ring(8, 1);
         nodes[2] = held(3, &[1, 2, 3, 4, 3], 0, &[2, 4]);
-        let page = page(&[trace(nodes)], &Scene { ring: true, ..Scene::default() }).unwrap();
+        let page = page(
+            &[trace(nodes)],
+            &Scene { ring: true, ..Scene::default() },
+            &Annotations::default(),
+        )
+        .unwrap();
         let three = &data_in(&page)["messages"][0]["receipts"][2];
         let [at, from, first_receipt, again] =
             ["t", "from", "told", "again"].map(|name| &three[name]);
@@ -256,6 +257,6 @@ mod tests {
 
     #[test]
     fn no_traces_give_no_page() {
-        assert_eq!(page(&[], &Scene::default()), None);
+        assert_eq!(page(&[], &Scene::default(), &Annotations::default()), None);
     }
 }

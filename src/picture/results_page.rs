@@ -1,59 +1,34 @@
-//! A self-contained HTML page of text, tables and [`Chart`]s. It needs no network and no scripts.
+//! A self-contained HTML page of text, tables and [`Plot`]s. It needs no network and no scripts.
 
 use super::dot::html_escaped;
 use super::page::filled;
 
-mod chart;
 mod labels;
 mod plot;
 
-pub use chart::{Chart, Line, Mark};
-pub use plot::Axis;
-pub(crate) use plot::{Plot, Point, Series, Style, Value};
+pub(crate) use plot::{Axis, Plot, Point, Series, Style, Value};
 
 const DOCUMENT: &str = include_str!("results_page/results.html");
 const STYLE: &str = include_str!("results_page/results.css");
 /// A cell with more characters is prose or a long name, and may wrap.
 const NUMBER_CHARACTERS_MAX: usize = 22;
 
-/// A results page.
-#[derive(Clone, Debug, Default)]
-pub struct Report {
-    /// The page's title.
-    pub title: String,
-    /// The content, in order.
-    pub parts: Vec<Part>,
-}
-
-/// One block of a page.
-#[derive(Clone, Debug)]
-pub enum Part {
-    /// A section heading.
-    Heading(String),
-    /// A paragraph.
-    Text(String),
-    /// A table.
-    Table(Table),
-    /// A line chart.
-    Chart(Chart),
-}
-
 /// A table whose first column holds the row headers.
 #[derive(Clone, Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     /// One heading per column.
-    pub headings: Vec<String>,
+    pub(crate) headings: Vec<String>,
     /// The rows.
-    pub rows: Vec<Vec<Cell>>,
+    pub(crate) rows: Vec<Vec<Cell>>,
 }
 
 /// A cell of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cell {
+pub(crate) struct Cell {
     /// The main text.
-    pub text: String,
+    pub(crate) text: String,
     /// Secondary text in smaller type, such as a confidence interval.
-    pub aside: String,
+    pub(crate) aside: String,
 }
 
 impl From<String> for Cell {
@@ -62,7 +37,7 @@ impl From<String> for Cell {
     }
 }
 
-/// A results page of [`Block`]s, which can hold more than the [`Part`]s of a [`Report`].
+/// A results page.
 #[derive(Clone, Debug)]
 pub(crate) struct Page {
     pub(crate) title: String,
@@ -78,20 +53,6 @@ pub(crate) enum Block {
     /// Terms and their meanings, such as the columns of the preceding table.
     Definitions(Vec<(String, String)>),
     Plot(Plot),
-}
-
-impl Report {
-    /// Renders the page. All text is escaped.
-    #[must_use]
-    pub fn html(&self) -> String {
-        let block = |part: &Part| match part {
-            Part::Heading(text) => Block::Heading(text.clone()),
-            Part::Text(text) => Block::Text(text.clone()),
-            Part::Table(table) => Block::Table(table.clone()),
-            Part::Chart(chart) => Block::Plot(chart.into()),
-        };
-        Page { title: self.title.clone(), blocks: self.parts.iter().map(block).collect() }.html()
-    }
 }
 
 impl Page {
@@ -173,14 +134,22 @@ mod tests {
             headings: vec![hostile.into()],
             rows: vec![vec![Cell { text: hostile.into(), aside: hostile.into() }]],
         };
-        let mark = |x, y| Mark { x, y, margin: 0.1 };
-        let line = Line { name: hostile.into(), points: vec![mark(0.0, 0.0), mark(1.0, 1.0)] };
+        let point = |x| Point::new(x, Value { mean: x, low: x - 0.1, high: x + 0.1 });
+        let points = vec![point(0.0), point(1.0)];
+        let series = vec![Series { name: hostile.into(), style: Style::Line, colour: 0, points }];
         let axis =
             || Axis { name: hostile.into(), write: |value| value.to_string(), is_log: false };
-        let chart = Chart { title: hostile.into(), x: axis(), y: axis(), lines: vec![line] };
-        let (heading, text) = (Part::Heading(hostile.into()), Part::Text(hostile.into()));
-        let parts = vec![heading, text, Part::Table(table), Part::Chart(chart)];
-        let page = Report { title: hostile.into(), parts }.html();
+        let plot =
+            Plot { title: hostile.into(), note: hostile.into(), x: axis(), y: axis(), series };
+        let blocks = vec![
+            Block::Heading(hostile.into()),
+            Block::Text(hostile.into()),
+            Block::Table(table),
+            Block::Definitions(vec![(hostile.into(), hostile.into())]),
+            Block::Plot(plot),
+        ];
+
+        let page = Page { title: hostile.into(), blocks }.html();
         assert!(!page.contains("<script"), "{page}");
         assert_eq!(page.matches("</title>").count(), 1);
         assert!(page.contains("default-src 'none'"));

@@ -17,7 +17,7 @@ const TEXT_CHARS_MAX: usize = 60;
 /// Draws a message's infection tree, with nodes shaded by hop count and the links of first copies
 /// in bold. Nodes and links are shown in their state at the last delivery.
 #[must_use]
-pub fn tree(trace: &Trace, scene: &Scene) -> Picture {
+pub(crate) fn tree(trace: &Trace, scene: &Scene) -> Picture {
     let hops = trace.nodes.iter().filter_map(TraceNode::arrival).map(|(_, hops)| hops);
     let hops_max = hops.max().unwrap_or(0);
     let end = trace.last_us();

@@ -85,7 +85,10 @@ pub(crate) const KEYS: &[Key] = &[
         meaning: "Count a node as cut off while its member table has fewer live members, itself \
                   included",
         default: "1",
-        syntax: Syntax::Count { max: MEMBERS_MAX, set: |options, count| options.min_members = count },
+        syntax: Syntax::Count {
+            max: MEMBERS_MAX,
+            set: |options, count| options.min_members = count,
+        },
     },
     Key {
         name: "partition-wait",
@@ -118,7 +121,9 @@ impl Key {
             Syntax::Either { words: [first, second], set } => {
                 set(options, value::keyword(text, &[(first, true), (second, false)])?);
             }
-            Syntax::Count { max, set } => set(options, value::integer(text, 1..=max as u64)? as usize),
+            Syntax::Count { max, set } => {
+                set(options, value::integer(text, 1..=max as u64)? as usize)
+            }
             Syntax::Time { set } => set(options, value::positive_time(text)?),
             Syntax::TimeOrOff { max, set } => set(options, value::time_or_off(text, max)?),
         }

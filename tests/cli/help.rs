@@ -32,7 +32,7 @@ fn command_help_fits_50_lines() {
 #[ignore = "slow"]
 fn long_help_is_compact_and_lists_every_option() {
     let lab = Lab::new();
-    for command in <gossip::cli::Cli as clap::CommandFactory>::command().get_subcommands() {
+    for command in <gossip::internals::Cli as clap::CommandFactory>::command().get_subcommands() {
         let help = lab.ok(&format!("{command} --help"));
         assert!(help.lines().count() <= 125, "{command}: {} lines", help.lines().count());
         let listed = command.get_arguments().filter(|option| !option.is_hide_set());

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use gossip::cli::json_schema;
+use gossip::internals::json_schema;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::thread;
 
 use crate::harness::{Lab, UnrelatedProcess, finish, host_context, make_trusted_directory};
-use gossip::network::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
+use gossip::internals::{NodeRecord, ProcessId, RECORD_VERSION, Record, Settings};
 use gossip_protocol::{Key, NodeId};
 use gossip_sim::topology::Kind;
 

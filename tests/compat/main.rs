@@ -7,6 +7,7 @@ mod harness;
 
 mod cursor;
 mod data_dir;
+mod documented;
 mod forwarded;
 mod http;
 mod results;

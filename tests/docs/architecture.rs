@@ -181,7 +181,7 @@ fn assert_layers(directory: &str, layers: &[(&str, &[&str])], top: &[&str]) {
 
 #[test]
 fn program_respects_layers() {
-    assert_layers("src", &PROGRAM_LAYERS, &["lib"]);
+    assert_layers("src", &PROGRAM_LAYERS, &["internals", "lib"]);
 }
 
 #[test]

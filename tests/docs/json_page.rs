@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip::cli::json_schema;
+use gossip::internals::json_schema;
 use serde_json::{Value, json};
 
 use crate::generated;

@@ -1,7 +1,7 @@
 //! Generates the table of `docs/reference/options.md` from the definition of `run-node`.
 
 use clap::{Arg, CommandFactory};
-use gossip::cli::Cli;
+use gossip::internals::Cli;
 
 use crate::generated;
 

@@ -360,7 +360,7 @@ fn tutorial_includes_hush_example() {
 
 #[test]
 fn every_command_is_documented() {
-    let command = <gossip::cli::Cli as clap::CommandFactory>::command();
+    let command = <gossip::internals::Cli as clap::CommandFactory>::command();
     let names: Vec<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
     assert!(names.len() > 30, "{names:?}");
     let shown: String = documents().iter().map(|document| read(document)).collect();

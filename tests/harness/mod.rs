@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use gossip::network::{Record, StateDir};
+use gossip::internals::{Record, StateDir};
 use gossip_node::control::{Request, Response};
 use gossip_protocol::NodeId;
 pub(crate) use ports::connect;

@@ -10,7 +10,7 @@ use std::os::unix::fs::symlink;
 use std::sync::Arc;
 use std::{io, thread};
 
-use gossip::network::{NodeRecord, ProcessId};
+use gossip::internals::{NodeRecord, ProcessId};
 use gossip_node::control::payloads::{PayloadClient, SendError};
 use gossip_node::control::server::{self, Service};
 use gossip_node::control::{Request, Response, Token};
@@ -249,7 +249,7 @@ fn older_node_refuses_new_features() {
     // Record the fake as node 1, so that commands connect to it.
     let (lab, process) = (Lab::new(), ProcessId::current().unwrap());
     let record = NodeRecord { node, addr, incarnation: 1, process, removed: false, peers: vec![] };
-    lab.state().register("default", &key, record).unwrap();
+    lab.state().register("default", &key.into(), record).unwrap();
     fs::write(lab.directory().join("text"), "apple").unwrap();
     assert_eq!(lab.ok("send-message 1 apple"), "1.1\n");
     for what in ["apple", "-", "--file text"] {

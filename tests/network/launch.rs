@@ -11,9 +11,10 @@ use std::process::Child;
 use std::time::Duration;
 
 use crate::harness::{
-    Lab, Lines, Run, TEST_TIMEOUT, UnrelatedProcess, finish, path_to_program, signal, try_within, wait_for,
+    Lab, Lines, Run, TEST_TIMEOUT, UnrelatedProcess, finish, path_to_program, signal, try_within,
+    wait_for,
 };
-use gossip::network::{NodeRecord, ProcessId};
+use gossip::internals::{NodeRecord, ProcessId};
 use gossip_protocol::{MAGIC, NodeId, VERSION};
 use rustix::process::{Pid, Signal, getpgid};
 use serde_json::{Value, json};

@@ -16,7 +16,9 @@ fn options_apply_to_restarted_nodes() {
     // it.
     lab.until("show-network", |network| {
         let status = |index: usize| &network["nodes"][index]["status"];
-        (0..2).all(|index| status(index)["known_messages"] == 1 && status(index)["message_count"] == 0)
+        (0..2).all(|index| {
+            status(index)["known_messages"] == 1 && status(index)["message_count"] == 0
+        })
     });
 }
 

@@ -40,7 +40,7 @@ fn gossip_glomers_bounds_need_batching() {
             ..Experiment::default()
         };
         let mut workload = Workload::default();
-        workload.batch = millis(batch_ms);
+        workload.node_options.batch = millis(batch_ms);
         let outcome = run(&experiment, &workload, Size { degree: 10, nodes: 25 });
         let meets_cost_bound = outcome.counters.datagrams_sent < 40 * 300;
         assert_eq!(meets_cost_bound, batch_ms > 0);

@@ -26,7 +26,7 @@ use std::path::Path;
 
 use crate::harness::{Lab, make_directory};
 use browser::{ARROW_LEFT, ARROW_RIGHT, Browser, END, HOME, url_of};
-use gossip::picture::{Scene, page};
+use gossip::internals::picture::{Annotations, Scene, page};
 use gossip_protocol::{Holding, MessageId, NodeId, Wall, What};
 use gossip_sim::analysis::trace::{Faults, Lacks, NodeState, PassedOn, Past, Period, Said, Trace};
 use gossip_sim::topology::{Kind, build};
@@ -53,7 +53,12 @@ fn synthetic_page(nodes: u32) -> (Vec<Trace>, String) {
     let missed = last_leaf(&spread::trace(&graph, 3, 1, HOSTILE, &[]));
     let second = spread::trace(&graph, 3, 1, HOSTILE, &[missed]);
     let traces = vec![first, second];
-    let page = page(&traces, &Scene { kind: kind.to_string(), ..Scene::default() }).unwrap();
+    let page = page(
+        &traces,
+        &Scene { kind: kind.to_string(), ..Scene::default() },
+        &Annotations::default(),
+    )
+    .unwrap();
     (traces, page)
 }
 
@@ -184,7 +189,8 @@ fn end_position_survives_rounding(browser: &Browser) {
             receipt.after_us = time;
         }
         let file = browser.directory().join(format!("{pace}.html"));
-        fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
+        fs::write(&file, page(&traces, &Scene::default(), &Annotations::default()).unwrap())
+            .unwrap();
         browser.open_at(&file, "#100");
         assert_eq!(browser.eval("return document.getElementById('pace').value"), pace);
         assert_eq!(shown_nodes(browser).len(), 4, "the last comes after {last_us} µs");
@@ -213,7 +219,7 @@ fn long_pauses_use_logarithmic_time(browser: &Browser) {
         receipt.repaired = true;
     }
     let file = browser.directory().join("long_pauses_use_logarithmic_time.html");
-    fs::write(&file, page(&traces, &Scene::default()).unwrap()).unwrap();
+    fs::write(&file, page(&traces, &Scene::default(), &Annotations::default()).unwrap()).unwrap();
     browser.open(&file);
     let caption = browser.text("curve-caption");
     assert!(caption.contains("logarithmic"), "{caption}");
@@ -253,7 +259,11 @@ fn shows_faults_at_any_time(browser: &Browser) {
     };
     let trace = Trace::of("ring", id, answers, &Faults { past, ..Faults::default() }).unwrap();
     let file = browser.directory().join("shows_faults_at_any_time.html");
-    fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
+    fs::write(
+        &file,
+        page(&[trace], &Scene { ring: true, ..Scene::default() }, &Annotations::default()).unwrap(),
+    )
+    .unwrap();
     browser.open(&file);
     let count_of = |selector: &str| {
         let count = format!("return document.querySelectorAll('#graph {selector}').length");
@@ -300,7 +310,11 @@ fn shows_node_with_unknown_delivery_time(browser: &Browser) {
     (node_3.state, node_3.lacks, node_3.receipt) = (NodeState::Down, Some(Lacks::Down), None);
     node_3.passed_on = Some(PassedOn { by_us: None, from, hops });
     let file = browser.directory().join("shows_node_with_unknown_delivery_time.html");
-    fs::write(&file, page(&[trace], &Scene { ring: true, ..Scene::default() }).unwrap()).unwrap();
+    fs::write(
+        &file,
+        page(&[trace], &Scene { ring: true, ..Scene::default() }, &Annotations::default()).unwrap(),
+    )
+    .unwrap();
     browser.open(&file);
     browser.press(END);
     assert_eq!(shown_nodes(browser).len(), 8);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Timing, TrafficCounters, Volume};
+use gossip_protocol::{TrafficCounters, Volume};
 
 use super::misses::Misses;
 
@@ -66,14 +66,6 @@ impl Accounting {
     pub fn per_message(&self, total: u64, messages: usize) -> Option<f64> {
         (self.is_complete && messages > 0).then(|| total as f64 / messages as f64)
     }
-}
-
-/// Returns how long a run must continue after anti-entropy last found a difference, so that all
-/// repair traffic is counted. Nodes that received a message at different times may still exchange
-/// message IDs at their next heartbeat.
-#[must_use]
-pub fn anti_entropy_wait() -> Duration {
-    Timing::default().summary_interval_max
 }
 
 /// The idle traffic that an average node sends per second.

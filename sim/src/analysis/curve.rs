@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::metrics::{Message, STEPS, coverage};
-use super::statistics::{Estimate, rank};
 use super::run_metrics::RunMetrics;
+use super::statistics::{Estimate, rank};
 
 /// The number of intervals that the time axis is divided into. Each gets at most one sample, which
 /// limits the size of a curve.

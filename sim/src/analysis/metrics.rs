@@ -62,7 +62,7 @@ impl Spread {
 
     /// The coverage at `time` after the message was sent.
     #[must_use]
-    pub fn coverage_after(&self, time: Duration) -> f64 {
+    pub(crate) fn coverage_after(&self, time: Duration) -> f64 {
         let delivered = self.deliveries.partition_point(|delivery| delivery.after <= time);
         coverage(self.reached_with(delivered), self.nodes)
     }
@@ -92,7 +92,7 @@ impl Spread {
 
     /// The mean hop count of all deliveries, or `None` if there are none.
     #[must_use]
-    pub fn mean_delivery_hop(&self) -> Option<f64> {
+    pub(crate) fn mean_delivery_hop(&self) -> Option<f64> {
         let hops: u64 = self.deliveries.iter().map(|delivery| u64::from(delivery.hops)).sum();
         (!self.deliveries.is_empty()).then(|| ratio(hops, self.deliveries.len() as u64))
     }
@@ -148,9 +148,11 @@ pub struct Message {
 
 impl Message {
     /// The placeholder for `reached` or `nodes` if stored results do not include that count.
+    #[doc(hidden)]
     pub const UNKNOWN_COUNT: u64 = u64::MAX;
 
     /// Whether `reached` and `nodes` are both known.
+    #[doc(hidden)]
     #[must_use]
     pub fn has_counts(&self) -> bool {
         self.reached != Self::UNKNOWN_COUNT && self.nodes != Self::UNKNOWN_COUNT
@@ -173,6 +175,7 @@ impl Message {
 /// The copies sent to spread one or more messages. Control traffic is not included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct Cost {
     /// All copies, including repairs.
     pub copies: u64,

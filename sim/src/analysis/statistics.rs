@@ -7,6 +7,7 @@ use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
 /// How [`quantile`] chooses a value that falls between two samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum Method {
     /// The smallest sample with at least the given fraction of all samples at or below it. The
     /// result is always an observed value.
@@ -17,6 +18,7 @@ pub enum Method {
 
 /// Returns the quantile of `values` at `fraction` (0.5 is the median), or `None` if there are no
 /// values. The values may be in any order. `fraction` is clamped to the range 0 to 1.
+#[doc(hidden)]
 #[must_use]
 pub fn quantile(values: &[f64], fraction: f64, method: Method) -> Option<f64> {
     let last = values.len().checked_sub(1)?;
@@ -137,6 +139,7 @@ impl Proportion {
 ///
 /// A small sample gives a poor estimate of the variance, so the tolerance widens: 3 standard errors
 /// become 4.09 for 10 runs and 19.2 for 3 runs. Fewer than 2 runs are treated as 2.
+#[doc(hidden)]
 #[must_use]
 pub fn student_errors(errors: f64, runs: usize) -> f64 {
     if !errors.is_finite() {

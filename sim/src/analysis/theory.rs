@@ -16,9 +16,11 @@ pub(super) use flood::flood_copies;
 /// The factor by which one round of push-pull averaging reduces the variance, 1/(2√e), for a large
 /// network with uniformly chosen partners (Jelasity, Montresor, Babaoglu 2005). It is lower for
 /// small networks: by 6 % at 32 nodes.
+#[doc(hidden)]
 pub const PUSH_PULL: f64 = 0.303_265_329_856_316_7;
 
 /// The factor by which one round of push-sum reduces the variance (Kempe, Dobra, Gehrke 2003).
+#[doc(hidden)]
 #[must_use]
 pub fn push_sum(nodes: usize) -> f64 {
     0.5 - 0.5 / nodes.max(1) as f64
@@ -77,6 +79,7 @@ pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
 /// The expected coverage over both outcomes is `(1 − probability) · coverage`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct DieOut {
     /// The probability that a message dies out early.
     pub probability: f64,
@@ -86,6 +89,7 @@ pub struct DieOut {
 
 /// Returns the two factors of the coverage that [`laws`] predicts: how likely a message is to die
 /// out early, and its coverage otherwise. Returns `None` if no such model applies.
+#[doc(hidden)]
 #[must_use]
 pub fn die_out(experiment: &Experiment, shape: &Shape) -> Option<DieOut> {
     // The model applies only if there is a prediction for the coverage.
@@ -122,6 +126,7 @@ impl DieOut {
 /// If every node has d links, at most 1 + d + d(d − 1) + … nodes are within k hops of the origin
 /// (the Moore bound). Returns `None` unless copies follow the links of a regular graph, all of
 /// which have the same delay, and no event changes them.
+#[doc(hidden)]
 #[must_use]
 pub fn coverage_bound(experiment: &Experiment, shape: &Shape) -> Option<Vec<(Duration, f64)>> {
     let nodes = u64::from(shape.nodes);

@@ -395,7 +395,7 @@ impl Simulation {
     }
 
     /// Sets the timeouts and intervals of the nodes that start from now on.
-    pub fn set_timing(&mut self, timing: Timing) {
+    pub(crate) fn set_timing(&mut self, timing: Timing) {
         self.checker.suspect_after = self.checker.suspect_after.max(timing.suspect_after);
         self.config.timing = Arc::new(timing);
     }
@@ -427,11 +427,13 @@ impl Simulation {
     }
 
     /// Starts an eavesdropper that records all datagrams.
+    #[doc(hidden)]
     pub fn listen(&mut self) {
         self.eavesdropper.get_or_insert_default();
     }
 
     /// The datagrams that the eavesdropper has retained, newest first.
+    #[doc(hidden)]
     #[must_use]
     pub fn recorded(&self) -> Vec<Recorded> {
         self.eavesdropper.iter().flat_map(|it| it.recorded()).cloned().collect()
@@ -451,6 +453,7 @@ impl Simulation {
     /// # Panics
     ///
     /// If [`Simulation::listen`] has not been called.
+    #[doc(hidden)]
     pub fn inject(&mut self, (from, to, bytes): Recorded) {
         let eavesdropper = self.eavesdropper.as_mut().expect("`listen` was called");
         // Count the bytes sent from the eavesdropper's own addresses, whose indices follow those of

@@ -197,6 +197,7 @@ impl Simulation {
     ///
     /// A subscriber must account for every message that its node or a neighbour has received since
     /// it started, and its node must have caught up. Nodes without a neighbour are exempt.
+    #[doc(hidden)]
     #[must_use]
     pub fn undelivered(&self) -> Option<String> {
         self.applications.as_ref()?;

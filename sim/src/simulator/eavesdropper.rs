@@ -15,6 +15,7 @@ use super::virtual_network::node_at;
 
 /// The number of addresses that the eavesdropper owns. They belong to the unused node numbers that
 /// follow the last node.
+#[doc(hidden)]
 pub const EARS: u32 = 2;
 /// The number of most recent datagrams that are kept.
 const RECENT_MAX: usize = 256;
@@ -26,6 +27,7 @@ const SAMPLE_INTERVAL: u64 = 37;
 const AMPLIFICATION_MAX: usize = 3;
 
 /// A recorded datagram: sender index, receiver index (both from 0), and bytes.
+#[doc(hidden)]
 pub type Recorded = (u32, u32, Arc<[u8]>);
 
 #[derive(Debug, Default)]

@@ -136,6 +136,7 @@ impl Experiment {
     /// Whether the warm-up has to come from the random senders that are measured, because each has
     /// a tree of its own. Not a stable API.
     #[doc(hidden)]
+    #[doc(hidden)]
     #[must_use]
     pub fn warms_up_each_sender(&self) -> bool {
         let strategy = self.spreading.strategy;
@@ -145,6 +146,7 @@ impl Experiment {
     }
 
     /// The number of messages that are due before the time limit. The first always is.
+    #[doc(hidden)]
     #[must_use]
     pub fn messages_within_limit(&self) -> u32 {
         if self.interval.is_zero() {
@@ -184,18 +186,6 @@ impl Experiment {
         }
     }
 
-    /// Whether links start established, which they always do.
-    #[must_use]
-    pub fn skips_greetings(&self) -> bool {
-        true
-    }
-
-    /// The same as [`Experiment::skips_greetings`], for any number of nodes.
-    #[must_use]
-    pub fn skips_handshakes_on(&self, _nodes: u32) -> bool {
-        self.skips_greetings()
-    }
-
     /// Prepares the experiment without running it.
     #[must_use]
     pub fn begin(&self, graph: &Graph) -> Running {
@@ -228,7 +218,7 @@ impl Experiment {
         };
         simulation.payload_bytes = workload.payload_bytes;
         simulation.set_timing(workload.timing.clone());
-        simulation.set_node_options(workload.effective_options());
+        simulation.set_node_options(workload.node_options.clone());
         simulation.set_regions(workload.regions.clone());
         workload.non_relaying.iter().for_each(|node| simulation.set_relaying(*node, false));
         simulation.network.scripted_drops = script::dropped(&workload.script).collect();
@@ -267,13 +257,13 @@ impl Experiment {
         // The timers of a periodic strategy all fire at the start, which they never do again. Wait
         // for the replies, unless a script counts its times from the start.
         if strategy.is_periodic() && !is_scripted {
-            let two_rtts = 4 * (simulation.slowest_link() + workload.effective_options().batch);
+            let two_rtts = 4 * (simulation.slowest_link() + workload.node_options.batch);
             // Without rounds, that burst would be every neighbour's last sign of life.
             let heartbeats = two_rtts + 2 * workload.timing.summary_interval_max;
             time = time.max(two_rtts).max(strategy.round().unwrap_or(heartbeats));
         }
 
-        if workload.effective_options().member_table == Some(true) && !is_scripted {
+        if workload.node_options.member_table == Some(true) && !is_scripted {
             time = time.max(TABLES_FILL_TIME);
         }
 

@@ -56,6 +56,7 @@ impl Simulation {
 
     /// Like [`Simulation::send_window`], for messages of `bytes`. A short message does not wait for
     /// large ones.
+    #[doc(hidden)]
     pub fn send_window_for(&mut self, node: u32, bytes: usize) -> usize {
         self.query_window(node, |node, now| node.send_window_for(now, bytes))
     }
@@ -73,6 +74,7 @@ impl Simulation {
     }
 
     /// The longest time that a node with queued messages was blocked by its send window.
+    #[doc(hidden)]
     #[must_use]
     pub fn held_up(&self) -> Duration {
         self.held_up

@@ -18,6 +18,7 @@ impl Simulation {
     /// - has every message that its neighbours hold, and the same retained values;
     /// - has no incomplete message;
     /// - has an accurate view of its neighbours and, if it keeps a member table, of all members.
+    #[doc(hidden)]
     #[must_use]
     pub fn unrest(&self) -> Option<String> {
         self.inaccurate_view()
@@ -191,6 +192,7 @@ impl Simulation {
     /// # Errors
     ///
     /// The first [`Violation`].
+    #[doc(hidden)]
     pub fn check_paths(&mut self) -> Result<(), Violation> {
         let ids: Vec<_> = self.checker.sent.keys().copied().collect();
         for member in &self.members {

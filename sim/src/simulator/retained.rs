@@ -154,7 +154,7 @@ impl Simulation {
     /// neighbour has it. In a connected network, `None` means that all nodes have the same values.
     #[doc(hidden)]
     #[must_use]
-    pub fn diverging_value(&self) -> Option<String> {
+    pub(crate) fn diverging_value(&self) -> Option<String> {
         let sent = &self.checker.sent;
         self.alive().filter(|_| self.checker.has_values).find_map(|member| {
             let node = member.node.as_deref()?;

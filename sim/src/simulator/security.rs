@@ -58,6 +58,7 @@ impl Simulation {
     }
 
     /// How often other nodes have reported that this node's address uses another key or label.
+    #[doc(hidden)]
     #[must_use]
     pub fn other_keys_reported(&self, node: u32) -> usize {
         self.checker.other_keys.iter().filter(|other| other.0 == node).count()

@@ -5,7 +5,7 @@
 //! ignored. If a file is ambiguous, the import fails and the error names the option to set.
 //!
 //! Some public names differ from the standard terms: [`Particulars`] is a file's metadata, [`Told`]
-//! is a notice, [`Unread`] is an error, [`LinkTraits`] are link properties, and a *piece* is a
+//! is a notice, [`LinkTraits`] are link properties, and a *piece* is a
 //! connected component.
 //!
 //! ```
@@ -36,6 +36,7 @@ mod ids;
 mod interpreter;
 mod json;
 mod label;
+#[doc(hidden)]
 pub mod latency_name;
 mod limits;
 pub mod link_traits;
@@ -45,7 +46,7 @@ mod spelling;
 mod xml;
 
 use builder::Builder;
-pub use error::{Ambiguity, ImportError, PropertyError, Unread};
+pub use error::{Ambiguity, GraphError, ImportError, PropertyError};
 pub use format::{Dialect, FileFormat, Table};
 use interpreter::Interpreter;
 pub use label::Labels;

@@ -1,7 +1,6 @@
 //! The kinds of topology and their syntax, `NAME[:PARAMETERS]`.
 //!
-//! [`Kind`] is exhaustive and the length of [`ALL`] is part of its type, so neither can grow without
-//! breaking released programs. Any other graph is read from a [file](super::file).
+//! Any other graph is read from a [file](super::file).
 
 use std::fmt;
 use std::str::FromStr;
@@ -379,6 +378,7 @@ impl Kind {
 
     /// Fills in missing parameters with the values that [`build`](super::build) uses for `nodes`
     /// nodes.
+    #[doc(hidden)]
     #[must_use]
     pub fn for_nodes(self, nodes: u32) -> Self {
         let count = f64::from(nodes.max(2));

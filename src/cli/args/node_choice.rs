@@ -5,9 +5,9 @@ use gossip_protocol::{ClusterOptions, NodeId, NodeRanges, Query};
 use crate::cli::render::cluster::{gaps_text, member_text};
 use crate::cli::render::{count, listing};
 use crate::cli::{Error, Global};
-use crate::settings::value::{self, ValueError};
 use crate::network::cluster::{Cluster, SURVEY_TIMEOUT};
 use crate::network::{CONTROL_TIMEOUT, NodeRecord, Record, StateDir};
+use crate::settings::value::{self, ValueError};
 
 /// The maximum length of a mistyped number. Docker's host names are longer, and some are all digits.
 const NUMBER_CHARS_MAX: usize = 11;

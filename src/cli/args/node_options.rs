@@ -55,7 +55,9 @@ impl<const VARIABLES: bool, const DISK: bool> clap::Args for NodeOptionFlags<VAR
     }
 }
 
-impl<const VARIABLES: bool, const DISK: bool> clap::FromArgMatches for NodeOptionFlags<VARIABLES, DISK> {
+impl<const VARIABLES: bool, const DISK: bool> clap::FromArgMatches
+    for NodeOptionFlags<VARIABLES, DISK>
+{
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut flags = Self::default();
         flags.update_from_arg_matches(matches)?;

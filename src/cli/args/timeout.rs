@@ -6,15 +6,16 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 
 use crate::cli::Error;
-use crate::settings::value;
 use crate::network::KeptConnections;
+use crate::settings::value;
 
 /// Short enough to go unnoticed, and long enough for all nodes of a network to respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Parses a timeout: `500ms`, `5s`, `2min`.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    value::positive_time(text).ok()
+    value::positive_time(text)
+        .ok()
         .ok_or("expected a positive duration with a unit, such as 500ms, 5s or 2min".into())
 }
 

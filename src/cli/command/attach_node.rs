@@ -105,7 +105,7 @@ impl Attachment<'_> {
     fn keep(&mut self, mut client: Client, record: NodeRecord) -> Result<bool, Error> {
         let network = &self.global.network.clone();
         let node = record.node;
-        self.state.register_with_keys(network, &self.keys, record)?;
+        self.state.register(network, &self.keys, record)?;
 
         let document = api::NodeAttached { network: network.clone(), node, addr: self.addr };
         let text =

@@ -15,9 +15,11 @@ use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::runs_csv;
-use crate::experiment::{Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds};
-use crate::settings::value;
+use crate::experiment::{
+    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds,
+};
 use crate::picture::results_page::{Block, Page};
+use crate::settings::value;
 
 pub(crate) const USAGE: &str = "gossip compare-strategies [TOPOLOGY] [OPTIONS]";
 

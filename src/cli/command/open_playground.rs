@@ -12,8 +12,8 @@ use crate::cli::args::topology_choice::TopologyWords;
 use crate::cli::page_server::{self, PageOptions};
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::topology::{BuiltTopology, TopologySpec};
-use crate::settings::value;
 use crate::page::Call;
+use crate::settings::value;
 
 pub(crate) const USAGE: &str = "gossip open-playground [TOPOLOGY] [OPTIONS]";
 

@@ -20,7 +20,7 @@ and has no data directory, the command names them and exits with 1.";
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {
     let network = &global.network;
     each(global, args, |state, node| {
-        let outcome = state.remove_with_outcome(network, node)?;
+        let outcome = state.remove_node(network, node)?;
         stop::check_clean(&outcome)?;
         let killed = !outcome.report.signalled.is_empty();
         let text = if killed {

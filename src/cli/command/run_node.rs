@@ -26,8 +26,8 @@ use crate::cli::{
     Error, Global, args, http_api, interrupt, key_changes, key_file, limit_options, member_table,
     output, stop, stopping,
 };
-use crate::settings::value;
 use crate::network::{self, NodeRecord, ProcessId, StateDir};
+use crate::settings::value;
 
 mod error;
 mod printer;
@@ -209,7 +209,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let addr = runtime.local_addr();
     let peers = args.peers.iter().map(|peer| peer.node).collect();
     let record = NodeRecord { node, addr, incarnation, process, removed: false, peers };
-    state.register_with_keys(&global.network, &keys, record)?;
+    state.register(&global.network, &keys, record)?;
     // The node has its own copy, which it zeroes when a key is removed.
     drop(keys);
 

@@ -21,9 +21,12 @@ use crate::cli::study::setup::Setup;
 use crate::cli::study::{description, no_effect};
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::deliveries_csv;
-use crate::experiment::{self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results, simulator, trace, unless_cancelled, workload};
-use crate::settings::value;
+use crate::experiment::{
+    self, Backend, Case, Observer, PlannedRun, Runner, SEEDS_MAX, check_seeds, node_results,
+    simulator, trace, unless_cancelled, workload,
+};
 use crate::picture::Annotations;
+use crate::settings::value;
 
 mod capture_file;
 mod nodes;

@@ -27,10 +27,10 @@ use crate::cli::{
     Error, Global, args, event_stream, key_file, launched, limit_options, network_text, output,
     stop,
 };
-use crate::settings::node_options;
 use crate::experiment::spreading::FULL_WATCHED_MAX;
 use crate::network::{self, Join, LaunchOptions, Record, StartSpec, StateDir};
 use crate::picture::Picture;
+use crate::settings::node_options;
 
 pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
 
@@ -291,7 +291,7 @@ fn started(
     loop {
         let mut progress = Progress::of_nodes("starting");
         let mut show = |now: network::Progress| progress.show(now.done, now.total);
-        match state.start_joining(spec, cluster, &options, &mut show, &interrupt.seen) {
+        match state.start(spec, cluster, &options, &mut show, &interrupt.seen) {
             Err(error @ network::Error::PortTaken { .. })
                 if may_move && spec.ports_origin < PORTS_ORIGIN_MAX =>
             {

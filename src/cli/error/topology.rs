@@ -5,7 +5,7 @@ use gossip_sim::topology::Error as E;
 use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::link_traits::Property;
 use gossip_sim::topology::file::{
-    Ambiguity, FileFormat, Gap, ImportError, Limit, PropertyError, Unread,
+    Ambiguity, FileFormat, Gap, GraphError, ImportError, Limit, PropertyError,
 };
 use gossip_sim::topology::kind::{ALL, Entry, KindError};
 use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
@@ -99,7 +99,7 @@ impl Error {
         let what = format!("cannot read a topology from {name}");
         let read = reading.map(|reading| format!("read as {}, ", reading.text()));
         let why = read.unwrap_or_default() + &error.to_string();
-        let is_apart = matches!(error, ImportError::Graph(Unread::Pieces(_)));
+        let is_apart = matches!(error, ImportError::Graph(GraphError::Pieces(_)));
         let next = reading.filter(|_| is_apart).and_then(FileReading::advice);
         Self::usage(what, why, next.unwrap_or_else(|| file_advice(error)))
     }
@@ -151,11 +151,11 @@ const CONVERT: &str = "convert it to an edge list, DOT, GML, GraphML or node-lin
 
 fn file_advice(error: &ImportError) -> String {
     match error {
-        ImportError::Graph(Unread::Empty) => "use a file with at least one link".into(),
-        ImportError::Graph(Unread::Directed(_)) => {
+        ImportError::Graph(GraphError::Empty) => "use a file with at least one link".into(),
+        ImportError::Graph(GraphError::Directed(_)) => {
             "add --undirected to treat the links as bidirectional".into()
         }
-        ImportError::Graph(Unread::Pieces(_)) => {
+        ImportError::Graph(GraphError::Pieces(_)) => {
             "add --largest-piece to use the largest connected component".into()
         }
         ImportError::Limit(Limit::StreamBytes) => {
@@ -167,7 +167,7 @@ fn file_advice(error: &ImportError) -> String {
         ImportError::Limit(Limit::Depth | Limit::Subgraphs | Limit::Keys) => {
             "simplify the file, or export just its links".into()
         }
-        ImportError::Limit(_) | ImportError::Graph(Unread::TooManyLinks) => {
+        ImportError::Limit(_) | ImportError::Graph(GraphError::TooManyLinks) => {
             "use a smaller graph".into()
         }
         ImportError::Syntax { format: FileFormat::EdgeList, .. } => {
@@ -183,9 +183,9 @@ fn file_advice(error: &ImportError) -> String {
         }
         ImportError::Ambiguous { cause, .. } => ambiguity_advice(cause),
         ImportError::NoColumn { .. } => "correct --columns, or set --separator".into(),
-        ImportError::Graph(Unread::SeveralGraphs) => "keep one graph in the file".into(),
-        ImportError::Graph(Unread::DuplicateId(_)) => "give each node an id of its own".into(),
-        ImportError::Graph(Unread::CommentLikeNames) => {
+        ImportError::Graph(GraphError::SeveralGraphs) => "keep one graph in the file".into(),
+        ImportError::Graph(GraphError::DuplicateId(_)) => "give each node an id of its own".into(),
+        ImportError::Graph(GraphError::CommentLikeNames) => {
             "put such names in double quotes, and remove the comments between the links".into()
         }
         ImportError::Spelling { nodes, .. } => format!(

@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 /// # Errors
 ///
 /// Fails if the shell is not supported or the completions cannot be written.
-pub fn answer_shell(arguments: &[OsString]) -> Result<bool, clap::Error> {
+pub(crate) fn answer_shell(arguments: &[OsString]) -> Result<bool, clap::Error> {
     let directory = env::current_dir().ok();
     CompleteEnv::with_factory(command).var(VARIABLE).try_complete(arguments, directory.as_deref())
 }

@@ -71,7 +71,7 @@ impl Format {
         picture: &Picture,
         annotations: &Annotations,
     ) -> Result<Vec<u8>, Error> {
-        let text = dot::to_annotated_dot(picture, annotations);
+        let text = dot::to_dot(picture, annotations);
         if self == Self::Dot { Ok(text.into_bytes()) } else { graphviz::draw(&text, &word(&self)) }
     }
 }

@@ -89,7 +89,7 @@ impl Pictures {
             note(path, "the infection tree is drawn in", "");
         }
         if let Some((path, page)) =
-            self.html.as_ref().zip(picture::annotated_page(traces, scene, annotations))
+            self.html.as_ref().zip(picture::page(traces, scene, annotations))
         {
             PlotFile::open(path, "the page")?.write(page.as_bytes())?;
             note(path, "the page is in", "; open it in a browser");

@@ -74,11 +74,11 @@ pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>])
     }
 
     // Other lines already name the nodes that are silent.
-    let old =
+    let unknown =
         nodes.iter().filter(|node| node.state == NodeState::Up && node.answer.is_none()).count();
-    if old > 0 {
-        let old = count(old as u64, "node");
-        text += &format!("  slow peers    unknown at {old} of an older release\n");
+    if unknown > 0 {
+        let unknown = count(unknown as u64, "node");
+        text += &format!("  slow peers    unknown at {unknown}, which did not report in time\n");
     }
     text
 }

@@ -20,7 +20,6 @@ use crate::cli::limit_options::{kebab_case, shown};
 use crate::cli::render::count;
 use crate::cli::render::faults::{effect_text, percent};
 use crate::cli::render::time::{exact, unrounded};
-use crate::settings::overrides::changed;
 use crate::experiment::scenario::defaults;
 use crate::experiment::spreading::{FULL_WATCHED_MAX, SpreadingSpec};
 use crate::experiment::topology::TopologySpec;
@@ -28,6 +27,7 @@ use crate::experiment::workload::{
     Hosting, PACKET_PAYLOAD_BYTES, PUSHED_BYTES_MAX, WorkloadSpec, with_added,
 };
 use crate::experiment::{Backend, Case, Scenario};
+use crate::settings::overrides::changed;
 
 /// The size of a message without `--size`.
 const TEXT_BYTES: usize = "message 1".len();

@@ -298,9 +298,9 @@ pub(crate) fn extinct(context: &str) -> Error {
 /// Fails if no node is left in one of the runs.
 pub(crate) fn check_survivors(runs: &[Run]) -> Result<(), Error> {
     // A run that sent a message lacks a coverage only if no node is left.
-    let run = runs.iter().find(|run| {
-        !run.metrics.messages.is_empty() && run.metrics.value("coverage").is_none()
-    });
+    let run = runs
+        .iter()
+        .find(|run| !run.metrics.messages.is_empty() && run.metrics.value("coverage").is_none());
     run.map_or(Ok(()), |run| Err(extinct(&format!("with seed {}, ", run.planned.seed))))
 }
 

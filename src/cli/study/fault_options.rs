@@ -43,8 +43,7 @@ impl clap::Args for FaultOptions {
     fn augment_args(command: Command) -> Command {
         let arg = |(key, parse): (&'static str, Parser)| {
             let (value_name, help) = help(key);
-            let arg =
-                Arg::new(key).long(key).help(help).value_parser(parse);
+            let arg = Arg::new(key).long(key).help(help).value_parser(parse);
             let arg = arg.help_heading("Faults").action(ArgAction::Append);
             match value_name {
                 Some(name) => arg.value_name(name),

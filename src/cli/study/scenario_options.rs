@@ -9,8 +9,8 @@ use super::fault_options::FaultOptions;
 use super::workload_options::WorkloadOptions;
 use crate::cli::args::strategy_options::Switches;
 use crate::cli::args::topology_choice::TopologyWords;
-use crate::experiment::scenario::{MESSAGES, NODES, WARM_UP};
 use crate::experiment::Scenario;
+use crate::experiment::scenario::{MESSAGES, NODES, WARM_UP};
 use crate::settings::value;
 
 /// Everything in a scenario but the strategy.

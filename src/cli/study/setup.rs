@@ -58,7 +58,7 @@ impl<'a> Setup<'a> {
             jitter_us: micros(experiment.effect.jitter),
             loss: experiment.effect.loss,
             until: if experiment.until == Until::Covered { "covered" } else { "quiet" },
-            greetings_left_out: experiment.skips_greetings(),
+            greetings_left_out: true,
             time_limit_us: micros(experiment.within),
             workload: workload::json(
                 self.workload,

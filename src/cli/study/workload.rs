@@ -13,9 +13,9 @@ use crate::cli::render::count;
 use crate::cli::render::faults::{percent, ranges};
 use crate::cli::render::time::{micros, unrounded};
 use crate::experiment::Backend;
-use crate::settings::overrides::changed;
 use crate::experiment::topology::BuiltTopology;
 use crate::experiment::workload::{Bandwidths, Class, Classes, Hosting, WorkloadSpec};
+use crate::settings::overrides::changed;
 
 /// With more ranges than this, nodes are counted instead of listed.
 const RANGES_MAX: usize = 4;

@@ -11,8 +11,8 @@ use gossip_sim::simulator::experiment::{Churn, Experiment, Incident};
 use super::Case;
 use crate::experiment::error::{Error, Refusal};
 use crate::experiment::scenario::{Scenario, defaults};
-use crate::settings::value::SIMULATED_MAX;
 use crate::experiment::workload::{Hosting, PACKET_PAYLOAD_BYTES, PUSHED_BYTES_MAX, with_added};
+use crate::settings::value::SIMULATED_MAX;
 
 /// The most crashes that churn may be expected to cause in a run, with its lead-in.
 pub(crate) const CRASHES_MAX: u64 = 50_000;

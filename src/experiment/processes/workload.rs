@@ -9,9 +9,9 @@ use gossip_sim::simulator::experiment::Incident;
 use crate::experiment::case::{Backend, Case};
 use crate::experiment::error::{Error, Unsupported};
 use crate::experiment::timeline::Entry;
-use crate::settings::value::merge_ranges;
 use crate::experiment::workload::Hosting;
 use crate::network::FAULTS_MAX;
+use crate::settings::value::merge_ranges;
 
 /// Each pair of regions takes a fault rule. This leaves some for link faults and partitions.
 const REGIONS_MAX: usize = (FAULTS_MAX - 1).isqrt();

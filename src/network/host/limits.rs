@@ -52,7 +52,7 @@ fn window_within(limit: u64, open: u64) -> Result<usize, Error> {
 /// # Errors
 ///
 /// Fails if the limit cannot be raised far enough.
-pub fn allow_files(more: u64) -> Result<(), TooFewFiles> {
+pub(crate) fn allow_files(more: u64) -> Result<(), TooFewFiles> {
     let limit = getrlimit(Resource::Nofile);
     let needed = open_files().saturating_add(more).saturating_add(FILES_RESERVED / 4);
     let is_enough = |allowed: Option<u64>| allowed.is_none_or(|allowed| allowed >= needed);

@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 /// The maximum size of a node's log.
-pub const LOG_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const LOG_BYTES_MAX: u64 = 1 << 20;
 
 /// The first line of a log after truncation.
 const TRUNCATED: &[u8] = b"(the log was full and has been truncated)\n";
@@ -16,7 +16,7 @@ const TRUNCATED: &[u8] = b"(the log was full and has been truncated)\n";
 /// The file must be in append mode, as a launched node's stderr is, so that other writers such as
 /// the panic hook do not overwrite lines. Terminals and pipes are never truncated.
 #[derive(Debug)]
-pub struct CappedLog {
+pub(crate) struct CappedLog {
     file: File,
     bytes_max: u64,
     /// The size of the file; `None` if it is not a regular file.
@@ -31,7 +31,7 @@ impl CappedLog {
     /// # Errors
     ///
     /// Fails if the file's metadata cannot be read.
-    pub fn new(file: File, bytes_max: u64) -> io::Result<Self> {
+    pub(crate) fn new(file: File, bytes_max: u64) -> io::Result<Self> {
         let metadata = file.metadata()?;
         let bytes = metadata.is_file().then_some(metadata.len());
         Ok(Self { file, bytes_max, bytes, lost: 0 })
@@ -42,14 +42,14 @@ impl CappedLog {
     /// # Errors
     ///
     /// Fails if stderr is closed.
-    pub fn stderr() -> io::Result<Self> {
+    pub(crate) fn stderr() -> io::Result<Self> {
         let stderr = io::stderr().as_fd().try_clone_to_owned()?;
         Self::new(File::from(stderr), LOG_BYTES_MAX)
     }
 
     /// Writes a line. If the write fails, for example on a full disk, the line is dropped and the
     /// next successful write reports the number of dropped lines.
-    pub fn tell(&mut self, line: &str) {
+    pub(crate) fn tell(&mut self, line: &str) {
         let gap = match self.lost {
             0 => String::new(),
             // The failed write may have left a partial line, so start a new one.

@@ -67,7 +67,7 @@ impl ProcessId {
 
     /// Whether the process is suspended by a signal.
     #[must_use]
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         platform::process(self.pid).ok()
             == Some(Process { state: State::Stopped, started: self.started })
     }

@@ -15,13 +15,13 @@ use crate::platform;
 
 /// A network that was started on another machine, in another container or in an earlier boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Elsewhere {
+pub(crate) struct Elsewhere {
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// The name of the host on which it was started.
-    pub host: String,
+    pub(crate) host: String,
     /// Its state directory.
-    pub directory: PathBuf,
+    pub(crate) directory: PathBuf,
 }
 
 /// The host name in a record, which is all that is read of another place's record.
@@ -76,7 +76,7 @@ impl StateDir {
     /// Lists the networks of other machines, containers and boots in this state directory. No
     /// command changes them.
     #[must_use]
-    pub fn elsewhere(&self) -> Vec<Elsewhere> {
+    pub(crate) fn elsewhere(&self) -> Vec<Elsewhere> {
         elsewhere(&self.0)
     }
 }

@@ -28,14 +28,14 @@ pub(crate) struct Plot {
 
 /// An axis.
 #[derive(Clone, Debug)]
-pub struct Axis {
+pub(crate) struct Axis {
     /// The axis label.
-    pub name: String,
+    pub(crate) name: String,
     /// Formats a tick label.
-    pub write: fn(f64) -> String,
+    pub(crate) write: fn(f64) -> String,
     /// Whether the scale is logarithmic. Only the horizontal axis supports this, and it omits
     /// points at or below zero.
-    pub is_log: bool,
+    pub(crate) is_log: bool,
 }
 
 /// Points that belong together.

@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs};
 
-use super::{
-    Output, STORED, Surface, open_stored_files, releases, schema, script,
-};
+use super::{Output, STORED, Surface, open_stored_files, releases, schema, script};
 use crate::harness::{Lab, finish};
 
 /// A flag is recorded with the first of these values that it accepts.

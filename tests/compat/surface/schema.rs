@@ -12,7 +12,7 @@ use crate::harness::Lab;
 /// The documents of this build, by file name. The script must have run in `lab`.
 fn documents(lab: &Lab) -> [(&'static str, Value); 2] {
     [
-        ("json.schema.json", gossip::cli::json_schema()),
+        ("json.schema.json", gossip::internals::json_schema()),
         ("openapi.json", read(&lab.directory().join("openapi.json"))),
     ]
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use gossip::network::Record;
+use gossip::internals::Record;
 use gossip_node::control::client::Client;
 use gossip_node::control::server::IDLE_TIMEOUT;
 use gossip_node::control::{Request, Response, Token};

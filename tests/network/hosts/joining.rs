@@ -136,7 +136,7 @@ fn crashed_nodes_leave_no_records() {
             assert_eq!(host.json("check-node --live")["node"], first.number);
         }
         let last = another();
-        let state = gossip::network::StateDir::at(&host.state_home().join("gossip"));
+        let state = gossip::internals::StateDir::at(&host.state_home().join("gossip"));
         let record = state.load("default").unwrap();
         let numbers: BTreeSet<u32> = record.nodes.iter().map(|node| node.node.0).collect();
         assert_eq!(numbers, BTreeSet::from([first.number, last.number]));

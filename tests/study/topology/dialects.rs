@@ -8,7 +8,7 @@
 use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::link_traits::Property;
 use gossip_sim::topology::file::{
-    Ambiguity, Count, Gap, ImportError, PropertyError, Told, Unread as ReadError, Warning,
+    Ambiguity, Count, Gap, GraphError, ImportError, PropertyError, Told, Warning,
 };
 
 use super::imported::{gzip, import_error, latencies, links, read, read_with, utf16};
@@ -287,7 +287,7 @@ fn likely_typos_are_refused() {
         read_with(file, |options| options.is_size_known = true).unwrap();
     }
     assert_eq!(read("hub 1\nhub 2\nhub 3\nhub 4\nhub 5\n").graph.node_count(), 6);
-    assert_eq!(import_error("a #b\n#b c\nc a\n"), ReadError::CommentLikeNames.into());
+    assert_eq!(import_error("a #b\n#b c\nc a\n"), GraphError::CommentLikeNames.into());
     // The composed and decomposed forms of `ö` name the same node, without a warning.
     assert_read(&["Köln,Bonn\nKo\u{308}ln,Ulm\n"], "Köln-Bonn Köln-Ulm");
 }
@@ -305,7 +305,7 @@ fn direction_is_never_dropped_silently() {
         "from,to,direction\n5,6,in\n6,5,out\n",
         "# Directed graph: x\n5 6\n6 7\n",
     ] {
-        assert_eq!(import_error(file), ReadError::Directed(Count(2)).into(), "{file}");
+        assert_eq!(import_error(file), GraphError::Directed(Count(2)).into(), "{file}");
     }
 }
 
@@ -321,7 +321,7 @@ fn links_in_both_directions_are_undirected() {
 #[test]
 fn counted_nodes_without_links_are_components() {
     let file = "%%MatrixMarket matrix coordinate pattern symmetric\n4 4 2\n2 1\n3 2\n";
-    assert_eq!(import_error(file), ReadError::Pieces(vec![3, 1]).into());
+    assert_eq!(import_error(file), GraphError::Pieces(vec![3, 1]).into());
 }
 
 /// In a bipartite graph, the two columns name different sets of nodes, so `1 1` is no self-loop.

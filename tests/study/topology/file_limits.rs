@@ -5,9 +5,7 @@ use std::io::Write;
 use std::process::Stdio;
 
 use gossip_sim::topology::LINKS_MAX;
-use gossip_sim::topology::file::{
-    BYTES_MAX, ImportError, Limit, STREAM_BYTES_MAX, Unread as ReadError,
-};
+use gossip_sim::topology::file::{BYTES_MAX, GraphError, ImportError, Limit, STREAM_BYTES_MAX};
 
 use super::imported::{gzip, import_error, read, try_read};
 use crate::harness::{Lab, finish};
@@ -18,7 +16,7 @@ fn subgraph_product_is_rejected_before_allocation() {
     let side = |name: char| (0..6_000).map(|node| format!("{name}{node} ")).collect::<String>();
     let file = format!("graph {{ {{{}}} -- {{{}}} }}", side('x'), side('y'));
     let allocated = allocation_counter::measure(|| {
-        assert_eq!(try_read(&file).unwrap_err(), ReadError::TooManyLinks.into());
+        assert_eq!(try_read(&file).unwrap_err(), GraphError::TooManyLinks.into());
     });
     assert!(allocated.bytes_total < 10 << 20, "{allocated:?}");
 }
@@ -29,7 +27,7 @@ fn excess_links_are_rejected_before_parsing() {
     let links = LINKS_MAX as usize + 100;
     for file in ["1 2\n".repeat(links), format!("graph {{ a{} }}", "--b".repeat(links))] {
         let allocated = allocation_counter::measure(|| {
-            assert_eq!(try_read(&file).unwrap_err(), ReadError::TooManyLinks.into());
+            assert_eq!(try_read(&file).unwrap_err(), GraphError::TooManyLinks.into());
         });
         assert!(allocated.bytes_total < 1 << 20, "{allocated:?}");
     }

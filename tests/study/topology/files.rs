@@ -7,8 +7,8 @@
 use std::path::Path;
 
 use crate::harness::{Lab, finish};
-use gossip::picture;
-use gossip_sim::topology::file::{ImportError, Imported, Told as ReadNotice, Unread as ReadError};
+use gossip::internals::picture;
+use gossip_sim::topology::file::{GraphError, ImportError, Imported, Told as ReadNotice};
 use gossip_sim::topology::{Kind, build, neighbours};
 
 /// Copies a sample file to the lab, and returns its topology argument, which has no whitespace.
@@ -229,7 +229,7 @@ mod reading {
         let text: String = (0..20).map(|pair| format!("{} {}\n", 2 * pair, 2 * pair + 1)).collect();
         let refused = import_error(text + "0 2\n");
         assert!(
-            matches!(&refused, ImportError::Graph(ReadError::Pieces(sizes)) if sizes.len() == 19)
+            matches!(&refused, ImportError::Graph(GraphError::Pieces(sizes)) if sizes.len() == 19)
         );
         let message = refused.to_string();
         assert!(
@@ -243,7 +243,10 @@ mod reading {
         for name in ["circular", "grid", "powerlaw", "islands:3"] {
             let kind: Kind = name.parse().unwrap();
             let (graph, _) = build(kind, 30, 1).unwrap();
-            let dot = picture::dot::to_dot(&picture::topology(&graph, &kind.into(), "a \"b\" {"));
+            let dot = picture::to_dot(
+                &picture::topology(&graph, &kind.into(), "a \"b\" {"),
+                &picture::Annotations::default(),
+            );
             let again = read_leniently(&dot);
             assert!(again.changes.is_empty() && again.particulars.labels.0.is_empty(), "{name}");
             for node in 1..=30 {

@@ -2,9 +2,7 @@
 //!
 //! Expected links are written as `a-b`, separated by spaces, and latencies are in microseconds.
 
-use gossip_sim::topology::file::{
-    Count, FileFormat, Gap, ImportError, Unread as ReadError, Warning,
-};
+use gossip_sim::topology::file::{Count, FileFormat, Gap, GraphError, ImportError, Warning};
 
 use super::imported::{import_error, latencies, links, read};
 
@@ -148,7 +146,7 @@ fn direction_is_rejected() {
         <edges><edge source='x' target='y'/></edges></graph></gexf>",
         "<gexf><graph><edges><edge source='x' target='y' type='directed'/></edges></graph></gexf>",
     ] {
-        assert_eq!(import_error(file), ReadError::Directed(Count(1)).into(), "{file}");
+        assert_eq!(import_error(file), GraphError::Directed(Count(1)).into(), "{file}");
     }
 }
 
@@ -163,10 +161,10 @@ fn suspicious_declarations_are_reported() {
         assert_eq!(read(file).warnings, [warning], "{file}");
     }
     for (file, error) in [
-        ("graph [ node [ id 4 ] node [ id 4 ] ]", ReadError::DuplicateId("4".into())),
-        ("graph { x -- y } graph { z }", ReadError::SeveralGraphs),
-        ("graph [ node [ id 4 ] ] graph [ ]", ReadError::SeveralGraphs),
-        ("<graphml><graph><node id='4'/></graph><graph/></graphml>", ReadError::SeveralGraphs),
+        ("graph [ node [ id 4 ] node [ id 4 ] ]", GraphError::DuplicateId("4".into())),
+        ("graph { x -- y } graph { z }", GraphError::SeveralGraphs),
+        ("graph [ node [ id 4 ] ] graph [ ]", GraphError::SeveralGraphs),
+        ("<graphml><graph><node id='4'/></graph><graph/></graphml>", GraphError::SeveralGraphs),
     ] {
         assert_eq!(import_error(file), error.into(), "{file}");
     }

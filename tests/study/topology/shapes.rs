@@ -11,7 +11,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use crate::harness::finish;
-use gossip::picture;
+use gossip::internals::picture;
 use gossip_sim::topology::kind::ALL;
 use gossip_sim::topology::{Adapted, Error, Graph, Kind, build, measure, neighbours, sample};
 

@@ -7,6 +7,7 @@ use super::{Experiment, Incident, Workload};
 /// When to measure idle traffic, after the messages of a run have finished spreading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct IdleWindow {
     /// The wait before measuring. Heartbeats are faster after startup and after a repair, and back
     /// off within this time. If nodes failed, the wait includes the time to detect and replace

@@ -104,6 +104,7 @@ pub enum Chosen {
 
 /// The schedule of an experiment.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct Plan {
     /// The actions, each with its time.
     pub actions: Vec<(Duration, Action)>,
@@ -128,6 +129,7 @@ pub struct Plan {
 /// The unmeasured churn at the end of the warm-up: see [`Churn::lead_in`](super::Churn::lead_in).
 #[derive(Debug, Default)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct LeadIn {
     /// How long it lasts.
     pub length: Duration,

@@ -271,6 +271,7 @@ impl Running {
     }
 
     /// Returns the traffic of the warm-up, which [`Running::accounting`] excludes.
+    #[doc(hidden)]
     #[must_use]
     pub fn warm_up_traffic(&self) -> Volume {
         let so_far = || self.simulation.traffic_by_purpose();
@@ -306,6 +307,7 @@ impl Running {
 
 impl Simulation {
     /// The number of messages that nodes have accepted for broadcast.
+    #[doc(hidden)]
     #[must_use]
     pub fn sent(&self) -> usize {
         self.checker.sent.len()

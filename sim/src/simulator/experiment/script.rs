@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use crate::simulator::Life;
 
 /// The most steps in a script.
-pub const STEPS_MAX: usize = 500;
+pub(crate) const STEPS_MAX: usize = 500;
 /// The most faults that may be active at once. A network of real processes has the same limit.
 const FAULTS_MAX: usize = 64;
 /// The longest text of a message, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1_000;
 /// The longest delay of a link or a fault, in milliseconds.
-pub const DELAY_MS_MAX: u32 = 10_000;
+pub(crate) const DELAY_MS_MAX: u32 = 10_000;
 
 /// An operation and its time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub struct StrategyText(pub StrategyChoice);
 /// Why a script is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
-    /// It exceeds [`STEPS_MAX`].
+    /// It has too many steps.
     #[error("there are more than {STEPS_MAX} actions")]
     TooLong,
     /// A step is earlier than the one before.
@@ -270,7 +270,7 @@ impl Operation {
 impl Degradation {
     /// The fault rule that applies it.
     #[must_use]
-    pub fn rule(&self) -> FaultRule {
+    pub(crate) fn rule(&self) -> FaultRule {
         let loss = f64::from(self.loss_percent) / 100.0;
         let delay = Duration::from_millis(self.delay_ms.into());
         let effect = Effect { loss, delay, ..Effect::default() };

@@ -42,8 +42,6 @@ pub struct Workload {
     pub timing: Timing,
     /// The options of every node.
     pub node_options: NodeOptions,
-    /// Overrides [`NodeOptions::batch`] in `node_options`, unless it is zero.
-    pub batch: Duration,
     /// Puts each node on a host of its own. `None` keeps them on loopback.
     pub hosts: Option<Hosts>,
     /// Latencies that replace [`Experiment::latency`]. A link's own latency takes precedence.
@@ -80,7 +78,7 @@ pub struct Churn {
 impl Churn {
     /// The default lead-in: enough to detect the first crashes and replace their links, three
     /// times over.
-    pub const LEAD_IN: Duration = Duration::from_secs(10);
+    pub(crate) const LEAD_IN: Duration = Duration::from_secs(10);
 
     /// Returns churn with this rate and downtime, in its steady state.
     #[must_use]
@@ -90,12 +88,13 @@ impl Churn {
 
     /// The fraction of the nodes that are down in the steady state.
     #[must_use]
-    pub fn down_fraction(&self) -> f64 {
+    pub(crate) fn down_fraction(&self) -> f64 {
         let down_per_up = self.rate_per_second * self.downtime.as_secs_f64();
         down_per_up / (1.0 + down_per_up)
     }
 
     /// How long nodes keep crashing after the warm-up: one interval for each message.
+    #[doc(hidden)]
     #[must_use]
     pub fn period(experiment: &Experiment) -> Duration {
         experiment.interval * experiment.messages
@@ -103,16 +102,8 @@ impl Churn {
 }
 
 impl Workload {
-    /// Returns `node_options`, with the override from [`Workload::batch`] applied.
-    pub(super) fn effective_options(&self) -> NodeOptions {
-        let mut options = self.node_options.clone();
-        if !self.batch.is_zero() {
-            options.batch = self.batch;
-        }
-        options
-    }
-
     /// The payload of a planned message: its text, cut or padded to [`Workload::payload_bytes`].
+    #[doc(hidden)]
     #[must_use]
     pub fn payload(&self, text: &str) -> Vec<u8> {
         sized(text, self.payload_bytes)
@@ -120,18 +111,13 @@ impl Workload {
 
     /// Whether the warm-up sends its messages. It does if the strategy learns routes, or if
     /// messages are large enough to open congestion windows.
+    #[doc(hidden)]
     #[must_use]
     pub fn sends_warm_up(&self, experiment: &Experiment) -> bool {
         let short_bytes_max =
             self.limits.short_text_bytes_max.min(Limits::default().short_text_bytes_max);
         experiment.spreading.strategy.learns()
             || self.payload_bytes.is_some_and(|bytes| bytes > short_bytes_max)
-    }
-
-    /// Whether links start established, which they do except under a script.
-    #[must_use]
-    pub fn skips_greetings(&self, experiment: &Experiment) -> bool {
-        experiment.skips_greetings() && self.script.is_empty()
     }
 }
 

@@ -23,7 +23,7 @@ use petgraph::unionfind::UnionFind;
 
 use super::attribute::{Direction, LinkAttributes};
 use super::decode::line_at;
-use super::error::{ImportError, PropertyError, Unread as GraphError};
+use super::error::{GraphError, ImportError, PropertyError};
 use super::format::{Dialect, FileFormat};
 use super::ids::Ids;
 use super::interpreter::Interpreter;

@@ -40,6 +40,7 @@ const SIGNATURES: [(usize, &[u8], &str); 20] = [
 /// The text of a file.
 #[derive(Debug)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct Decoded<'a> {
     /// The text without a byte order mark. Its lines end in `\n` or `\r\n`.
     pub text: Cow<'a, str>,
@@ -85,6 +86,7 @@ pub enum DecodeError {
 /// # Errors
 ///
 /// Fails if the file is not valid text, or has more than `bytes_max` bytes to decompress or convert.
+#[doc(hidden)]
 pub fn decode(
     bytes: &[u8],
     encoding: Option<Encoding>,
@@ -105,6 +107,7 @@ pub fn decode(
 }
 
 /// Decodes uncompressed text as its byte order mark says, or else as `encoding` or UTF-8.
+#[doc(hidden)]
 #[must_use]
 pub fn decode_lossy(bytes: &[u8], encoding: Option<Encoding>) -> Decoded<'_> {
     let (mut text, encoding, is_lossy) = encoding.map_or(UTF_8, |it| it.0).decode(bytes);

@@ -11,7 +11,7 @@ use indexmap::IndexSet;
 
 use super::attribute::{Direction, LinkAttributes, Meaning};
 use super::builder::Builder;
-use super::error::{ReadError, Unread as GraphError};
+use super::error::{GraphError, ReadError};
 use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit, SUBGRAPH_ENTRIES_MAX, SUBGRAPHS_MAX};
 use super::link_traits::Properties;

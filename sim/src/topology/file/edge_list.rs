@@ -15,7 +15,7 @@ use std::borrow::Cow;
 
 use super::attribute::{Direction, LinkAttributes, Meaning, Role, is_missing};
 use super::builder::Builder;
-use super::error::{Ambiguity, PropertyError, ReadError, Unread as GraphError};
+use super::error::{Ambiguity, GraphError, PropertyError, ReadError};
 use super::format::Table;
 use super::label::excerpt;
 use super::link_traits::{Property, property_of};

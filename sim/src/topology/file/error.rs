@@ -14,7 +14,7 @@ use crate::topology::LINKS_MAX;
 pub enum ImportError {
     /// The graph is empty, directed or disconnected, or has too many links.
     #[error(transparent)]
-    Graph(#[from] Unread),
+    Graph(#[from] GraphError),
     /// The file exceeds a limit.
     #[error(transparent)]
     Limit(#[from] Limit),
@@ -140,6 +140,7 @@ pub(super) const MATRIX: &str = "an adjacency matrix";
 
 impl Ambiguity {
     /// Whether the file looks like a matrix.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_matrix(&self) -> bool {
         matches!(self, Self::Resembles(MATRIX))
@@ -148,7 +149,7 @@ impl Ambiguity {
 
 /// The reason that a graph is not a usable network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unread {
+pub enum GraphError {
     /// The file has no nodes.
     #[error("the file contains no nodes")]
     Empty,

@@ -15,7 +15,7 @@
 
 use super::attribute::{Direction, LinkAttributes, Meaning};
 use super::builder::Builder;
-use super::error::{ReadError, Unread as GraphError};
+use super::error::{GraphError, ReadError};
 use super::label::without_entities;
 use super::limits::{DEPTH_MAX, Limit};
 

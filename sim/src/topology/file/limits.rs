@@ -21,9 +21,9 @@ pub(super) const UNUSED_ATTRIBUTES_MAX: usize = 1024;
 /// The maximum number of attribute declarations in an XML file, for nodes and for links.
 pub(super) const KEYS_MAX: usize = 100_000;
 
-/// A limit that a file exceeds. The limit on links is [`Unread::TooManyLinks`].
+/// A limit that a file exceeds. The limit on links is [`GraphError::TooManyLinks`].
 ///
-/// [`Unread::TooManyLinks`]: super::Unread::TooManyLinks
+/// [`GraphError::TooManyLinks`]: super::GraphError::TooManyLinks
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Limit {

@@ -40,12 +40,14 @@ pub struct HostBandwidth {
 
 /// Parses a bandwidth such as `10 Mbit` or `1.5Gbit/s` into bits per second. Returns `None` if it
 /// has no unit or is below 10 kbit/s.
+#[doc(hidden)]
 #[must_use]
 pub fn parse_bandwidth(text: &str) -> Option<NonZeroU64> {
     quantity(text).and_then(bandwidth)
 }
 
 /// Parses a latency of up to one minute, such as `10 ms`. A bare number has `default_unit`.
+#[doc(hidden)]
 #[must_use]
 pub fn parse_latency(text: &str, default_unit: &str) -> Option<Duration> {
     duration(quantity(text)?.or_unit(default_unit))

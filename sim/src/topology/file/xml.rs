@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use super::attribute::{Direction, LinkAttributes, Meaning, Role};
 use super::builder::Builder;
-use super::error::{ImportError, ReadError, Unread as GraphError};
+use super::error::{GraphError, ImportError, ReadError};
 use super::format::FileFormat;
 use super::label::{excerpt, label};
 use super::limits::{KEYS_MAX, Limit};

@@ -32,7 +32,10 @@ fn graphviz_layout(dot: &str) -> (Vec<PlacedNode>, Vec<(u32, u32)>) {
 
 /// The picture of a graph, as DOT text.
 fn dot(graph: &Graph, kind: Kind, title: &str) -> String {
-    picture::dot::to_dot(&picture::topology(graph, &kind.into(), title))
+    picture::to_dot(
+        &picture::topology(graph, &kind.into(), title),
+        &picture::Annotations::default(),
+    )
 }
 
 /// Runs Graphviz on DOT text with a format flag such as `-Tsvg`, and returns its output. Fails on
