@@ -48,7 +48,7 @@ fn no_chmod_advice_for_devices() {
     let args = format!("run-node 1 --listen 127.0.0.1:{} --key-file", lab.ports_origin() + 1);
     let run = lab.run(&format!("{args} /dev/null"));
     assert!(!run.stderr.contains("chmod"), "{run:?}");
-    assert_mentions(&run.fails("an empty key file"), &["/dev/null", "gossip new-key"]);
+    assert_mentions(&run.fails_usage("an empty key file"), &["/dev/null", "gossip new-key"]);
 }
 
 /// In a new network namespace, the loopback interface is down.

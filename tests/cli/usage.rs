@@ -208,11 +208,11 @@ fn key_is_private_and_never_overwritten() {
 fn missing_and_invalid_keys_give_different_errors() {
     let lab = Lab::new();
     let run_node = "run-node 1 --listen 127.0.0.1:0 --key-file";
-    let error = lab.fails(&format!("{run_node} none"));
+    let error = lab.run(&format!("{run_node} none")).fails_usage("an unusable key file");
     assert!(error.contains("no such file"), "{error}");
     for (name, text) in [("empty", &b""[..]), ("short", b"0123"), ("binary", b"\xff\x00\xfe")] {
         fs::write(lab.directory().join(name), text).unwrap();
-        let error = lab.fails(&format!("{run_node} {name}"));
+        let error = lab.run(&format!("{run_node} {name}")).fails_usage("an unusable key file");
         assert!(error.contains("64 hexadecimal digits"), "{name}: {error}");
     }
     let twice = "--peer 2@127.0.0.1:1 --peer 2@127.0.0.1:2";

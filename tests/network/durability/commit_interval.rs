@@ -56,7 +56,7 @@ fn interval_is_bounded_and_needs_a_directory() {
     let lab = lab();
     for (options, advice) in [
         ("--commit-interval 1s", "--data-dir"),
-        ("--data-dir data --commit-interval 61s", "1min"),
+        ("--data-dir data --commit-interval 61s", "60s"),
         ("--data-dir data --commit-interval 5", "off"),
     ] {
         let error = lab.run(&command_line(&lab, 1, options)).fails_usage(options);
