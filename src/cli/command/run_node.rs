@@ -68,7 +68,7 @@ pub(crate) struct Args {
     /// File with one or more network keys; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// Seed through which to find the cluster, on port 7000 unless given; can be repeated
+    /// Seed through which to find the cluster; can be repeated
     #[arg(long, value_name = "HOST[:PORT]", value_parser = seed)]
     join: Vec<Seed>,
     /// Fixed neighbour; can be repeated
