@@ -10,9 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use gossip::internals::{CONTROL_TIMEOUT, StateDir};
-use gossip_node::control::cluster::ClusterClient;
-use gossip_node::control::payloads::PayloadClient;
-use gossip_node::control::{Request, Response, Token};
+use gossip_node::control::{Client, Request, Response, Token};
 use gossip_node::runtime::clock;
 use gossip_protocol::{PeerState, Query, Survey};
 use gossip_sim::topology::Graph;
@@ -72,9 +70,9 @@ impl<'a> Cluster<'a> {
     }
 
     /// Connects to a host's control port.
-    pub(crate) fn connect(&self, host: u32) -> Outcome<PayloadClient> {
+    pub(crate) fn connect(&self, host: u32) -> Outcome<Client> {
         let record = state(self.site).load(&format!("{HOST_PREFIX}{host}"))?;
-        Ok(PayloadClient::connect(self.addr(host)?, &Token::of(&record.key), CONTROL_TIMEOUT)?)
+        Ok(Client::connect(self.addr(host)?, &Token::of(&record.key), CONTROL_TIMEOUT)?)
     }
 
     /// The members and the links that both ends consider alive.
@@ -100,7 +98,7 @@ impl<'a> Cluster<'a> {
         let mut sent = 0;
         for host in 1..=self.children.len() {
             let record = state(self.site).load(&format!("{HOST_PREFIX}{host}"))?;
-            match record.connect(record.nodes[0].node)?.ask(&Request::Status)? {
+            match record.client(record.nodes[0].node)?.ask(&Request::Status)? {
                 Response::Status(status) => sent += status.counters.datagrams_sent,
                 other => return Err(format!("host {host} answered {other:?}").into()),
             }
@@ -110,11 +108,7 @@ impl<'a> Cluster<'a> {
 
     /// A survey from the seed, if every node answers it and is ready.
     fn complete_survey(&self) -> Outcome<Survey> {
-        let record = state(self.site).load(&format!("{HOST_PREFIX}1"))?;
-        let client =
-            ClusterClient::connect(self.addr(1)?, &Token::of(&record.key), CONTROL_TIMEOUT)?;
-        let survey =
-            client.ok_or("the program has no surveys")?.survey(Query::Members, SURVEY_TIMEOUT)?;
+        let survey = self.connect(1)?.survey(Query::Members, SURVEY_TIMEOUT)?;
         let answered = survey.members.iter().filter(|member| member.answer.is_some()).count();
         if survey.is_complete() && answered == self.children.len() {
             return Ok(survey);

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use gossip::internals::CONTROL_TIMEOUT;
-use gossip_node::control::payloads::PayloadClient;
+use gossip_node::control::Client;
 use gossip_node::control::{Request, Response, Token};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Key, MessageId, MessageInfo, MessageQuery, PeerState, Status, Wall, Which};
@@ -150,10 +150,10 @@ impl<'a> Nodes<'a> {
 
     /// Sends one short text, without starting a process.
     pub(crate) fn send_short(&mut self) -> Outcome<MessageId> {
-        match self.ask(1, Request::Send { texts: vec![TEXT.to_owned()], relays: 1 })? {
-            Response::Sent { ids, refused: None } if ids.len() == 1 => Ok(ids[0]),
-            other => Err(format!("node 1 answered {other:?}").into()),
-        }
+        let start = clock::monotonic();
+        let id = self.connect(1)?.send(TEXT.as_bytes(), 1, &mut || true)?;
+        self.reply_max = self.reply_max.max(clock::monotonic().since(start));
+        Ok(id)
     }
 
     /// Waits until each of `hosts` has delivered `count` messages. Returns the timestamp of the
@@ -191,7 +191,7 @@ impl<'a> Nodes<'a> {
         let (mut query, mut all) = (MessageQuery { which: Which::All, last, after: None }, vec![]);
         let mut client = self.connect(host)?;
         loop {
-            let Response::Messages(page) = client.ask(Request::Messages(query))?.response else {
+            let Response::Messages(page) = client.ask(&Request::Messages(query))? else {
                 return Err(format!("node {host} does not list its messages").into());
             };
             all.extend(page.messages);
@@ -219,7 +219,7 @@ impl<'a> Nodes<'a> {
         let hosts = self.hosts();
         let of_host = |host| {
             let delivered = self.status(host)?.counters.delivered;
-            let delivery = self.connect(host)?.delivery_status()?.unwrap_or_default();
+            let delivery = self.connect(host)?.delivery_status()?;
             Ok((delivered, delivery.gap_messages))
         };
         hosts.map(of_host).collect()
@@ -229,7 +229,7 @@ impl<'a> Nodes<'a> {
     pub(crate) fn chunk_notes(&self) -> Outcome<[(&'static str, f64); 2]> {
         let (mut sent, mut lost, mut dropped) = (0.0, 0.0, 0.0);
         for host in self.hosts() {
-            let counters = self.connect(host)?.transport_status()?.unwrap_or_default().counters;
+            let counters = self.connect(host)?.transport_status()?.counters;
             sent += counters.chunk_bytes_sent as f64;
             lost += counters.chunk_bytes_lost as f64;
             dropped += counters.chunk_bytes_dropped as f64;
@@ -244,15 +244,15 @@ impl<'a> Nodes<'a> {
 
     fn ask(&mut self, host: u8, request: Request) -> Outcome<Response> {
         let start = clock::monotonic();
-        let response = self.connect(host)?.ask(request)?.response;
+        let response = self.connect(host)?.ask(&request)?;
         self.reply_max = self.reply_max.max(clock::monotonic().since(start));
         Ok(response)
     }
 
     /// Opens a new connection, because a node closes idle ones.
-    fn connect(&self, host: u8) -> Outcome<PayloadClient> {
+    fn connect(&self, host: u8) -> Outcome<Client> {
         let (addr, token) = (SocketAddr::from(([127, 0, 0, 1], PORT)), self.token);
-        self.testbed.host(host).enter(|| PayloadClient::connect(addr, &token, CONTROL_TIMEOUT))
+        self.testbed.host(host).enter(|| Client::connect(addr, &token, CONTROL_TIMEOUT))
     }
 
     fn wait_for_links(&mut self) -> Outcome<()> {

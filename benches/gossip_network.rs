@@ -5,9 +5,9 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::process::{Command, Stdio};
 
 use gossip::internals::{Record, StateDir};
-use gossip_node::control::client::Client;
+use gossip_node::control::Client;
 use gossip_node::control::{Request, Response};
-use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Which};
+use gossip_protocol::{MessageId, MessageInfo, MessageQuery, NodeId, Refused, Which};
 use gossip_sim::topology::Kind;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -66,7 +66,7 @@ impl<'a> Ours<'a> {
     }
 
     fn ask(&self, node: u32, request: &Request) -> Outcome<Response> {
-        Ok(self.record.connect(NodeId(node))?.ask(request)?)
+        Ok(self.record.client(NodeId(node))?.ask(request)?)
     }
 
     /// The first page of the messages that a node has, which holds as many as a round sends.
@@ -82,7 +82,7 @@ impl<'a> Ours<'a> {
         match self.lines.entry(node) {
             Entry::Occupied(line) => Ok(line.into_mut()),
             Entry::Vacant(place) => {
-                let client = self.record.connect(NodeId(node))?;
+                let client = self.record.client(NodeId(node))?;
                 Ok(place.insert(Line { client, waiting: VecDeque::new() }))
             }
         }
@@ -100,9 +100,9 @@ impl Network for Ours<'_> {
         if line.waiting.len() >= REQUESTS_MAX {
             return Ok(false);
         }
-        let texts = vec![TEXT.to_owned(); usize::try_from(messages)?];
+        let texts = vec![TEXT; usize::try_from(messages)?];
         // A few hundred bytes, which the system always takes at once.
-        line.client.write_request(&Request::Send { texts, relays: 1 })?;
+        line.client.offer_texts(&texts, 1)?;
         line.waiting.push_back(messages);
         Ok(true)
     }
@@ -116,8 +116,8 @@ impl Network for Ours<'_> {
         poll(&mut fds, Some(&Timespec::default()))?;
         let ready: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
         for (line, _) in lines.iter_mut().zip(ready).filter(|(_, is_ready)| *is_ready) {
-            match line.client.read_response()? {
-                Response::Sent { ids, refused: None } => self.accepted += ids.len() as u64,
+            match line.client.accepted_texts()? {
+                (ids, None | Some(Refused::Full)) => self.accepted += ids.len() as u64,
                 other => return Err(format!("not accepted: {other:?}").into()),
             }
             line.waiting.pop_front();

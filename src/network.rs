@@ -1,7 +1,7 @@
 //! Starts, finds, queries and stops networks of node processes on this machine.
 //!
 //! A [`StateDir`] holds one [`Record`] per network and has the methods that change networks. Use
-//! [`Record::connect`] to talk to a node. Errors are typed; the command line adds their
+//! [`Record::client`] to talk to a node. Errors are typed; the command line adds their
 //! explanations.
 
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use gossip_node::control::{self, Token};
+use gossip_node::control::Token;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Incarnation, Key, Limits, NodeId, PeerAddr, Spreading, Timing};
 use gossip_sim::topology::file::Particulars;
@@ -20,7 +20,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod changes;
-mod client;
 pub(crate) mod cluster;
 mod connections;
 pub(crate) mod delivery;
@@ -44,7 +43,7 @@ mod stop;
 pub(crate) mod test_support;
 pub(crate) mod trace;
 
-pub(crate) use client::Client;
+pub(crate) use gossip_node::control::Client;
 pub(crate) use connections::KeptConnections;
 pub(crate) use error::{Error, ProcessLimit, TooFewFiles, Transport};
 pub(crate) use faults::{FAULTS_MAX, Fault, History, Matter, Trouble};
@@ -395,20 +394,12 @@ impl Record {
         }
     }
 
-    /// Connects to a node's control port, with protocol 11.
+    /// Connects to a node's control port.
     ///
     /// # Errors
     ///
     /// Fails like [`Record::find_up`], and if the node is paused or the handshake fails.
-    pub fn connect(&self, node: NodeId) -> Result<control::client::Client, Error> {
-        let addr = self.control_addr(node)?;
-        let token = Token::of(&self.key);
-        control::client::Client::connect(addr, &token, CONTROL_TIMEOUT)
-            .map_err(|source| Error::Control(node, source))
-    }
-
-    /// Like [`Record::connect`], for any request.
-    pub(crate) fn client(&self, node: NodeId) -> Result<Client, Error> {
+    pub fn client(&self, node: NodeId) -> Result<Client, Error> {
         Client::connect(self.control_addr(node)?, &Token::of(&self.key), CONTROL_TIMEOUT)
             .map_err(|source| Error::Control(node, source))
     }

@@ -136,7 +136,7 @@ fn follow_ours(cluster: &Cluster<'_>) -> Outcome<Receiver<Seen>> {
     for node in 1..=NODES {
         let (mut client, mut follower) = (cluster.connect(node.into())?, Follower::default());
         subscribe(node, sender.clone(), move || {
-            let page = client.member_changes(follower.cursor())?.ok_or("no member table")??;
+            let page = client.member_changes(follower.cursor())??;
             let events = follower.apply(page).into_iter();
             Ok(events.map(|it| (it.kind, it.member.name.unwrap_or_default())).collect())
         })?;

@@ -142,8 +142,8 @@ impl<'a> Side<'a> {
         };
         let (side, deliveries) = Self::new("gossip", Box::new(connect));
         for node in 1..=NODES {
-            let follower = cluster.connect(node.into())?.follow(None, &StartAt::Now)?;
-            let mut follower = follower.ok_or("the program has no subscriptions")?;
+            let client = cluster.connect(node.into())?;
+            let mut follower = client.follow(None, &StartAt::Now, Default::default())?;
             subscribe(node, &deliveries, move || {
                 let texts = follower.read()?.items.into_iter().filter_map(|item| match item {
                     Item::Message(message) => String::from_utf8(message.payload).ok(),

@@ -13,21 +13,23 @@ use gossip_protocol::{
 };
 
 use crate::discovery::{self, ParseSeedError};
-use crate::handle::Handle;
 #[cfg(feature = "async")]
 use crate::handle::asynchronous::AsyncHandle;
+use crate::handle::{Handle, Running};
 use crate::key::{self, read_keys};
 use crate::runtime::clock::Clock;
 use crate::runtime::{self, ClusterConfig, HANDOVER_TIMEOUT, Options, Runtime};
 
+mod bound;
 mod launch;
 #[cfg(feature = "storage")]
 mod restore;
 
+pub use bound::Bound;
+use bound::Servers;
 pub use launch::Launch;
 
 /// With port 0, the maximum attempts to find a port number that is free for both UDP and TCP.
-#[cfg(feature = "control")]
 const PORT_ATTEMPTS: usize = 16;
 
 /// Why a node could not be started. Nothing stays bound or locked.
@@ -56,7 +58,7 @@ pub enum SpawnError {
     /// The data directory cannot be used.
     #[cfg(feature = "storage")]
     #[error(transparent)]
-    Storage(#[from] crate::StorageError),
+    Storage(#[from] crate::storage::StorageError),
     /// The configured incarnation must exceed this one, which is stored in the data directory.
     #[cfg(feature = "storage")]
     #[error("the incarnation must be higher than {0}, which the data directory records")]
@@ -321,8 +323,7 @@ impl Builder {
         self
     }
 
-    /// Sets how long a shutdown serves the neighbours and hands over messages. The default is
-    /// [`HANDOVER_TIMEOUT`].
+    /// Sets how long a shutdown serves the neighbours and hands over messages. The default is 8 s.
     pub fn handover_timeout(self, handover_timeout: Duration) -> Self {
         Self { handover_timeout, ..self }
     }
@@ -391,7 +392,7 @@ impl Builder {
     ///
     /// See [`SpawnError`].
     pub fn spawn(self) -> Result<Handle, SpawnError> {
-        Ok(self.bind()?.spawn()?)
+        Ok(self.bind()?.spawn(|ended| Ok(ended?))?)
     }
 
     /// Like [`Builder::spawn`], for async programs. It still blocks while it binds the ports and
@@ -402,15 +403,12 @@ impl Builder {
     /// See [`SpawnError`].
     #[cfg(feature = "async")]
     pub fn spawn_async(self) -> Result<AsyncHandle, SpawnError> {
-        Ok(AsyncHandle::spawn(self.bind()?)?)
+        Ok(self.bind()?.spawn_async()?)
     }
 
     /// Like [`Builder::spawn`], but returns the node before it runs.
-    ///
-    /// # Errors
-    ///
-    /// See [`SpawnError`].
-    pub fn bind(self) -> Result<Runtime, SpawnError> {
+    #[doc(hidden)]
+    pub fn bind(self) -> Result<Bound, SpawnError> {
         let (options, cluster) = self.resolve_options()?;
         #[cfg(feature = "storage")]
         if let Some(path) = &self.data_dir {
@@ -486,38 +484,50 @@ impl Builder {
         self.incarnation.unwrap_or_else(|| fresh_incarnation(self.clock.now().wall, stored, nonce))
     }
 
-    /// Binds the UDP socket and the optional TCP ports, and applies the remaining settings.
-    fn bind_ports(
-        &self,
-        options: &Options,
-        cluster: &ClusterConfig,
-    ) -> Result<Runtime, SpawnError> {
-        let bind = || match self.launched.is_some() && self.seeds.is_empty() {
-            true => Runtime::outside_cluster(options, self.clock),
-            false => Runtime::in_cluster(options, cluster.clone(), self.clock),
-        };
-        let mut runtime = bind()?;
-
-        #[cfg(feature = "control")]
-        if self.has_control_port {
-            // With port 0, the system picks a free UDP port, but that TCP port may be taken.
-            let mut attempts = 1;
-            while let Err(error) = runtime.open_control_port(&options.config) {
-                let may_try_another_port = options.listen.port() == 0 && attempts < PORT_ATTEMPTS;
-                match error {
-                    runtime::Error::ControlPortTaken(_) if may_try_another_port => {
-                        runtime = bind()?
-                    }
-                    error => return Err(error.into()),
+    /// Binds the UDP socket and the optional TCP ports.
+    fn bind_ports(&self, options: &Options, cluster: &ClusterConfig) -> Result<Bound, SpawnError> {
+        let mut attempts = 1;
+        loop {
+            match self.try_ports(options, cluster) {
+                // With port 0, the system picks a free UDP port, but that TCP port may be taken.
+                Err(SpawnError::Runtime(runtime::Error::ControlPortTaken(_)))
+                    if options.listen.port() == 0 && attempts < PORT_ATTEMPTS =>
+                {
+                    attempts += 1;
                 }
-                attempts += 1;
+                result => return result,
             }
         }
-        #[cfg(feature = "metrics")]
-        if let Some(addr) = self.metrics {
-            runtime.serve_metrics(addr).map_err(|error| SpawnError::Metrics(addr, error))?;
-        }
+    }
 
+    fn try_ports(&self, options: &Options, cluster: &ClusterConfig) -> Result<Bound, SpawnError> {
+        let mut runtime = match self.launched.is_some() && self.seeds.is_empty() {
+            true => Runtime::outside_cluster(options, self.clock)?,
+            false => Runtime::in_cluster(options, cluster.clone(), self.clock)?,
+        };
+        self.configure(&mut runtime, options)?;
+
+        let limits = &options.config.limits;
+        let running = Running::new(&runtime, limits);
+        let servers = Servers {
+            #[cfg(feature = "control")]
+            _control: match self.has_control_port {
+                true => Some(bound::serve_control(&mut runtime, running.handle(), limits)?),
+                false => None,
+            },
+            #[cfg(feature = "metrics")]
+            _metrics: match self.metrics {
+                Some(addr) => Some(
+                    crate::exporter::serve(addr, running.handle())
+                        .map_err(|error| SpawnError::Metrics(addr, error))?,
+                ),
+                None => None,
+            },
+        };
+        Ok(Bound { runtime, servers, running })
+    }
+
+    fn configure(&self, runtime: &mut Runtime, options: &Options) -> Result<(), SpawnError> {
         runtime.secure(self.security(options.listen))?;
         runtime.set_keys(self.keys.clone());
         if let Some(path) = &self.key_file {
@@ -531,7 +541,7 @@ impl Builder {
         runtime.readers.spool = self.spool.clone();
         runtime.set_offload(self.has_offload);
         runtime.set_handover_timeout(self.handover_timeout);
-        Ok(runtime)
+        Ok(())
     }
 }
 

@@ -1,9 +1,5 @@
 //! What a caller can wait for while its node catches up, and how that wait ends.
 
-/// The warning for a retained value that was accepted without the cluster's stamp. Not a stable API.
-pub const UNORDERED_WRITE: &str =
-    "the node has not caught up with its cluster, so a value that was set elsewhere may win";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Reached,

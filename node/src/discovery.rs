@@ -10,7 +10,7 @@ pub(crate) mod fresh_port;
 pub(crate) mod resolver;
 
 /// The port of a seed that does not specify one.
-pub const DEFAULT_PORT: u16 = 7000;
+const DEFAULT_PORT: u16 = 7000;
 
 /// The most seeds of a node. Each host name has a resolver thread, and may have many addresses.
 pub const SEEDS_MAX: usize = 64;
@@ -19,7 +19,7 @@ pub const SEEDS_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
-/// Returns the wildcard address with [`DEFAULT_PORT`]: dual-stack, or only IPv4 if the system has
+/// Returns the wildcard address with port 7000: dual-stack, or only IPv4 if the system has
 /// no IPv6.
 #[must_use]
 pub fn default_listen() -> SocketAddr {

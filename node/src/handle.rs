@@ -1,92 +1,35 @@
 //! The handle through which an application uses a running node.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{
-    DeliveryStatus, FaultRule, Keys, MemberInfo, Message, MessageId, NodeId, ParseTopicError,
-    Query, Refused, RetainError, SecurityStatus, StartAt, Statistics, Status, Survey, Topic,
+    DeliveryStatus, FaultRule, Keys, MemberInfo, Message, MessageId, Node, NodeId, SecurityStatus,
+    StartAt, Statistics, Status, Survey, Topic,
 };
 
-use crate::catch_up_goal::Goal;
-use crate::control::{SURVEY_TIMEOUTS, StorageFailure, Unanswered};
+use crate::error::Error;
 use crate::reader::Reader;
 use crate::retained;
 use crate::runtime::caller::Caller;
-use crate::runtime::command_queue::{ANSWER_TIMEOUT, CommandQueue};
 use crate::runtime::members::MemberReader;
 use crate::runtime::readers::StoreReader;
 use crate::runtime::shutdown::ShutdownError;
-use crate::runtime::{self, Runtime, Stopper};
 use crate::subscription::Subscription;
 
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
-mod sending;
+#[cfg(feature = "control")]
+mod operating;
+mod operations;
 pub(crate) mod serving;
+mod shared;
 
-use sending::{BATCH_MESSAGES_MIN, Pace};
-
-/// How long [`Handle::members`] waits for one member.
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Why a call on a [`Handle`] failed.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Error {
-    /// The topic is invalid. Nothing was sent.
-    #[error(transparent)]
-    Topic(#[from] ParseTopicError),
-    /// The message was not sent. [`Refused::Full`] means that the send window stayed closed.
-    #[error(transparent)]
-    Refused(#[from] Refused),
-    /// The node cannot write to its data directory. [`StorageFailure::ids`] has the messages that
-    /// it had already relayed.
-    #[error(transparent)]
-    Storage(#[from] StorageFailure),
-    /// The message was sent and keeps spreading, but too few nodes confirmed it in time.
-    #[error("only {replicas} of {wanted} other nodes confirmed message {id} in time")]
-    Unconfirmed {
-        /// The message.
-        id: MessageId,
-        /// The other nodes that are known to hold it.
-        replicas: usize,
-        /// The number that was asked for.
-        wanted: usize,
-    },
-    /// The node did not answer within ten seconds. A message may have been sent.
-    #[error("the node is overloaded")]
-    Busy,
-    /// The node has stopped. [`Handle::wait`] says why.
-    #[error("the node has stopped")]
-    Stopped,
-    /// The thread of a subscription could not be started.
-    #[error("cannot start a thread: {0}")]
-    Thread(#[source] std::io::Error),
-    /// The retained message was not sent, because it has no topic or exceeds a limit.
-    #[error(transparent)]
-    Retain(#[from] RetainError),
-    /// An operation on the member table failed. Nothing has changed.
-    #[error(transparent)]
-    Members(#[from] members::Error),
-    /// The node was still cut off or catching up at the timeout. Nothing was sent.
-    #[error("the node has not caught up with its cluster")]
-    NotCaughtUp,
-}
-
-impl From<Unanswered> for Error {
-    fn from(unanswered: Unanswered) -> Self {
-        match unanswered {
-            Unanswered::Busy => Self::Busy,
-            Unanswered::Closed => Self::Stopped,
-        }
-    }
-}
+use operations::Operations;
+pub(crate) use shared::Running;
+use shared::{Owner, Shared};
 
 /// A running node. Clones share it, and it shuts down when the last one is dropped.
 ///
@@ -97,20 +40,10 @@ impl From<Unanswered> for Error {
 /// The *send window* is how many more messages the node may accept now. It closes while too many
 /// are unacknowledged.
 #[derive(Clone, Debug)]
-pub struct Handle(Arc<Shared>);
-
-#[derive(Debug)]
-struct Shared {
-    queue: Arc<CommandQueue>,
-    stopper: Stopper,
-    addr: SocketAddr,
-    #[cfg(feature = "metrics")]
-    metrics_addr: Option<SocketAddr>,
-    /// The join handle of the socket loop's thread. The first caller that waits takes it.
-    thread: Receiver<JoinHandle<()>>,
-    /// Disconnects when the loop's thread ends. The thread sets `result` first, unless it panics.
-    ended: Receiver<Infallible>,
-    result: Arc<OnceLock<Result<(), ShutdownError>>>,
+pub struct Handle {
+    shared: Arc<Shared>,
+    /// Keeps the node running. The handles of the node's own servers have none.
+    _owner: Option<Arc<Owner>>,
 }
 
 /// What a subscription selects.
@@ -121,60 +54,20 @@ enum Topics<'a> {
     Prefix(&'a str),
 }
 
-impl Runtime {
-    /// Runs the node on a new thread.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the thread cannot be started.
-    pub fn spawn(self) -> Result<Handle, runtime::Error> {
-        self.spawn_then(|ended| ended.map_err(ShutdownError::from))
-    }
-
-    /// Like [`Runtime::spawn`]. When the node has stopped, its thread calls `on_end` to get the
-    /// result of [`Handle::wait`]. Not a stable API.
-    #[doc(hidden)]
-    pub fn spawn_then(
-        self,
-        on_end: impl FnOnce(Result<(), runtime::Error>) -> Result<(), ShutdownError> + Send + 'static,
-    ) -> Result<Handle, runtime::Error> {
-        let queue = Arc::clone(&self.queue);
-        let stopper = self.stopper();
-        let addr = self.local_addr();
-        #[cfg(feature = "metrics")]
-        let metrics_addr = self.metrics_addr();
-
-        let result = Arc::new(OnceLock::new());
-        let (running, ended) = bounded(0);
-        let run = {
-            let result = Arc::clone(&result);
-            move || {
-                // This sender is dropped when the thread ends, which disconnects `ended`.
-                let _running = running;
-                result.get_or_init(|| on_end(self.run(&mut |_, _| {})));
-            }
-        };
-        let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
-        let spawned =
-            spawned.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
-
-        let (thread_sender, thread) = bounded(1);
-        // The channel is new, so it has room.
-        let _ = thread_sender.try_send(spawned);
-        Ok(Handle(Arc::new(Shared {
-            queue,
-            stopper,
-            addr,
-            #[cfg(feature = "metrics")]
-            metrics_addr,
-            thread,
-            ended,
-            result,
-        })))
-    }
-}
-
 impl Handle {
+    /// Runs an operation on the current thread.
+    fn block<'a, F: Future>(&'a self, operation: impl FnOnce(Operations<'a>) -> F) -> F::Output {
+        self.shared.queue.block(|caller| operation(Operations { caller, shared: &self.shared }))
+    }
+
+    /// Reads the node's state, on its loop.
+    pub(crate) fn inspect<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Node) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        Ok(self.shared.queue.call(|runtime| read(&runtime.node))?)
+    }
+
     /// Waits until the node has [caught up](crate::Connectivity::CaughtUp): it has the messages,
     /// retained values and members of its cluster, except for values that it lists as
     /// [unknown](Handle::unknown_retained). A new cluster first waits for the
@@ -184,7 +77,7 @@ impl Handle {
     ///
     /// Fails with [`Error::NotCaughtUp`] at the timeout, or if the node has stopped.
     pub fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
-        self.0.queue.block(|it| it.wait_for(Goal::CaughtUp, timeout))
+        self.block(|node| node.wait_caught_up(timeout))
     }
 
     /// Broadcasts a message. Blocks while the network cannot keep up, until the node stops.
@@ -194,21 +87,21 @@ impl Handle {
     /// Fails if the topic or the payload is invalid, the disk is full or hangs, or the node is
     /// stopping.
     pub fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.send(topic, payload.as_ref(), None))
+        self.block(|node| node.send(topic, payload.as_ref(), None))
     }
 
     /// Like [`Handle::send`], but waits at most `timeout` for the send window.
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send`], and [`Refused::Full`] at the timeout.
+    /// The same as [`Handle::send`], and [`Refused::Full`](crate::Refused::Full) at the timeout.
     pub fn send_timeout(
         &self,
         topic: &str,
         payload: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.send(topic, payload.as_ref(), Some(timeout)))
+        self.block(|node| node.send(topic, payload.as_ref(), Some(timeout)))
     }
 
     /// Like [`Handle::send`], but does not wait for the send window. It still waits for any
@@ -216,7 +109,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send`], and [`Refused::Full`] if the window is closed.
+    /// The same as [`Handle::send`], and [`Refused::Full`](crate::Refused::Full) if the window is closed.
     pub fn try_send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
         self.send_timeout(topic, payload, Duration::ZERO)
     }
@@ -234,7 +127,7 @@ impl Handle {
         replicas: usize,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.send_confirmed(topic, payload.as_ref(), replicas, timeout))
+        self.block(|node| node.send_confirmed(topic, payload.as_ref(), replicas, timeout))
     }
 
     /// Waits until `replicas` other nodes hold a message that this node has just sent, such as a
@@ -249,7 +142,8 @@ impl Handle {
         replicas: usize,
         timeout: Duration,
     ) -> Result<usize, Error> {
-        self.0.queue.block(|it| it.confirm(id, replicas, timeout))
+        let ids = [id];
+        self.block(|node| node.confirm(&ids, replicas, timeout))
     }
 
     /// Like [`Handle::confirm`] for each of `ids`, such as those of [`Handle::send_all`], but they
@@ -267,7 +161,7 @@ impl Handle {
         replicas: usize,
         timeout: Duration,
     ) -> Result<(), Error> {
-        self.0.queue.block(|it| it.confirm_all(ids, replicas, timeout)).map(drop)
+        self.block(|node| node.confirm(ids, replicas, timeout)).map(drop)
     }
 
     /// Like [`Handle::send`] for each payload in order, and appends their ids to `ids`. It is much
@@ -283,18 +177,7 @@ impl Handle {
         payloads: &[impl AsRef<[u8]>],
         ids: &mut Vec<MessageId>,
     ) -> Result<(), Error> {
-        if payloads.is_empty() {
-            return Ok(());
-        }
-
-        let topic = topic.parse()?;
-        let payloads = payloads.iter().map(AsRef::as_ref);
-        let pace = Pace { first_batch: BATCH_MESSAGES_MIN, until: None };
-        let on_accepted = |accepted| {
-            ids.extend(accepted);
-            Ok(())
-        };
-        self.0.queue.block(|it| it.send_all(&topic, payloads, <[u8]>::to_vec, pace, on_accepted))
+        self.block(|node| node.send_all(topic, payloads, ids))
     }
 
     /// Queues a message, without waiting for its id. Use it for a stream of single messages.
@@ -307,7 +190,7 @@ impl Handle {
     /// The same as [`Handle::send`], but a disk error only if the queue is full. This message is
     /// then not queued.
     pub fn enqueue(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
-        self.0.queue.block(|it| it.enqueue(&self.0.queue, topic, payload.as_ref()))
+        self.block(|node| node.enqueue(topic, payload.as_ref()))
     }
 
     /// Waits until the node has accepted all messages that were [queued](Handle::enqueue) before this
@@ -315,10 +198,10 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// Fails if the node has stopped, or the disk is full or hangs. [`StorageFailure::ids`] then has only
+    /// Fails if the node has stopped, or the disk is full or hangs. [`StorageFailure::ids`](crate::StorageFailure::ids) then has only
     /// the last message that was relayed. The later ones stay queued, so flush again instead of resending.
     pub fn flush(&self) -> Result<(), Error> {
-        self.0.queue.block(|it| it.flush(&self.0.queue))
+        self.block(|node| node.flush())
     }
 
     /// Like [`Handle::send`], and makes the payload the retained value of its topic. Every node
@@ -338,21 +221,21 @@ impl Handle {
         topic: &str,
         payload: impl AsRef<[u8]>,
     ) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.set_retained(topic, Some(payload.as_ref()), None))
+        self.block(|node| node.set_retained(topic, Some(payload.as_ref()), None))
     }
 
     /// Like [`Handle::send_retained`], but waits at most `timeout` for the stamp and the send window.
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send_retained`], and [`Refused::Full`] if the window stays closed.
+    /// The same as [`Handle::send_retained`], and [`Refused::Full`](crate::Refused::Full) if the window stays closed.
     pub fn send_retained_timeout(
         &self,
         topic: &str,
         payload: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.set_retained(topic, Some(payload.as_ref()), Some(timeout)))
+        self.block(|node| node.set_retained(topic, Some(payload.as_ref()), Some(timeout)))
     }
 
     /// Deletes the retained value of a topic. The topic still counts against the limit.
@@ -361,7 +244,7 @@ impl Handle {
     ///
     /// The same as [`Handle::send_retained`].
     pub fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.set_retained(topic, None, None))
+        self.block(|node| node.set_retained(topic, None, None))
     }
 
     /// Like [`Handle::clear_retained`], with a timeout.
@@ -374,7 +257,7 @@ impl Handle {
         topic: &str,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.0.queue.block(|it| it.set_retained(topic, None, Some(timeout)))
+        self.block(|node| node.set_retained(topic, None, Some(timeout)))
     }
 
     /// Returns the retained values that this node has on the topics that begin with `prefix`,
@@ -386,10 +269,10 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn retained(&self, prefix: &str) -> Result<Vec<Message>, Error> {
-        Ok(retained::collect(|after| {
+        retained::collect(|after| {
             let prefix = prefix.to_owned();
-            self.0.queue.call(move |runtime| retained::page(&runtime.node, &prefix, after.as_ref()))
-        })?)
+            self.inspect(move |node| retained::page(node, &prefix, after.as_ref()))
+        })
     }
 
     /// Returns the topics that begin with `prefix` and whose current value this node lacks, in
@@ -405,7 +288,7 @@ impl Handle {
     /// Fails if the node has stopped.
     pub fn unknown_retained(&self, prefix: &str) -> Result<Vec<Topic>, Error> {
         let prefix = prefix.to_owned();
-        Ok(self.0.queue.call(move |runtime| runtime.node.unknown_retained(&prefix).collect())?)
+        self.inspect(move |node| node.unknown_retained(&prefix).collect())
     }
 
     /// Subscribes to a topic, beginning with the messages that the node retains.
@@ -442,7 +325,7 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        self.0.queue.block(|it| self.open_reader(it, Topics::Exact(topic), start))
+        self.shared.queue.block(|caller| self.open_reader(caller, Topics::Exact(topic), start))
     }
 
     /// Like [`Handle::subscribe_from`], for the topics that begin with `prefix`.
@@ -460,7 +343,7 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn prefix_reader(&self, prefix: &str, start: StartAt) -> Result<Reader, Error> {
-        self.0.queue.block(|it| self.open_reader(it, Topics::Prefix(prefix), start))
+        self.shared.queue.block(|caller| self.open_reader(caller, Topics::Prefix(prefix), start))
     }
 
     async fn open_reader(
@@ -473,7 +356,7 @@ impl Handle {
             Topics::Exact(topic) => topic.map(str::parse).transpose()?,
             Topics::Prefix(prefix) => Some(prefix.parse()?),
         };
-        let mut store = StoreReader::new(caller, &self.0.queue, topic, start, None).await?;
+        let mut store = StoreReader::new(caller, &self.shared.queue, topic, start, None).await?;
         if matches!(topics, Topics::Prefix(_)) {
             store.match_prefix();
         }
@@ -488,7 +371,7 @@ impl Handle {
     ///
     /// Fails if the table is off or the node has stopped.
     pub fn member_table(&self) -> Result<members::Table, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.member_table())??)
+        Ok(self.inspect(Node::member_table)??)
     }
 
     /// Subscribes to the member table. The live members come first as
@@ -500,8 +383,8 @@ impl Handle {
     ///
     /// The same as [`Handle::member_table`].
     pub fn follow_members(&self) -> Result<Subscription<members::Event>, Error> {
-        let reader = self.0.queue.block(MemberReader::new)??;
-        Subscription::of_members(Arc::clone(&self.0.queue), reader).map_err(Error::Thread)
+        let reader = self.shared.queue.block(MemberReader::new)??;
+        Subscription::of_members(Arc::clone(&self.shared.queue), reader).map_err(Error::Thread)
     }
 
     /// Adds or replaces tags of this node, all at once. They last until the node stops.
@@ -536,7 +419,7 @@ impl Handle {
     ///
     /// The same as [`Handle::set_tags`].
     pub fn update_tags(&self, set: Tags, remove: Vec<String>) -> Result<Tags, Error> {
-        Ok(self.0.queue.call(move |runtime| runtime.update_tags(set, &remove))??)
+        Ok(self.shared.queue.call(move |runtime| runtime.update_tags(set, &remove))??)
     }
 
     /// Removes a member that has failed or left from all tables and surveys. If the member was only
@@ -546,7 +429,7 @@ impl Handle {
     ///
     /// Fails if the member is alive, the table is off, or the node has stopped.
     pub fn forget_member(&self, node: NodeId) -> Result<(), Error> {
-        Ok(self.0.queue.call(move |runtime| runtime.forget_member(node))??)
+        Ok(self.shared.queue.call(move |runtime| runtime.forget_member(node))??)
     }
 
     /// Asks the cluster for its members. A member that does not reply within three seconds, or eight
@@ -559,12 +442,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped, or is running eight surveys already.
     pub fn members(&self) -> Result<Survey, Error> {
-        let member_timeout = self.0.queue.call(|runtime| runtime.node.survey_timeout())?;
-        let member_timeout = member_timeout.max(MEMBER_TIMEOUT);
-
-        let answer = self.0.queue.start_survey(Query::Members, member_timeout)?;
-        let timeout = member_timeout * SURVEY_TIMEOUTS + ANSWER_TIMEOUT;
-        self.0.queue.wait(&answer, timeout)?.ok_or(Error::Busy)
+        self.block(Operations::members)
     }
 
     /// Returns this node's number, name, neighbours and readiness.
@@ -573,7 +451,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn info(&self) -> Result<MemberInfo, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.member_info())?)
+        self.inspect(Node::member_info)
     }
 
     /// Returns the node's limits and counters.
@@ -582,7 +460,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn status(&self) -> Result<Status, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.status())?)
+        self.inspect(Node::status)
     }
 
     /// Returns all of the node's counters and gauges, by name.
@@ -591,7 +469,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn statistics(&self) -> Result<Statistics, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.statistics())?)
+        self.inspect(Node::statistics)
     }
 
     /// Returns the counts of gaps and the state of the data directory.
@@ -600,7 +478,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn delivery_status(&self) -> Result<DeliveryStatus, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.delivery_status())?)
+        self.inspect(Node::delivery_status)
     }
 
     /// Replaces the network keys: the first is used, and all are accepted. To rotate without
@@ -612,7 +490,7 @@ impl Handle {
     /// Fails if the node has stopped.
     pub fn set_keys(&self, keys: impl Into<Keys>) -> Result<(), Error> {
         let keys = keys.into();
-        Ok(self.0.queue.call(|runtime| runtime.set_keys(keys))?)
+        Ok(self.shared.queue.call(|runtime| runtime.set_keys(keys))?)
     }
 
     /// Returns the fingerprints of the node's keys, and the state of its encryption.
@@ -621,7 +499,7 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn security_status(&self) -> Result<SecurityStatus, Error> {
-        Ok(self.0.queue.call(|runtime| runtime.node.security_status())?)
+        self.inspect(Node::security_status)
     }
 
     /// Replaces the rules by which the node drops or delays its outgoing datagrams, for testing.
@@ -630,20 +508,13 @@ impl Handle {
     ///
     /// Fails if the node has stopped.
     pub fn set_faults(&self, rules: Vec<FaultRule>) -> Result<(), Error> {
-        Ok(self.0.queue.call(move |runtime| runtime.set_faults(&rules))?)
+        Ok(self.shared.queue.call(move |runtime| runtime.set_faults(&rules))?)
     }
 
     /// Returns the bound UDP address, including the assigned port if 0 was requested.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
-        self.0.addr
-    }
-
-    /// Whether the node has stopped. Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_stopped(&self) -> bool {
-        self.0.queue.is_stopped()
+        self.shared.addr
     }
 
     /// Returns where this host reaches the [metrics endpoint](crate::Builder::metrics), including
@@ -651,7 +522,7 @@ impl Handle {
     #[cfg(feature = "metrics")]
     #[must_use]
     pub fn metrics_addr(&self) -> Option<SocketAddr> {
-        self.0.metrics_addr
+        self.shared.metrics_addr.get().copied()
     }
 
     /// Stops the node for all clones, and waits until it has released its port and data directory.
@@ -666,7 +537,7 @@ impl Handle {
     ///
     /// The same as [`Handle::wait`].
     pub fn shutdown(&self) -> Result<(), ShutdownError> {
-        self.0.stopper.stop();
+        self.shared.stopper.stop();
         self.wait()
     }
 
@@ -676,31 +547,6 @@ impl Handle {
     ///
     /// Fails if accepted messages may be lost, or if the node stopped because of an error.
     pub fn wait(&self) -> Result<(), ShutdownError> {
-        self.0.join()
-    }
-}
-
-impl Shared {
-    fn join(&self) -> Result<(), ShutdownError> {
-        let _ = self.ended.recv();
-        // If the thread panicked, `result` is unset, which is reported below.
-        let _ = self.thread.try_recv().map(JoinHandle::join);
-        self.result.get().cloned().unwrap_or_else(panicked)
-    }
-}
-
-fn panicked() -> Result<(), ShutdownError> {
-    Err(ShutdownError::Failed("the node's thread panicked".into()))
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        // The channel is empty if a caller of `wait` has already got the result.
-        if !self.thread.is_empty() {
-            self.stopper.stop();
-            if let Err(error) = self.join() {
-                tracing::error!("the node did not stop cleanly: {error}");
-            }
-        }
+        self.shared.join()
     }
 }

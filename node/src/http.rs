@@ -16,7 +16,7 @@ use ureq_proto::server::RecvRequestResult;
 use crate::listener::{Listening, listen};
 use crate::requester::Requester;
 use crate::runtime::clock;
-pub use budget::{Body, Budget, Reservation};
+pub use budget::{Body, Budget};
 use connection::{Connection, Head};
 pub use response::Response;
 use slots::{Slot, Slots};

@@ -33,7 +33,7 @@
 //! | `async` | `Builder::spawn_async`: futures and streams for any executor |
 //! | `encryption` | Encrypted datagrams, which a node requires unless it listens on loopback or has [another mode](Builder::encryption). It needs a C compiler |
 //! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
-//! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node, and its clients in [`control`] |
+//! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node |
 //! | `metrics` | `Builder::metrics`: Prometheus metrics and health probes |
 //!
 //! # Sending
@@ -110,8 +110,14 @@ mod addresses;
 mod builder;
 mod catch_up_goal;
 mod confirm_request;
+#[cfg(feature = "control")]
+#[doc(hidden)]
 pub mod control;
+#[doc(hidden)]
 pub mod discovery;
+mod error;
+#[cfg(feature = "metrics")]
+mod exporter;
 mod handle;
 #[cfg(feature = "metrics")]
 #[doc(hidden)]
@@ -120,11 +126,15 @@ mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
 mod payload_pool;
+mod payloads;
 mod raw_batch;
 mod reader;
 mod requester;
 mod retained;
+#[doc(hidden)]
 pub mod runtime;
+#[doc(hidden)]
+pub mod send;
 #[doc(hidden)]
 pub mod spool;
 mod spool_files;
@@ -134,25 +144,27 @@ mod subscription;
 mod sync;
 
 #[doc(hidden)]
-pub use builder::Launch;
+pub use builder::{Bound, Launch};
 pub use builder::{Builder, SpawnError};
-pub use control::StorageFailure;
+pub use error::{Error, StorageFailure};
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
     Batch, Connectivity, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId,
     NodeId, Refused, RetainError, Stamp, StartAt, members, strategy,
 };
+pub use handle::Handle;
 #[cfg(feature = "async")]
 pub use handle::asynchronous::{AsyncHandle, Update};
 #[doc(hidden)]
 pub use handle::serving::Lifetime;
-pub use handle::{Error, Handle};
 #[doc(hidden)]
 pub use key::shown_key_path;
 pub use key::{read_keys, read_keys_from};
 #[doc(hidden)]
 pub use payload_pool::{PayloadPool, SharedPayload, SharedPayloads};
+#[doc(hidden)]
+pub use payloads::Payloads;
 pub use reader::Reader;
 #[doc(hidden)]
 pub use requester::{HANG_UP_INTERVAL, Requester};

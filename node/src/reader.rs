@@ -14,10 +14,10 @@ use std::time::Duration;
 use crossbeam_channel::bounded;
 use gossip_protocol::{Batch, Connectivity};
 
-use crate::control::Unanswered;
 use crate::payload_pool::SharedPayloads;
 use crate::runtime::caller::Caller;
 use crate::runtime::clock;
+use crate::runtime::command_queue::Unanswered;
 use crate::runtime::readers::{Remote, StoreReader, Watched};
 use crate::spool::{self, Log, MEMORY_BYTES_MAX, Spool, Writer};
 use crate::spool_files::{Files, Share};

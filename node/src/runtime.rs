@@ -1,7 +1,7 @@
 //! The socket loop that drives a [`Node`], and its supporting threads.
 //!
-//! Every node starts through [`Builder`](crate::Builder). Its method `bind` returns the [`Runtime`],
-//! to run the loop on a thread of your own, or to see every event.
+//! Every node starts through [`Builder`](crate::Builder). The runtime knows neither that, nor
+//! the handles and servers that call it.
 //!
 //! ```text
 //!                    datagrams
@@ -42,7 +42,7 @@ use rustix::io::Errno;
 use rustix::net::RecvFlags;
 
 #[cfg(feature = "control")]
-mod activity;
+pub(crate) mod activity;
 pub(crate) mod admission;
 pub(crate) mod caller;
 pub(crate) mod catch_up;
@@ -50,19 +50,15 @@ pub mod clock;
 mod cluster;
 mod coalescing;
 pub(crate) mod command_queue;
-#[cfg(feature = "control")]
-mod control_port;
 mod debug_log;
 mod event_log;
-#[cfg(feature = "metrics")]
-mod exporter;
 #[cfg(feature = "storage")]
 mod journal;
 mod limit_advice;
 pub(crate) mod members;
-#[cfg(feature = "metrics")]
-mod metrics;
 mod offload;
+#[cfg(feature = "control")]
+mod operator;
 pub(crate) mod readers;
 pub(crate) mod replicas;
 mod security;
@@ -71,16 +67,13 @@ pub(crate) mod send_queue;
 pub(crate) mod shutdown;
 mod socket;
 mod sources;
-mod subscribers;
+pub(crate) mod subscribers;
 #[cfg(feature = "async")]
 mod tasks;
 
 pub use crate::addresses::canonical;
 use crate::addresses::reachable;
-#[doc(hidden)]
-pub use crate::catch_up_goal::UNORDERED_WRITE;
 use admission::Admission;
-#[doc(hidden)]
 pub use catch_up::CATCH_UP_TIMEOUT;
 use catch_up::CatchUpWaits;
 use clock::{Clock, SleepDetector};
@@ -91,19 +84,20 @@ pub use command_queue::Stopper;
 use command_queue::{CommandQueue, Commands};
 use debug_log::DebugLog;
 use event_log::EventLog;
-#[doc(hidden)]
 pub use limit_advice::LimitAdvice;
 use members::MemberWaits;
 use readers::Readers;
 use replicas::ReplicaWaits;
 pub use shutdown::HANDOVER_TIMEOUT;
 use socket::{Arrival, Socket};
-pub use subscribers::{Events, Told};
+pub use subscribers::{Events, Notification};
 use subscribers::{Subscriber, Subscribers};
 
 /// The requested socket receive buffer, enough for about 5,000 small datagrams. The usual default
 /// holds 256 and overflows silently in a burst.
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
+/// A survey ends after at most this many times its timeout for one member; see [`Node::survey`].
+pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
 /// The size of the buffer for one received datagram, enough for any UDP payload.
 const DATAGRAM_BUFFER_BYTES: usize = 1 << 16;
 /// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
@@ -205,13 +199,9 @@ pub struct Runtime {
     handover_timeout: Duration,
     /// The messages that the handover has left unshared.
     unshared: shutdown::Unshared,
-    #[cfg(feature = "control")]
-    control: Option<control_port::OpenPort>,
     /// Present while a client, such as the program's web page, polls this node's activity.
     #[cfg(feature = "control")]
     recorder: Option<activity::Recorder>,
-    #[cfg(feature = "metrics")]
-    exporter: Option<crate::http::Server>,
     #[cfg(feature = "storage")]
     journal: Option<Box<journal::Journal>>,
     /// Dropped last, so that the tasks that this wakes find the node stopped.
@@ -279,7 +269,7 @@ impl Runtime {
         gossip_protocol::Origin { node: info.node, incarnation: info.incarnation }
     }
 
-    /// Returns a handle for stopping [`Runtime::run`] from another thread.
+    /// Returns a handle for stopping the node from another thread.
     #[must_use]
     pub fn stopper(&self) -> Stopper {
         Stopper(Arc::clone(&self.queue))
@@ -294,23 +284,14 @@ impl Runtime {
         self.socket.set_offload(is_on);
     }
 
-    /// Subscribes to all events, including message deliveries, for monitoring. To process every
+    /// Subscribes to all events and gaps, including message deliveries, for monitoring. To process every
     /// message, use [`Handle::subscribe`](crate::Handle::subscribe).
     ///
     /// A slow subscriber never blocks the node. Once 4,096 events or about 4 MiB of payloads are
-    /// queued, further events are dropped and counted in [`Told::lost`]. Payloads above 64 KiB have
+    /// queued, further events are dropped and counted in [`Notification::lost`]. Payloads above 64 KiB have
     /// their own limit of about 32 MiB.
     pub fn subscribe(&mut self) -> Events {
         let (subscriber, events) = Subscriber::new();
-        self.add_subscriber(subscriber);
-        events
-    }
-
-    /// Like [`Runtime::subscribe`], with the gaps that the node finds; see
-    /// [`Events::wait_with_gap`].
-    pub fn subscribe_with_gaps(&mut self) -> Events {
-        let (mut subscriber, events) = Subscriber::new();
-        subscriber.gets_gaps = true;
         self.add_subscriber(subscriber);
         events
     }
@@ -324,8 +305,8 @@ impl Runtime {
 
     /// Runs the node on the current thread until it is stopped or has left.
     ///
-    /// `on_event` is called for each event and must not block. It gets message events only while
-    /// there is a subscriber.
+    /// `on_event` and `on_notice` must not block. The first gets message events only while there is
+    /// a subscriber.
     ///
     /// # Errors
     ///
@@ -333,16 +314,7 @@ impl Runtime {
     /// thread cannot be spawned or the shutdown loses messages. Convert it to a
     /// [`ShutdownError`](crate::ShutdownError) for their ids. Socket errors count as datagram loss
     /// and do not stop the node.
-    pub fn run(self, on_event: &mut dyn FnMut(Wall, &Event)) -> Result<(), Error> {
-        self.run_with_notices(on_event, &mut |_, _| {})
-    }
-
-    /// Like [`Runtime::run`], and calls `on_notice`, which must not block, for each [`Notice`].
-    ///
-    /// # Errors
-    ///
-    /// The same as [`Runtime::run`].
-    pub fn run_with_notices(
+    pub(crate) fn run(
         mut self,
         on_event: &mut dyn FnMut(Wall, &Event),
         on_notice: &mut dyn FnMut(Wall, Notice),
@@ -356,10 +328,6 @@ impl Runtime {
         self.commands.close(self.node);
         drop(self.readers);
         self.subscribers.finish(now.wall, clock::monotonic);
-        #[cfg(feature = "control")]
-        if let Some(port) = self.control {
-            port.close();
-        }
 
         ended.and(finished)
     }
@@ -793,11 +761,7 @@ impl Runtime {
             handover_timeout: HANDOVER_TIMEOUT,
             unshared: shutdown::Unshared::default(),
             #[cfg(feature = "control")]
-            control: None,
-            #[cfg(feature = "control")]
             recorder: None,
-            #[cfg(feature = "metrics")]
-            exporter: None,
             #[cfg(feature = "storage")]
             journal: None,
             #[cfg(feature = "async")]
@@ -840,7 +804,7 @@ fn yield_cpu() {
 }
 
 /// Classifies a bind error.
-fn bind_error(error: io::Error, addr: SocketAddr) -> Error {
+pub(crate) fn bind_error(error: io::Error, addr: SocketAddr) -> Error {
     match error.kind() {
         ErrorKind::AddrInUse => Error::PortTaken(addr),
         ErrorKind::AddrNotAvailable => Error::NoAddress(addr.ip()),

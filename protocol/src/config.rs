@@ -414,6 +414,32 @@ const REQUEST_MIN: usize = 16;
 const LIMIT_MAX: usize = u32::MAX as usize;
 
 impl Limits {
+    /// The retention has this many *shares*. One sender may have a share of it outstanding, such as
+    /// in a request or a window, so that its later messages cannot evict those.
+    #[doc(hidden)]
+    pub const SHARES: usize = 16;
+
+    /// Returns the messages in a [share](Self::SHARES) of the retention.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn share_messages(&self) -> usize {
+        self.messages_max / Self::SHARES
+    }
+
+    /// Returns the bytes in a [share](Self::SHARES) of the retention.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn share_bytes(&self) -> usize {
+        self.retained_bytes_max / Self::SHARES
+    }
+
+    /// Returns about how much of the retention a message with this much payload takes.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn record_bytes(payload_bytes: usize) -> usize {
+        payload_bytes + 320
+    }
+
     /// Returns the longest payload that a node accepts. This is `text_bytes_max`, unless
     /// `retained_bytes_max` is too low to hold 16 such payloads. Low retention never reduces it
     /// below 60,000 bytes.

@@ -253,7 +253,7 @@ impl Error {
                 format!("node {node} rejected the control token"),
                 "`gossip list-networks` shows the networks and their ports",
             ),
-            E::OtherVersion(..) | E::NoHandshake(_) => {
+            E::OtherVersion(..) | E::Outdated(_) => {
                 (format!("node {node} runs an incompatible version"), RESTART_NETWORK)
             }
             E::Busy(_) => (format!("node {node} is busy"), "try again in a moment"),

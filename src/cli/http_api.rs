@@ -68,7 +68,7 @@ struct Api {
     network: String,
     token: Token,
     message_bytes_max: usize,
-    batch_limits: batches::Limits,
+    limits: gossip_protocol::Limits,
     uploads: Budget,
     /// For cursors and tags, which must not wait behind sends that the cluster holds up.
     documents: Budget,
@@ -104,7 +104,7 @@ impl Port {
             network: global.network.clone(),
             token,
             message_bytes_max: limits.message_bytes_max(),
-            batch_limits: batches::Limits::of(&limits),
+            limits,
             uploads: Budget::new(UPLOAD_BYTES),
             documents: Budget::new(cursor_format::BYTES_MAX),
             payloads: Arc::new(PayloadPool::new(pool_bytes)),

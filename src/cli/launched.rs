@@ -10,8 +10,8 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use gossip_node::runtime::{self, HANDOVER_TIMEOUT, Runtime};
-use gossip_node::{Builder, SpawnError};
+use gossip_node::runtime::{self, HANDOVER_TIMEOUT};
+use gossip_node::{Bound, Builder, SpawnError};
 use gossip_protocol::codec;
 use gossip_protocol::{Event, Key, Keys};
 use nix::sys::signal::{SigSet, Signal};
@@ -43,8 +43,8 @@ pub(crate) fn is_meant_by(arguments: &[OsString]) -> bool {
 #[must_use]
 pub(crate) fn run() -> ExitCode {
     detach();
-    let runtime = match read_spec().and_then(start) {
-        Ok(runtime) => runtime,
+    let bound = match read_spec().and_then(start) {
+        Ok(bound) => bound,
         Err(failed) => {
             let _ = answer(&failed);
             return ExitCode::FAILURE;
@@ -55,7 +55,7 @@ pub(crate) fn run() -> ExitCode {
         return ExitCode::FAILURE;
     }
 
-    match live(runtime) {
+    match live(bound) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             output::note(&failed_exit::line(&stop::explain(error).1));
@@ -88,22 +88,22 @@ fn read_spec() -> Result<NodeSpec, Started> {
 }
 
 /// Binds the node, and makes a termination signal stop it after its handover.
-fn start(spec: NodeSpec) -> Result<Runtime, Started> {
+fn start(spec: NodeSpec) -> Result<Bound, Started> {
     let rotating_network = spec.key_file.is_some().then(|| spec.network.clone());
     let stop_timeout = (HANDOVER_TIMEOUT + interrupt::STOP_TIMEOUT)
         .saturating_add(spec.launch.config.timing.leave_timeout);
-    let mut runtime = builder(spec).bind().map_err(not_started)?;
+    let mut bound = builder(spec).bind().map_err(not_started)?;
 
-    let stopper = runtime.stopper();
+    let stopper = bound.runtime.stopper();
     interrupt::call(stop_timeout, move || stopper.stop())
         .map_err(|error| Started::Failed(error.on_one_line()))?;
 
     if let Some(network) = rotating_network {
         let state = StateDir::from_env().map_err(|error| Started::Failed(error.to_string()))?;
-        key_changes::record(state, network, runtime.key_changes())
+        key_changes::record(state, network, bound.runtime.key_changes())
             .map_err(|error| Started::Failed(error.to_string()))?;
     }
-    Ok(runtime)
+    Ok(bound)
 }
 
 fn builder(spec: NodeSpec) -> Builder {
@@ -154,8 +154,8 @@ fn close_pipes() -> io::Result<()> {
 }
 
 /// Runs the node, logging every event except accepted and delivered messages.
-fn live(runtime: Runtime) -> Result<(), runtime::Error> {
-    let node = runtime.origin().node;
+fn live(bound: Bound) -> Result<(), runtime::Error> {
+    let node = bound.runtime.origin().node;
     let mut log = CappedLog::stderr().ok();
     let mut on_event = |at, event: &Event| {
         if matches!(event, Event::Accepted { .. } | Event::Delivered { .. }) {
@@ -166,9 +166,7 @@ fn live(runtime: Runtime) -> Result<(), runtime::Error> {
             log.tell(&events::text(&TimeZone::UTC, at, node, event));
         }
     };
-    runtime.run_with_notices(&mut on_event, &mut |_, notice| {
-        output::warn(&format!("node {node} {notice}"))
-    })
+    bound.run(&mut on_event, &mut |_, notice| output::warn(&format!("node {node} {notice}")))
 }
 
 /// The executable for node processes: the current one.

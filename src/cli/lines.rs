@@ -21,14 +21,31 @@ pub(super) fn text_of(line: &[u8], number: u64) -> Range<usize> {
     start..start + text.len()
 }
 
-/// Iterates over the non-empty lines of a whole input: the number of each, and where its text is.
-pub(super) fn split(input: &[u8]) -> impl Iterator<Item = (u64, Range<usize>)> + Clone {
-    let mut rest = input;
-    let lines = (1..).map_while(move |number| {
-        let offset = input.len() - rest.len();
-        let bytes = rest.skip_until(b'\n').ok().filter(|bytes| *bytes > 0)?;
-        let text = text_of(&input[offset..offset + bytes], number);
-        Some((number, offset + text.start..offset + text.end))
-    });
-    lines.filter(|(_, text)| !text.is_empty())
+/// A position in a whole input.
+#[derive(Debug, Default)]
+pub(super) struct Position {
+    offset: usize,
+    lines: u64,
+}
+
+impl Position {
+    /// Returns the next non-empty line: its number, and where its text is.
+    pub(super) fn next(&mut self, input: &[u8]) -> Option<(u64, Range<usize>)> {
+        loop {
+            let start = self.offset;
+            self.offset += (&input[start..]).skip_until(b'\n').ok().filter(|bytes| *bytes > 0)?;
+            self.lines += 1;
+
+            let text = text_of(&input[start..self.offset], self.lines);
+            if !text.is_empty() {
+                return Some((self.lines, start + text.start..start + text.end));
+            }
+        }
+    }
+}
+
+/// Iterates over the non-empty lines of a whole input; see [`Position::next`].
+pub(super) fn split(input: &[u8]) -> impl Iterator<Item = (u64, Range<usize>)> {
+    let mut position = Position::default();
+    std::iter::from_fn(move || position.next(input))
 }

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_node::control::client;
-use gossip_node::control::members::Answer;
+use gossip_node::control::client::{self, TableResult};
 use gossip_node::runtime::clock;
 use gossip_protocol::members::{self, Cursor, Member, Tags, validate_tags};
 use gossip_protocol::{Connectivity, NodeId};
@@ -16,7 +15,7 @@ use crate::network::{Client, Record};
 
 /// Why a table may be incomplete.
 pub(crate) const INCOMPLETE_WHY: &str = "the node is catching up or cut off, or the cluster has \
-                                         nodes without a table, such as those of release 0.1.1";
+                                         nodes without a table";
 
 /// The member table of a local node.
 #[derive(Debug)]
@@ -49,7 +48,7 @@ impl Table {
         let deadline = clock::monotonic() + timeout;
         let mut cursor = Cursor::default();
         while !cursor.is_complete && !has_caught_up(&mut client) && clock::monotonic() < deadline {
-            let Ok(Some(Ok(page))) = client.member_changes(cursor) else { return };
+            let Ok(Ok(page)) = client.member_changes(cursor) else { return };
             cursor = page.cursor;
         }
     }
@@ -73,19 +72,16 @@ impl Table {
 
 /// Whether the node has caught up. Its table may still be incomplete, if some nodes keep none.
 pub(crate) fn has_caught_up(client: &mut Client) -> bool {
-    matches!(client.connectivity(), Ok(Some(Connectivity::CaughtUp)))
+    matches!(client.connectivity(), Ok(Connectivity::CaughtUp))
 }
 
 /// Turns a node's answer into its result, or into an error with the headline `what`.
 pub(crate) fn answered<T>(
     what: &str,
     node: NodeId,
-    answer: Result<Answer<T>, client::Error>,
+    answer: Result<TableResult<T>, client::Error>,
 ) -> Result<T, Error> {
-    let Some(result) = answer.map_err(|error| Error::no_answer(node, &error))? else {
-        let why = format!("node {node} runs an earlier release, which has no member table");
-        return Err(Error::failed(what, why, "restart it with this release"));
-    };
+    let result = answer.map_err(|error| Error::no_answer(node, &error))?;
     result.map_err(|error| match error {
         members::Error::Off => Error::failed(
             what,

@@ -9,7 +9,7 @@ use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_node::control::payloads::SendError;
+use gossip_node::control::client::SendError;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Effect, FaultRule, MessageId, Monotonic, NodeId};
 use gossip_sim::analysis::accounting::{Accounting, IdleRate};

@@ -20,8 +20,6 @@ mod control;
 mod dead;
 mod name_cache;
 
-use control::Description;
-
 /// How long a member may stay silent in a survey, unless the user chooses otherwise.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -95,7 +93,7 @@ impl Cluster {
         let answering = self.members().filter(|member| member.is_local && member.info.is_some());
         let local = record
             .query_each(answering.filter_map(|member| record.find(member.node).ok()), |client| {
-                client.security_status()
+                client.security_status().map(Some)
             });
         let remote = self.remote().filter_map(|member| match member.result()? {
             QueryResult::Security(status) => Some((member.node, status.clone())),
@@ -112,13 +110,10 @@ impl Cluster {
         Self::of_descriptions(record, control::describe_all(record, timeout))
     }
 
-    fn of_descriptions(record: &Record, mut described: BTreeMap<NodeId, Description>) -> Self {
+    fn of_descriptions(record: &Record, mut described: BTreeMap<NodeId, MemberInfo>) -> Self {
         let member = |node: &NodeRecord| {
             let (state, peers, info) = match described.remove(&node.node) {
-                Some(Description::Member(info)) => {
-                    (MemberState::Alive, Some(info.peers.clone()), Some(info))
-                }
-                Some(Description::Peers(peers)) => (MemberState::Unsupported, Some(peers), None),
+                Some(info) => (MemberState::Alive, Some(info.peers.clone()), Some(info)),
                 None if record.is_up(node) => (MemberState::NoAnswer, None, None),
                 None => (MemberState::Dead, None, None),
             };
@@ -139,7 +134,7 @@ impl Cluster {
         let mut surveys = 0;
         let gateways: Vec<NodeId> = self.gateways(record).map(|member| member.node).collect();
         for &node in &gateways {
-            if surveyed.contains(&node) || self.members[&node].info.is_none() {
+            if surveyed.contains(&node) {
                 continue;
             }
             surveys += 1;
@@ -362,14 +357,15 @@ impl Member {
 
 #[cfg(test)]
 mod tests {
-    use gossip_protocol::Key;
+    use gossip_protocol::testing::start;
+    use gossip_protocol::{Config, Key, Node};
     use gossip_sim::analysis::trace::testing::said;
 
     use super::*;
     use crate::network::ProcessId;
 
-    /// A view through node 1, which runs a release without surveys and has these peers.
-    fn through_an_old_node(peers: &[(u32, PeerState)]) -> Cluster {
+    /// A view through node 1, which has these peers and whose survey has failed.
+    fn without_a_survey(peers: &[(u32, PeerState)]) -> Cluster {
         let node = NodeRecord {
             node: NodeId(1),
             addr: ([127, 0, 0, 1], 7001).into(),
@@ -383,15 +379,20 @@ mod tests {
             state,
             ..said(1, None, &[node]).peers.remove(0)
         };
-        let described = [(NodeId(1), Description::Peers(peers.iter().map(peer).collect()))];
-        let local = Cluster::of_descriptions(&record, described.into());
-        local.with_remote(&record, Query::Members, SURVEY_TIMEOUT)
+        let now = gossip_node::runtime::clock::now();
+        let mut info =
+            Node::new(&Config::new(NodeId(1), start(1), record.key, 1), now).member_info();
+        info.peers = peers.iter().map(peer).collect();
+
+        let mut cluster = Cluster::of_descriptions(&record, [(NodeId(1), info)].into());
+        cluster.add_unasked_peers(&record, |_| true);
+        cluster
     }
 
     #[test]
-    fn an_old_node_gives_a_partial_view_only_if_it_has_remote_peers() {
-        assert!(through_an_old_node(&[(2, PeerState::Removed)]).is_complete());
-        let cluster = through_an_old_node(&[(2, PeerState::Alive), (3, PeerState::Dead)]);
+    fn failed_survey_gives_a_partial_view_only_if_there_are_remote_peers() {
+        assert!(without_a_survey(&[(2, PeerState::Removed)]).is_complete());
+        let cluster = without_a_survey(&[(2, PeerState::Alive), (3, PeerState::Dead)]);
         let unanswered: Vec<_> = cluster.unanswered().map(|it| (it.node.0, it.state)).collect();
         assert_eq!(unanswered, [(2, MemberState::NoAnswer), (3, MemberState::Dead)]);
         assert!(!cluster.is_complete());

@@ -7,8 +7,7 @@ use gossip_protocol::{DeliveryStatus, Query, QueryResult};
 use super::cluster::{Cluster, Member, Observed};
 use super::{Record, query};
 
-/// Asks the local nodes and the remote members of `cluster`. A node that is up and has no answer
-/// runs a release that does not report one, or is behind such a node.
+/// Asks the local nodes and the remote members of `cluster`.
 pub(crate) fn survey(
     record: &Record,
     cluster: &Cluster,
@@ -18,13 +17,8 @@ pub(crate) fn survey(
     let asked = is_needed.then(|| Cluster::query(record, Query::Delivery, timeout));
     let local = query::all(record, |client| client.delivery_status().map(Some));
     let remote = |member: &Member| match asked.as_ref()?.get(member.node)?.result()? {
-        QueryResult::Delivery(status) => Some(Some(status.clone())),
+        QueryResult::Delivery(status) => Some(status.clone()),
         _ => None,
     };
-    let flatten = |it: Observed<Option<_>>| Observed {
-        node: it.node,
-        state: it.state,
-        answer: it.answer.flatten(),
-    };
-    cluster.merge(local, remote).into_iter().map(flatten).collect()
+    cluster.merge(local, remote)
 }

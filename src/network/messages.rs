@@ -1,6 +1,6 @@
 //! Reads retained messages from one node, without transferring large payloads.
 
-use gossip_node::control::payloads::Excerpt;
+use gossip_node::control::Excerpt;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery};
 

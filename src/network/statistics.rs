@@ -1,56 +1,34 @@
 //! Collects the statistics of the nodes on other hosts, and sums those of several nodes.
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gossip_protocol::{NodeId, Query, QueryResult, Reports, Statistic, Statistics};
+use gossip_protocol::{NodeId, Query, QueryResult, Statistic, Statistics};
 
 use super::cluster::{Cluster, Member, Observed};
-use super::{Record, fan_out, query};
+use super::{Record, query};
 
 /// Returns the statistics of the remote members that answered the [`Query::Status`] of `cluster`.
-///
-/// One survey is enough, unless a member or the surveying node runs release 0.1.1. The statistics
-/// are then read from the reports of that release.
 pub(crate) fn of_remote(
     record: &Record,
     cluster: &Cluster,
     timeout: Duration,
 ) -> BTreeMap<NodeId, Statistics> {
-    let current = LazyCell::new(|| Cluster::query(record, Query::Statistics, timeout));
-    // Concurrently, because each survey waits for any silent member.
-    let earlier = LazyCell::new(|| {
-        let record = record.clone();
-        let survey = move |query| Cluster::query(&record, query, timeout);
-        let queries = [Query::Transport, Query::Delivery, Query::Security];
-        fan_out::map(queries, survey).into_iter().collect::<Vec<_>>()
-    });
-
-    let statistics = |member: &Member| {
-        let mut reports = Reports { status: Some(member.status()?), ..Reports::default() };
-        if let Some(QueryResult::Statistics(all)) =
-            current.get(member.node).and_then(Member::result)
-        {
-            return Some((member.node, all.clone()));
-        }
-
-        for result in earlier.iter().filter_map(|survey| survey.get(member.node)?.result()) {
-            match result {
-                QueryResult::Transport(status) => reports.transport = Some(status),
-                QueryResult::Delivery(status) => reports.delivery = Some(status),
-                QueryResult::Security(status) => reports.security = Some(status),
-                _ => {}
-            }
-        }
-        Some((member.node, reports.statistics()))
-    };
-
-    cluster.remote().filter_map(statistics).collect()
+    let mut answered = cluster.remote().filter(|member| member.status().is_some()).peekable();
+    let asked = answered.peek().map(|_| Cluster::query(record, Query::Statistics, timeout));
+    let with_statistics = |member: &Member| Some((member.node, reported(asked.as_ref()?, member)?));
+    answered.filter_map(with_statistics).collect()
 }
 
-/// Asks the local nodes and the remote members of `cluster`, in one survey. Remote members of
-/// release 0.1.1, and those behind them, have no answer.
+/// Returns a member's answer to the [`Query::Statistics`] of the view `asked`.
+fn reported(asked: &Cluster, member: &Member) -> Option<Statistics> {
+    match asked.get(member.node)?.result()? {
+        QueryResult::Statistics(statistics) => Some(statistics.clone()),
+        _ => None,
+    }
+}
+
+/// Asks the local nodes and the remote members of `cluster`, in one survey.
 pub(crate) fn survey(
     record: &Record,
     cluster: &Cluster,
@@ -59,11 +37,7 @@ pub(crate) fn survey(
     let is_needed = cluster.remote().any(|member| member.remote.is_some());
     let asked = is_needed.then(|| Cluster::query(record, Query::Statistics, timeout));
     let local = query::all(record, |client| client.statistics().map(Some));
-    let remote = |member: &Member| match asked.as_ref()?.get(member.node)?.result()? {
-        QueryResult::Statistics(statistics) => Some(statistics.clone()),
-        _ => None,
-    };
-    cluster.merge(local, remote)
+    cluster.merge(local, |member| reported(asked.as_ref()?, member))
 }
 
 /// Sums each counter that all of `nodes` report. The sum of any other is unknown.

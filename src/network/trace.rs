@@ -296,13 +296,8 @@ pub(crate) fn recent_messages(record: &Record) -> Result<Vec<Retained>, QueryErr
 }
 
 fn newest(record: &Record) -> Result<Option<MessageId>, QueryError> {
-    let nodes = query::all(record, |client| match client.highest_stamp()? {
-        Some(stamp) => Ok(Some(Some((stamp.time, stamp.id)))),
-        // An older release reports only send times.
-        None => {
-            let key = |it: &Retained| (it.info.sent_at.0, it.info.id);
-            Ok(messages::list(client, RECENT)?.map(|recent| recent.iter().map(key).max()))
-        }
+    let nodes = query::all(record, |client| {
+        Ok(Some(client.highest_stamp()?.map(|stamp| (stamp.time, stamp.id))))
     });
     let highest = nodes.into_iter().filter_map(|node| node.answer).max();
     Ok(highest.ok_or_else(|| QueryError::no_response(record))?.map(|(_, id)| id))

@@ -66,6 +66,33 @@ const PROTOCOL_LAYERS: [(&str, &[&str]); 14] = [
     ("member_table", &["config", "datagram", "effects", "ids", "members", "time"]),
 ];
 
+/// The node's modules from the bottom up. Each may use only its own layer and those below it, so the
+/// runtime knows no handle, and a handle no front end.
+const NODE_LAYERS: [&[&str]; 5] = [
+    &[
+        "addresses",
+        "catch_up_goal",
+        "confirm_request",
+        "discovery",
+        "key",
+        "listener",
+        "payload_pool",
+        "payloads",
+        "raw_batch",
+        "requester",
+        "retained",
+        "spool",
+        "spool_files",
+        "storage",
+        "sync",
+    ],
+    &["runtime"],
+    &["error", "handle", "reader", "send", "subscription"],
+    NODE_FRONT_ENDS,
+    &["builder"],
+];
+const NODE_FRONT_ENDS: &[&str] = &["control", "exporter", "http"];
+
 /// The modules and crates that pure code must not use. Clippy can ban only single items, which
 /// `.clippy.toml` lists.
 const IMPURE: [&str; 11] = [
@@ -187,6 +214,27 @@ fn program_respects_layers() {
 #[test]
 fn protocol_respects_layers() {
     assert_layers(PROTOCOL, &PROTOCOL_LAYERS, &["inspect", "lib", "node", "testing"]);
+}
+
+#[test]
+fn node_respects_layers() {
+    let below = Vec::from_iter((1..=NODE_LAYERS.len()).map(|count| NODE_LAYERS[..count].concat()));
+    let layers = NODE_LAYERS.iter().zip(&below);
+    let modules = layers.flat_map(|(layer, below)| layer.iter().map(|name| (*name, &below[..])));
+    assert_layers("node/src", &Vec::from_iter(modules), &["lib"]);
+}
+
+/// These types lead to the socket loop, or into its queue of messages.
+#[test]
+fn front_ends_reach_the_node_only_through_a_handle() {
+    let banned = ["Caller", "CommandQueue", "Runtime", "Submission"];
+    let found: Vec<String> = NODE_FRONT_ENDS
+        .iter()
+        .flat_map(|name| sources(&format!("node/src/{name}")))
+        .filter(|source| words(&source.code()).any(|word| banned.contains(&word)))
+        .map(|source| source.path.display().to_string())
+        .collect();
+    assert_none("front ends that bypass the handle", &found);
 }
 
 #[test]

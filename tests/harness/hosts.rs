@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
+use gossip_node::control::Client;
 use gossip_node::control::Token;
-use gossip_node::control::client::Client;
 use gossip_protocol::Key;
 use rustix::process::Signal;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};

@@ -26,7 +26,7 @@ use std::thread;
 use std::time::Duration;
 
 use gossip::internals::{Record, StateDir};
-use gossip_node::control::{Request, Response};
+use gossip_node::Refused;
 use gossip_protocol::NodeId;
 pub(crate) use ports::connect;
 use rustix::process::{Pid, Signal, kill_process};
@@ -186,13 +186,19 @@ impl Lab {
     /// Sends `count` messages from a node, over its control port.
     pub(crate) fn send_many(&self, node: u32, count: usize) {
         let text = |number| format!("one of many: {number}");
-        let mut texts: Vec<String> = (1..=count).map(text).collect();
-        let mut client = self.record().connect(NodeId(node)).unwrap();
-        while !texts.is_empty() {
+        self.send_texts(node, &Vec::from_iter((1..=count).map(text)));
+    }
+
+    /// Sends these texts from a node, over its control port.
+    pub(crate) fn send_texts(&self, node: u32, texts: &[String]) {
+        let mut client = self.record().client(NodeId(node)).unwrap();
+        let mut rest = texts;
+        while !rest.is_empty() {
             // The node may accept only some of the texts.
-            let reply = client.ask(&Request::Send { texts: texts.clone(), relays: 1 });
-            let Ok(Response::Sent { ids, refused: None }) = reply else { panic!("{reply:?}") };
-            texts.drain(..ids.len());
+            let offer = Vec::from_iter(rest.iter().take(1_000).map(String::as_str));
+            let (ids, refused) = client.send_texts(&offer, 1).unwrap();
+            assert!(matches!(refused, None | Some(Refused::Full)), "{refused:?}");
+            rest = &rest[ids.len()..];
         }
     }
 

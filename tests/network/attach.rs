@@ -39,7 +39,7 @@ fn listen(port: u16) -> TcpListener {
     listener.inspect(|it| it.set_nonblocking(true).unwrap()).unwrap()
 }
 
-/// Rejects a pending connection's handshake as release 0.1.1 does, and returns the client's first
+/// Rejects a pending connection's handshake as an outdated node does, and returns the client's first
 /// frame. Returns `None` if no connection is pending.
 fn refuse_handshake(listener: &TcpListener) -> Option<Hello> {
     let (mut stream, _) = listener.accept().ok()?;

@@ -9,8 +9,8 @@
 use std::fs;
 use std::process::{Child, Stdio};
 
+use gossip_node::control::Client;
 use gossip_node::control::Token;
-use gossip_node::control::payloads::PayloadClient;
 use gossip_protocol::{PeerInfo, Query, QueryResult};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -314,8 +314,8 @@ fn dead_member_counts_as_not_reached() {
     let token = Token::of(&lab.record().key);
     let addr = ([127, 0, 0, 1], lab.ports_origin() + 1).into();
     wait_for("a neighbour to learn the third node's name and links", || {
-        let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
-        let survey = client.survey(Query::PeerNames, TEST_TIMEOUT).unwrap().unwrap();
+        let mut client = Client::connect(addr, &token, TEST_TIMEOUT).unwrap();
+        let survey = client.survey(Query::PeerNames, TEST_TIMEOUT).unwrap();
         survey.members.into_iter().filter_map(|member| member.answer).any(|answer| {
             let QueryResult::PeerNames(names) = answer.result else { return false };
             let has_links = |it: &PeerInfo| it.node.0 == NUMBERS[2] && !it.neighbours.is_empty();

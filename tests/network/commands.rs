@@ -65,7 +65,7 @@ fn sorted_texts(reply: &Value) -> Vec<&str> {
 
 /// The fault rules that a node reports.
 fn rules_of(lab: &Lab, node: u32) -> Vec<FaultRule> {
-    let mut client = lab.record().connect(NodeId(node)).unwrap();
+    let mut client = lab.record().client(NodeId(node)).unwrap();
     match client.ask(&Request::Faults).unwrap() {
         Response::Faults(rules) => rules,
         other => panic!("{other:?}"),
@@ -517,7 +517,7 @@ fn enforces_control_connection_limit() {
     // The node may not have closed the launcher's connection yet.
     let mut held = None;
     wait_for("the only connection slot to be free", || {
-        held = lab.record().connect(NodeId(1)).ok();
+        held = lab.record().client(NodeId(1)).ok();
         held.is_some()
     });
     assert!(lab.fails("get-messages 1").contains("too many connections"));

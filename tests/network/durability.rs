@@ -4,8 +4,8 @@
 
 use std::process::{Child, Stdio};
 
+use gossip_node::control::Client;
 use gossip_node::control::Token;
-use gossip_node::control::payloads::PayloadClient;
 use rustix::process::Signal;
 
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, signal};
@@ -78,12 +78,10 @@ fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
 
 /// Returns a function that connects to the control port of a host's node, or gives `None` if that
 /// fails. The function does not borrow `lab`, so it can move to another thread.
-fn connector(lab: &Lab) -> impl Fn(u16) -> Option<PayloadClient> + Copy + Send + use<> {
+fn connector(lab: &Lab) -> impl Fn(u16) -> Option<Client> + Copy + Send + use<> {
     let token = Token::of(gossip_node::read_keys(lab.directory().join("my.key")).unwrap().first());
     let origin = lab.ports_origin();
-    move |host| {
-        PayloadClient::connect(([127, 0, 0, 1], origin + host).into(), &token, TEST_TIMEOUT).ok()
-    }
+    move |host| Client::connect(([127, 0, 0, 1], origin + host).into(), &token, TEST_TIMEOUT).ok()
 }
 
 /// The texts that `get-messages` returns for these arguments.

@@ -1,20 +1,16 @@
 //! Binary and large messages: `send-message --file`, `get-messages --output`, and the commands that
 //! show such messages.
 //!
-//! A `PayloadClient` is a client of a node's control port that can transfer large payloads. The
+//! A `Client` is a client of a node's control port. The
 //! last argument of its `send` says whether to keep waiting for a busy node.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::os::unix::fs::symlink;
-use std::sync::Arc;
-use std::{io, thread};
+use std::thread;
 
-use gossip::internals::{NodeRecord, ProcessId};
-use gossip_node::control::payloads::{PayloadClient, SendError};
-use gossip_node::control::server::{self, Service};
-use gossip_node::control::{Request, Response, Token};
-use gossip_protocol::{Holding, Key, MESSAGE_BYTES_MAX, MessageId, NodeId, Refused};
+use gossip_node::control::Token;
+use gossip_node::control::client::{Client, SendError};
+use gossip_protocol::{MESSAGE_BYTES_MAX, Refused};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -165,25 +161,12 @@ fn watchers_get_whole_large_text() {
     let mut stderr = Lines::of(watch.stderr.take().unwrap());
     stderr.next("watch-network's startup message");
     let mut lines = Lines::of(watch.stdout.take().unwrap());
-    let mut events = lab.record().connect(NodeId(2)).unwrap().subscribe().unwrap();
     lab.ok("send-message 1 --file sent");
 
     let event: Value = serde_json::from_str(&lines.next("the delivery")).unwrap();
     assert!(event["text"] == text && event["text_exact"] == true);
     signal(watch.id().try_into().unwrap(), Signal::INT);
     finish(watch).ok("watch-network");
-
-    // A subscriber and a query on the control port get the whole text too.
-    loop {
-        if let Response::Event { event, lost: 0, .. } = events.wait().unwrap()
-            && event.payload() == text.as_bytes()
-        {
-            break;
-        }
-    }
-    let mut client = lab.record().connect(NodeId(2)).unwrap();
-    let answer = client.ask(&Request::Message(MessageId::new(1, 1, 1))).unwrap();
-    assert!(matches!(answer, Response::Message(Holding::Held(info, _)) if info.text() == text));
 }
 
 /// A node takes only four large payloads at a time. Twelve concurrent clients must all be served,
@@ -197,7 +180,7 @@ fn queues_clients_beyond_the_limit() {
         for number in 0..12 {
             let (addr, token) = (record.nodes[0].addr, Token::of(&record.key));
             scope.spawn(move || {
-                let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
+                let mut client = Client::connect(addr, &token, TEST_TIMEOUT).unwrap();
                 let refused = client.send(&vec![0; 5 << 20], RELAYS, &mut || true);
                 assert!(matches!(refused, Err(SendError::Refused(Refused::TooLong { .. }))));
                 let payload = vec![number; 200_000];
@@ -206,58 +189,4 @@ fn queues_clients_beyond_the_limit() {
             });
         }
     });
-}
-
-/// A fake control port of release 0.1.0, which supports only short text messages. It answers every
-/// request as if it had sent message 1.1.
-struct OldControlPort;
-
-impl Service for OldControlPort {
-    fn connections_max(&self) -> usize {
-        16
-    }
-
-    fn refused(&self) {}
-
-    fn answer(&self, _: Request) -> Option<Response> {
-        Some(Response::Sent { ids: vec![MessageId::new(1, 1, 1)], refused: None })
-    }
-
-    fn subscribe(&self, _: &mut dyn FnMut(&[Response]) -> io::Result<()>) {}
-}
-
-#[test]
-fn older_node_accepts_only_text() {
-    let lab = Lab::new();
-    let listener = TcpListener::bind(lab.spare_addr(0)).unwrap();
-    let (addr, token) = (listener.local_addr().unwrap(), Token::of(&Key([1; 32])));
-    let _server = server::spawn(listener, token, Arc::new(OldControlPort)).unwrap();
-    let mut client = PayloadClient::connect(addr, &token, TEST_TIMEOUT).unwrap();
-    assert_eq!(client.send(b"apple", RELAYS, &mut || true).unwrap(), MessageId::new(1, 1, 1));
-    for payload in [vec![0xff], vec![b'x'; 100_000]] {
-        assert!(matches!(client.send(&payload, RELAYS, &mut || true), Err(SendError::Unsupported)));
-    }
-    assert_eq!(client.transport_status().unwrap(), None);
-}
-
-#[test]
-fn older_node_refuses_new_features() {
-    let lab = Lab::new();
-    let listener = TcpListener::bind(lab.spare_addr(0)).unwrap();
-    let (addr, key, node) = (listener.local_addr().unwrap(), Key([1; 32]), NodeId(1));
-    let _server = server::spawn(listener, Token::of(&key), Arc::new(OldControlPort)).unwrap();
-    // Record the fake as node 1, so that commands connect to it.
-    let (lab, process) = (Lab::new(), ProcessId::current().unwrap());
-    let record = NodeRecord { node, addr, incarnation: 1, process, removed: false, peers: vec![] };
-    lab.state().register("default", &key.into(), record).unwrap();
-    fs::write(lab.directory().join("text"), "apple").unwrap();
-    assert_eq!(lab.ok("send-message 1 apple"), "1.1\n");
-    for what in ["apple", "-", "--file text"] {
-        for option in ["--topic a", "--replicas 1"] {
-            let error = lab.fails(&format!("send-message 1 {what} {option}"));
-            assert!(error.contains("older release"), "{error}");
-        }
-    }
-    assert!(lab.fails("follow-messages 1").contains("older release"));
-    lab.state().unregister("default", node).unwrap();
 }

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use gossip_node::control::Client;
 use gossip_node::control::Token;
-use gossip_node::control::cluster::ClusterClient;
 use gossip_protocol::{MemberInfo, PeerState, Query};
 
 use crate::harness::{self, Lab, TEST_TIMEOUT, namespace, wait_until};
@@ -39,10 +39,9 @@ fn until_members(lab: &Lab, count: usize) -> Vec<MemberInfo> {
     let record = lab.record();
     let mut members = Vec::new();
     wait_until(&format!("{count} members"), TEST_TIMEOUT, || {
-        let client =
-            ClusterClient::connect(record.nodes[0].addr, &Token::of(&record.key), TEST_TIMEOUT);
+        let client = Client::connect(record.nodes[0].addr, &Token::of(&record.key), TEST_TIMEOUT);
         let timeout = std::time::Duration::from_secs(1);
-        let survey = client.unwrap().unwrap().survey(Query::Members, timeout).unwrap();
+        let survey = client.unwrap().survey(Query::Members, timeout).unwrap();
         members =
             survey.members.iter().flat_map(|it| it.answer.clone()).map(|it| it.info).collect();
         let states: Vec<_> = survey.members.iter().map(|it| (it.node, it.state)).collect();

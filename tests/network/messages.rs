@@ -8,7 +8,6 @@ use std::io::Write;
 use std::net::UdpSocket;
 
 use crate::harness::{self, Lab, signal};
-use gossip_node::control::{Request, Response};
 use gossip_protocol::NodeId;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -253,11 +252,7 @@ fn limits_reach_the_nodes() {
 fn pages_through_many_messages() {
     let lab = Lab::new();
     lab.start("circular -n 2");
-    let mut client = lab.record().connect(NodeId(1)).unwrap();
-    for number in 0..2_500 {
-        let request = Request::Send { texts: vec![format!("message {number}")], relays: 1 };
-        assert!(matches!(client.ask(&request), Ok(Response::Sent { refused: None, .. })));
-    }
+    lab.send_texts(1, &Vec::from_iter((0..2_500).map(|number| format!("message {number}"))));
     let reply = lab.json("get-messages 1");
     let messages = reply["messages"].as_array().unwrap();
     assert_eq!(messages.len(), 2_500);

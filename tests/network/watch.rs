@@ -5,9 +5,9 @@ use crate::harness;
 use std::process::Child;
 
 use crate::harness::{Lab, Lines, finish, wait_for};
-use gossip_node::control::client::Subscription;
+use gossip_node::control::Response;
+use gossip_node::control::client::Events;
 use gossip_node::control::server::SUBSCRIBER_TIMEOUT;
-use gossip_node::control::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, NodeId};
 use rustix::process::Signal;
@@ -210,8 +210,8 @@ fn filters_by_node_and_message() {
     lab.run("watch-network --kind bananas").fails_usage("an unknown event kind");
 }
 
-fn subscribe(lab: &Lab, node: u32) -> Subscription {
-    lab.record().connect(NodeId(node)).unwrap().subscribe().unwrap()
+fn subscribe(lab: &Lab, node: u32) -> Events {
+    lab.record().client(NodeId(node)).unwrap().subscribe().unwrap()
 }
 
 /// Enough messages of `TEXT_BYTES` each to overflow all buffers between a node and its subscriber.
@@ -230,10 +230,9 @@ fn stalled_watcher_reports_lost_events() {
     // On a slow machine, a node may disconnect a stalled watcher, which then gets no count.
     let stalled_at = clock::now().monotonic;
     let may_be_disconnected = || clock::now().monotonic.since(stalled_at) >= SUBSCRIBER_TIMEOUT;
-    let mut client = lab.record().connect(NodeId(1)).unwrap();
+    let mut client = lab.record().client(NodeId(1)).unwrap();
     for _ in 0..MESSAGES {
-        let request = Request::Send { texts: vec!["x".repeat(TEXT_BYTES)], relays: 1 };
-        assert!(matches!(client.ask(&request).unwrap(), Response::Sent { refused: None, .. }));
+        client.send("x".repeat(TEXT_BYTES).as_bytes(), 1, &mut || true).unwrap();
     }
     // Node 2 must deliver every message although neither watcher reads.
     lab.until("show-network", |reply| {
@@ -245,7 +244,7 @@ fn stalled_watcher_reports_lost_events() {
     while seen + missed < MESSAGES {
         let response = match stalled_subscription.wait() {
             Err(_) if may_be_disconnected() => break,
-            response => response.unwrap(),
+            excerpt => excerpt.unwrap().response,
         };
         match response {
             Response::Event { event, lost, .. } => {
@@ -296,14 +295,7 @@ fn run_node_counts_dropped_events() {
         let mut child = lab.command(&line).spawn().unwrap();
         let mut stderr = Lines::of(child.stderr.take().unwrap());
         stderr.until("the node to listen", |line| line.starts_with("node 1 listens on "));
-        let mut client = lab.record().connect(NodeId(1)).unwrap();
-        let mut unsent = burst;
-        while unsent > 0 {
-            let texts = vec!["x".to_owned(); usize::try_from(unsent.min(1_000)).unwrap()];
-            let sent = client.ask(&Request::Send { texts, relays: 1 }).unwrap();
-            let Response::Sent { ids, refused: None } = sent else { panic!("{sent:?}") };
-            unsent -= ids.len() as u64;
-        }
+        lab.send_texts(1, &vec!["x".to_owned(); usize::try_from(burst).unwrap()]);
         harness::signal(i32::try_from(child.id()).unwrap(), Signal::INT);
         let shown = Lines::of(child.stdout.take().unwrap()).rest();
         let shown = shown.iter().map(|line| serde_json::from_str::<Value>(line).unwrap());

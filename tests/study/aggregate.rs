@@ -45,7 +45,7 @@ fn start_aggregation(lab: &Lab, args: &str) -> Child {
     let child = lab.command(args).spawn().unwrap();
     let starter = Origin { node: NodeId(1), incarnation: 1 };
     let request = Request::Aggregation { id: AggregationId { starter, number: 1 }, end: false };
-    let mut client = lab.record().connect(NodeId(8)).unwrap();
+    let mut client = lab.record().client(NodeId(8)).unwrap();
     wait_for("node 8 to take part", || {
         matches!(client.ask(&request).unwrap(), Response::Aggregation(Some(_)))
     });

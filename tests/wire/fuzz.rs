@@ -57,7 +57,8 @@ fn random_control_frames_never_panic() {
         let mut data = bytes(rng, 200);
         if rng.random_bool(0.3) {
             // A real request, with a byte changed.
-            data = codec::encode(&Request::Send { texts: vec!["banana".into()], relays: 3 });
+            data =
+                codec::encode(&Request::MarkShown(vec![gossip_protocol::MessageId::new(1, 2, 3)]));
             if rng.random() {
                 // Clients that send binary payloads wrap each such request in the first variant of
                 // another enum. Prepend that variant's index.

@@ -17,7 +17,7 @@ pub struct Launch {
     pub config: Config,
     /// The initial fault rules for outgoing datagrams.
     pub faults: Vec<FaultRule>,
-    /// The node exits unless it gets [`Request::Confirm`](crate::control::Request) within this time,
+    /// The node exits unless it gets the control request `Confirm` within this time,
     /// so that a launcher that crashes leaves no orphans.
     pub confirm_within: Duration,
 }

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use super::bound::Bound;
 use super::{Builder, SpawnError};
-use crate::runtime::{self, ClusterConfig, Options, Runtime};
+use crate::runtime::{self, ClusterConfig, Options};
 use crate::storage::{Batch, DataDir, Identity, SavedTags, StorageError};
 
 impl Builder {
@@ -14,7 +15,7 @@ impl Builder {
         path: &Path,
         mut options: Options,
         mut cluster: ClusterConfig,
-    ) -> Result<Runtime, SpawnError> {
+    ) -> Result<Bound, SpawnError> {
         let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
         let (mut directory, contents) = DataDir::open_for(path, self.number)?;
 
@@ -55,7 +56,8 @@ impl Builder {
             tags,
         };
 
-        let mut runtime = self.bind_ports(&options, &cluster)?;
+        let mut bound = self.bind_ports(&options, &cluster)?;
+        let runtime = &mut bound.runtime;
         if runtime.node.member_table().is_ok() {
             let tags = identity.tags.applied_to(&self.tags);
             runtime.node.replace_tags(tags).map_err(SpawnError::Tags)?;
@@ -83,6 +85,6 @@ impl Builder {
             self.tags.clone(),
         );
         opened.map_err(|error| runtime::Error::Io("start the storage thread", error))?;
-        Ok(runtime)
+        Ok(bound)
     }
 }

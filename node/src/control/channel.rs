@@ -2,7 +2,7 @@
 //!
 //! Each direction is a series of *records*: a length, that many bytes, and a tag. The tag covers the
 //! bytes and the record's number, so whatever carries the connection cannot insert, change, repeat
-//! or reorder anything. Releases up to 0.1.2 have no records, and get the plain stream.
+//! or reorder anything.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
@@ -22,7 +22,7 @@ const DATA_BYTES_MAX: usize = 64 << 10;
 /// record. A peer that trickles bytes therefore cannot evade the caller's deadline.
 pub(super) struct Channel<S = TcpStream> {
     pub(super) socket: S,
-    records: Option<Box<Records>>,
+    records: Box<Records>,
 }
 
 struct Records {
@@ -43,22 +43,17 @@ struct Direction {
 }
 
 impl<S> Channel<S> {
-    /// Passes bytes through unchanged.
-    pub(super) fn plain(socket: S) -> Self {
-        Self { socket, records: None }
-    }
-
     /// Authenticates all further bytes with these keys.
-    pub(super) fn authenticate(&mut self, outgoing: [u8; 32], incoming: [u8; 32]) {
+    pub(super) fn new(socket: S, outgoing: [u8; 32], incoming: [u8; 32]) -> Self {
         let [outgoing, incoming] = [outgoing, incoming].map(|key| Direction { key, number: 0 });
         let records = Records { outgoing, incoming, buffer: Vec::new(), filled: 0, unread: 0..0 };
-        self.records = Some(Box::new(records));
+        Self { socket, records: Box::new(records) }
     }
 }
 
 impl<S: Read> Read for Channel<S> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let Some(records) = &mut self.records else { return self.socket.read(out) };
+        let records = &mut self.records;
         if records.unread.is_empty() {
             records.receive(&mut self.socket)?;
         }
@@ -70,12 +65,12 @@ impl<S: Read> Read for Channel<S> {
 
 impl<S: Write> Write for Channel<S> {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        let Some(records) = self.records.as_mut().filter(|_| !data.is_empty()) else {
-            return self.socket.write(data);
-        };
+        if data.is_empty() {
+            return Ok(0);
+        }
         let data = &data[..data.len().min(DATA_BYTES_MAX)];
         let length = (data.len() as u32).to_le_bytes();
-        let tag = records.outgoing.next_tag(data);
+        let tag = self.records.outgoing.next_tag(data);
         self.socket.write_all(&[&length, data, &tag].concat()).map(|()| data.len())
     }
 
@@ -141,16 +136,14 @@ mod tests {
     use super::*;
 
     fn written(parts: &[&[u8]]) -> Vec<u8> {
-        let mut channel = Channel::plain(Vec::new());
-        channel.authenticate([1; 32], [2; 32]);
+        let mut channel = Channel::new(Vec::new(), [1; 32], [2; 32]);
         parts.iter().for_each(|part| channel.write_all(part).unwrap());
         channel.socket
     }
 
     /// The data that the other end reads before the stream ends or fails.
     fn accepted(socket: impl Read) -> Vec<u8> {
-        let (mut channel, mut data) = (Channel::plain(socket), Vec::new());
-        channel.authenticate([2; 32], [1; 32]);
+        let (mut channel, mut data) = (Channel::new(socket, [2; 32], [1; 32]), Vec::new());
         let _ = channel.read_to_end(&mut data);
         data
     }

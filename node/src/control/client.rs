@@ -1,101 +1,56 @@
-//! A blocking client for a node's control port.
+//! The blocking client that makes every control request.
 
-use std::io::{self, BufReader, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::after;
+use gossip_protocol::members::{self, Changes, Tags};
+use gossip_protocol::{
+    Connectivity, DeliveryStatus, MESSAGE_BYTES_MAX, Message, MessageId, NodeId, NodeOptions,
+    PartitionWait, SecurityStatus, Stamp, Statistics, Topic, TrafficCounters, TransportStatus,
+    UnknownValues,
+};
+use rustix::net::{RecvFlags, recv};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use super::channel::Channel;
-use super::frame;
-use super::handshake::{Challenge, Transcript};
-use super::{FRAME_BYTES_MAX, Hello, RESPONSE_BYTES_MAX, Request, Response, Token, VERSION};
-use crate::listener::{self, timed};
+use super::fields::Fields;
+use super::wire::{Call, Excerpt, Reply, Request, Response, VERSION, names};
+use super::{Activity, ActivityCursor, PersistError, Token};
+use crate::retained;
 
-/// The delay before reconnecting to a busy node.
-const RETRY_DELAY: Duration = Duration::from_millis(5);
-/// The client gives up after this many connections have been closed before authentication. Even
-/// during a connection flood, a node closes only some connections. If all are closed, the port
-/// probably belongs to another program.
-const CLOSED_ATTEMPTS_MAX: u32 = 20;
+mod cluster;
+mod connection;
+mod error;
+mod sending;
+mod streams;
 
-/// A connection to one node. Every request has a timeout.
+use connection::Connection;
+pub use error::Error;
+pub use sending::{Accepted, SendError};
+pub use streams::{Events, Follower};
+
+/// The shortest timeout for a step of a transfer. The node responds at least every two seconds.
+const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// How long a download is retried. Within this time the node disconnects any client that has
+/// stalled in a download, which makes room for another download.
+const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The result of a request to the member table.
+pub type TableResult<T> = Result<T, members::Error>;
+
+/// A connection to one node, for any request and any payload.
+///
+/// A request fails on a timeout, an I/O error or a busy node. The node closes a connection that is
+/// idle for [`IDLE_TIMEOUT`](super::server::IDLE_TIMEOUT).
 #[derive(Debug)]
 pub struct Client {
-    pub(super) stream: Channel,
-    pub(super) addr: SocketAddr,
-    pub(super) timeout: Duration,
-}
-
-/// A stream of events from a node.
-#[derive(Debug)]
-pub struct Subscription {
-    stream: BufReader<Channel>,
-    addr: SocketAddr,
-}
-
-impl Subscription {
-    /// Blocks, without a timeout, for the next [`Response::Event`], [`Response::Lost`] or
-    /// keep-alive [`Response::Done`].
-    ///
-    /// # Errors
-    ///
-    /// Fails if the connection is closed or broken. The subscription is then unusable.
-    pub fn wait(&mut self) -> Result<Response, Error> {
-        self.read_frame()
-    }
-
-    pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
-        let value = frame::read_up_to(&mut self.stream, RESPONSE_BYTES_MAX);
-        // The stream has no read timeout, so the duration is only a placeholder.
-        value.map_err(classify(self.addr, Duration::ZERO))
-    }
-}
-
-/// A failed control connection or request. The error messages refer to the node as "it".
-///
-/// A request that fails with [`TimedOut`](Self::TimedOut), [`Closed`](Self::Closed),
-/// [`Busy`](Self::Busy) or [`Io`](Self::Io) may still take effect.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The connection was refused.
-    #[error("nothing is listening on its control port {0}")]
-    Refused(SocketAddr),
-    /// The node did not reply within the timeout.
-    #[error("its control port {0} did not respond within {1:?}; it may be paused or overloaded")]
-    TimedOut(SocketAddr, Duration),
-    /// A protocol error: the reply is malformed or does not fit the request.
-    #[error("the program listening on {0} does not speak gossip's control protocol")]
-    Rubbish(SocketAddr),
-    /// The node rejected the token because it has a different key, or because it runs release
-    /// 0.1.2 and the port is forwarded.
-    #[error("the node on {0} has a different key, or runs release 0.1.2 behind a forwarded port")]
-    NotAllowed(SocketAddr),
-    /// The program on the port does not know the handshake.
-    #[error(
-        "the program on {0} refuses the handshake; if it is a node of 0.1.1 or earlier, upgrade it"
-    )]
-    NoHandshake(SocketAddr),
-    /// The node uses another version of the control protocol.
-    #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]
-    OtherVersion(SocketAddr, u32),
-    /// The node is overloaded or has too many connections.
-    #[error("the node on {0} is overloaded or has too many connections")]
-    Busy(SocketAddr),
-    /// The node repeatedly closed the connection before any request was sent.
-    #[error("it keeps closing new connections to {0}; it may be shutting down")]
-    NotLetIn(SocketAddr),
-    /// The node closed the connection before replying.
-    #[error("it closed the connection to {0} before replying; it may be shutting down")]
-    Closed(SocketAddr),
-    /// The request exceeds [`FRAME_BYTES_MAX`] and was not sent.
-    #[error("the request exceeds the limit of {FRAME_BYTES_MAX} bytes")]
-    TooLong,
-    /// Any other I/O error.
-    #[error("the connection to {0} failed: {1}")]
-    Io(SocketAddr, #[source] io::Error),
+    connection: Connection,
+    /// The version of `connection`; `None` if it is closed and the next request reconnects.
+    version: Option<u32>,
+    token: Token,
+    sends: sending::Settings,
 }
 
 impl Client {
@@ -105,191 +60,238 @@ impl Client {
     /// safe because no request has been sent yet.
     ///
     /// Both ends prove that they have `token` without sending it. All later traffic is
-    /// authenticated but not encrypted. The port may be forwarded, unless the node runs release
-    /// 0.1.2.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node is unreachable or stays busy, or rejects the token or protocol version.
+    /// authenticated but not encrypted. The port may be forwarded.
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
-        Self::connect_as(VERSION, addr, token, timeout)
+        let connection = Connection::open(VERSION, addr, *token, timeout)?;
+        Ok(Self { connection, version: Some(VERSION), token: *token, sends: Default::default() })
     }
 
-    /// Connects with this version in the [`Hello`].
-    pub(super) fn connect_as(
-        version: u32,
-        addr: SocketAddr,
-        token: &Token,
-        timeout: Duration,
-    ) -> Result<Self, Error> {
-        let hello = Hello { version, token: *token };
-        let deadline = after(timeout);
-        let mut closed_attempts = 0;
+    /// Whether the node has closed the connection, so that a request cannot reach it.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        let peeked = recv(self, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+        matches!(peeked, Ok((0, _)) | Err(rustix::io::Errno::CONNRESET))
+    }
+
+    /// Sends a request and waits for its response, in which large payloads are cut.
+    pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
+        Ok(self.excerpt(request.clone())?.response)
+    }
+
+    /// Like [`Client::ask`], with the whole length of each payload.
+    pub fn excerpt(&mut self, request: Request) -> Result<Excerpt, Error> {
+        match self.exchange(&Call::Ask(request))? {
+            Reply::Excerpt(excerpt) => Ok(excerpt),
+            _ => Err(self.connection.unexpected()),
+        }
+    }
+
+    /// Returns a message's whole payload, or `None` if the node does not retain it. While the node is
+    /// handing out four other payloads, this retries for up to 30 seconds.
+    pub fn payload(&mut self, id: MessageId) -> Result<Option<Vec<u8>>, Error> {
+        self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        let deadline = after(DOWNLOAD_WAIT_MAX);
         loop {
-            let result = Self::handshake(addr, &hello, timeout);
-            closed_attempts += u32::from(matches!(result, Err(Error::Closed(_))));
-            match result {
-                Err(Error::Closed(_)) if closed_attempts >= CLOSED_ATTEMPTS_MAX => {
-                    return Err(Error::NotLetIn(addr));
+            match self.exchange(&Call::Get(id))? {
+                Reply::Wait if deadline.try_recv().is_err() => {}
+                Reply::Wait => return Err(Error::Busy(self.connection.addr)),
+                Reply::NotRetained => return Ok(None),
+                Reply::Payload { bytes } if bytes <= MESSAGE_BYTES_MAX as u64 => {
+                    return self.connection.read_payload(bytes as usize).map(Some);
                 }
-                Err(Error::Busy(_) | Error::Closed(_)) if deadline.try_recv().is_err() => {
-                    thread::park_timeout(RETRY_DELAY);
-                }
-                Err(Error::Closed(_)) => return Err(Error::NotLetIn(addr)),
-                result => return result,
+                _ => return Err(self.connection.unexpected()),
             }
         }
     }
 
-    /// Makes one attempt to connect and authenticate.
-    fn handshake(addr: SocketAddr, hello: &Hello, timeout: Duration) -> Result<Self, Error> {
-        let open_stream = || {
-            let stream = listener::connect(addr, timeout)?;
-            stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(timeout))?;
-            stream.set_write_timeout(Some(timeout))?;
-            Ok(Channel::plain(stream))
+    /// Returns the node's gaps and the state of its storage.
+    pub fn delivery_status(&mut self) -> Result<DeliveryStatus, Error> {
+        match self.exchange(&Call::Delivery)? {
+            Reply::Delivery(status) => Ok(status),
+            _ => Err(self.connection.unexpected()),
+        }
+    }
+
+    /// Returns the node's key fingerprints and encryption.
+    pub fn security_status(&mut self) -> Result<SecurityStatus, Error> {
+        match self.exchange(&Call::Security)? {
+            Reply::Security(status) => Ok(status),
+            _ => Err(self.connection.unexpected()),
+        }
+    }
+
+    /// Returns the state of congestion control, large messages and slow peers.
+    pub fn transport_status(&mut self) -> Result<TransportStatus, Error> {
+        match self.exchange(&Call::Transport)? {
+            Reply::Transport(status) => Ok(*status),
+            _ => Err(self.connection.unexpected()),
+        }
+    }
+
+    /// Returns the datagrams that the node has sent, by purpose.
+    pub fn traffic(&mut self) -> Result<TrafficCounters, Error> {
+        match self.exchange(&Call::Traffic)? {
+            Reply::Traffic(traffic) => Ok(traffic),
+            _ => Err(self.connection.unexpected()),
+        }
+    }
+
+    /// Returns the node's counters and gauges.
+    pub fn statistics(&mut self) -> Result<Statistics, Error> {
+        self.ask_named(names::STATISTICS, &())
+    }
+
+    /// Returns the node's options.
+    pub fn options(&mut self) -> Result<NodeOptions, Error> {
+        self.ask_named(names::OPTIONS, &())
+    }
+
+    /// Returns what the node has done since `cursor`.
+    pub fn activity(&mut self, cursor: Option<ActivityCursor>) -> Result<Activity, Error> {
+        self.ask_named(names::ACTIVITY, &cursor)
+    }
+
+    /// Returns whether the node is cut off or has caught up.
+    pub fn connectivity(&mut self) -> Result<Connectivity, Error> {
+        self.ask_wrapped(names::CONNECTIVITY, &())
+    }
+
+    /// Returns what the node is waiting for, if it has not caught up.
+    pub fn catch_up_wait(&mut self) -> Result<Option<String>, Error> {
+        self.ask_named(names::CATCH_UP_WAIT, &())
+    }
+
+    /// Returns the node's long waits through a partition.
+    pub fn partition_waits(&mut self) -> Result<Vec<PartitionWait>, Error> {
+        let waits: Vec<Fields> = self.ask_named(names::PARTITION_WAITS, &())?;
+        waits.iter().map(|wait| wait.decode().ok_or_else(|| self.connection.unexpected())).collect()
+    }
+
+    /// Returns the highest stamp of the stored messages, if there are any.
+    pub fn highest_stamp(&mut self) -> Result<Option<Stamp>, Error> {
+        self.ask_named(names::HIGHEST_STAMP, &())
+    }
+
+    /// Returns whether the node has learnt the cluster's highest stamp, for which retained sends wait.
+    pub fn knows_stamps(&mut self) -> Result<bool, Error> {
+        self.ask_named(names::KNOWS_STAMPS, &())
+    }
+
+    /// Returns the node's retained values whose topics begin with `prefix`.
+    pub fn retained(&mut self, prefix: &str) -> Result<Vec<Message>, Error> {
+        retained::collect(|after| self.ask_named(names::RETAINED, &(prefix, after)))
+    }
+
+    /// Returns the matching topics whose value the node knows that it lacks. The empty topic stands
+    /// for any that are not named.
+    pub fn unknown_retained(
+        &mut self,
+        topic: Option<&Topic>,
+        is_prefix: bool,
+    ) -> Result<UnknownValues, Error> {
+        self.ask_named(names::UNKNOWN_VALUES, &(topic, is_prefix))
+    }
+
+    /// Returns the next page of changes to the member table, or an empty page if nothing changes
+    /// within a second.
+    pub fn member_changes(
+        &mut self,
+        since: members::Cursor,
+    ) -> Result<TableResult<Changes>, Error> {
+        self.ask_wrapped(names::MEMBER_CHANGES, &since)
+    }
+
+    /// Removes the tags with the keys in `remove`, and then adds or replaces those in `set`.
+    /// Returns all tags of the node.
+    pub fn update_tags(
+        &mut self,
+        set: &Tags,
+        remove: &[String],
+    ) -> Result<TableResult<Tags>, Error> {
+        self.ask_wrapped(names::UPDATE_TAGS, &(set, remove))
+    }
+
+    /// Like [`Client::update_tags`], but also saves the change in the data directory.
+    pub fn persist_tags(
+        &mut self,
+        set: &Tags,
+        remove: &[String],
+    ) -> Result<Result<Tags, PersistError>, Error> {
+        match self.ask_wrapped(names::PERSIST_TAGS, &(set, remove)) {
+            // A build without the feature `storage` need not know the request.
+            Err(Error::Outdated(_)) => Ok(Err(PersistError::NoDataDir)),
+            answer => answer,
+        }
+    }
+
+    /// See [`Handle::forget_member`](crate::Handle::forget_member).
+    pub fn forget_member(&mut self, node: NodeId) -> Result<TableResult<()>, Error> {
+        self.ask_wrapped(names::FORGET_MEMBER, &node.0)
+    }
+
+    /// Makes a named request, all of which may be repeated.
+    fn ask_named<T: Default + Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+        arguments: &impl Serialize,
+    ) -> Result<T, Error> {
+        let call = Call::Named { name: name.into(), fields: Fields::of(arguments) };
+        let reply = match self.exchange(&call) {
+            // The connection may only have been idle. If the node has stopped, reconnecting fails.
+            Err(Error::Closed(_)) => {
+                self.version = None;
+                self.exchange(&call)?
+            }
+            reply => reply?,
         };
-        let stream = open_stream().map_err(classify(addr, timeout))?;
 
-        let mut client = Self { stream, addr, timeout };
-        client.prove(hello)?;
-        let response = client.read_frame()?;
-        match client.check_response(response)? {
-            Response::Done => Ok(client),
-            _ => Err(Error::Rubbish(addr)),
+        match reply {
+            Reply::Named(Some(fields)) => {
+                fields.decode().ok_or_else(|| self.connection.unexpected())
+            }
+            Reply::Named(None) => Err(Error::Outdated(self.connection.addr)),
+            _ => Err(self.connection.unexpected()),
         }
     }
 
-    /// Checks the node's proof of the token, and sends ours.
-    fn prove(&mut self, hello: &Hello) -> Result<(), Error> {
-        let addr = self.addr;
-        let (transcript, opening) = Transcript::begin(&self.stream.socket, hello.token)
-            .map_err(classify(addr, self.timeout))?;
-        self.write(&opening)?;
-        let response = self.read_frame()?;
-
-        if response == Response::NotAllowed {
-            return Err(Error::NoHandshake(addr));
-        }
-        let Response::Done = self.check_response(response)? else {
-            return Err(Error::Rubbish(addr));
-        };
-
-        let (nonce, proof) = self.read_frame::<Challenge>()?.ok_or(Error::NotAllowed(addr))?;
-        let responded = transcript.respond(&mut self.stream, nonce, proof, hello.version);
-        responded.map_err(classify(addr, self.timeout))
+    /// Like [`Client::ask_named`], for a result that is wrapped in `Some`.
+    fn ask_wrapped<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+        arguments: &impl Serialize,
+    ) -> Result<T, Error> {
+        self.ask_named::<Option<T>>(name, arguments)?.ok_or_else(|| self.connection.unexpected())
     }
 
-    /// Sends a request and waits for its response.
-    ///
-    /// # Errors
-    ///
-    /// Fails on a timeout, an I/O error or a busy node. The connection is then unusable.
-    pub fn ask(&mut self, request: &Request) -> Result<Response, Error> {
-        self.write_request(request)?;
-        self.read_response()
+    fn exchange(&mut self, call: &impl Serialize) -> Result<Reply, Error> {
+        self.connection(VERSION)?.write(call)?;
+        self.read_reply()
     }
 
-    /// The first half of [`Client::ask`], for a caller that pipelines its requests.
-    #[doc(hidden)]
-    pub fn write_request(&mut self, request: &Request) -> Result<(), Error> {
-        self.write(request)
-    }
-
-    /// The second half of [`Client::ask`].
-    #[doc(hidden)]
-    pub fn read_response(&mut self) -> Result<Response, Error> {
-        let mut stream = timed(&mut self.stream, self.timeout);
-        let response = frame::read_up_to(&mut stream, RESPONSE_BYTES_MAX);
-        drop(stream);
-        self.check_response(response.map_err(classify(self.addr, self.timeout))?)
-    }
-
-    /// Subscribes to the node's future events.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`Client::ask`].
-    pub fn subscribe(mut self) -> Result<Subscription, Error> {
-        match self.ask(&Request::Subscribe)? {
-            Response::Done => self.into_subscription(),
-            _ => Err(Error::Rubbish(self.addr)),
+    fn read_reply(&mut self) -> Result<Reply, Error> {
+        match self.connection.read()? {
+            Reply::Busy => Err(Error::Busy(self.connection.addr)),
+            reply => Ok(reply),
         }
     }
 
-    /// Converts the connection to an event stream. The node must have confirmed the subscription.
-    pub(super) fn into_subscription(self) -> Result<Subscription, Error> {
-        // A paused node may be silent indefinitely.
-        self.stream.socket.set_read_timeout(None).map_err(classify(self.addr, self.timeout))?;
-        Ok(Subscription { stream: BufReader::new(self.stream), addr: self.addr })
-    }
-
-    /// Raises the timeout of later reads to at least `min`.
-    pub(super) fn raise_timeout(&mut self, min: Duration) -> Result<(), Error> {
-        self.timeout = self.timeout.max(min);
-        self.stream
-            .socket
-            .set_read_timeout(Some(self.timeout))
-            .map_err(classify(self.addr, self.timeout))
-    }
-
-    pub(super) fn write<T: serde::Serialize>(&mut self, value: &T) -> Result<(), Error> {
-        frame::write(&mut self.stream, value).map_err(classify(self.addr, self.timeout))
-    }
-
-    pub(super) fn read_frame<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, Error> {
-        let value = frame::read(&mut timed(&mut self.stream, self.timeout));
-        value.map_err(classify(self.addr, self.timeout))
-    }
-
-    /// Turns the responses that report a failure into errors.
-    pub(super) fn check_response(&self, response: Response) -> Result<Response, Error> {
-        match response {
-            Response::NotAllowed => Err(Error::NotAllowed(self.addr)),
-            Response::OtherVersion(version) => Err(Error::OtherVersion(self.addr, version)),
-            Response::Busy => Err(Error::Busy(self.addr)),
-            response => Ok(response),
+    /// Returns a connection with this protocol version. It replaces the previous one, so that a
+    /// client never takes more than one of the node's connections.
+    fn connection(&mut self, version: u32) -> Result<&mut Connection, Error> {
+        if self.version != Some(version) {
+            let Connection { ref stream, addr, timeout } = self.connection;
+            // The node may have closed it already.
+            let _ = stream.socket.shutdown(Shutdown::Both);
+            self.version = None;
+            self.connection = Connection::open(version, addr, self.token, timeout)?;
+            self.version = Some(version);
         }
+        Ok(&mut self.connection)
     }
 }
 
 impl AsFd for Client {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.stream.socket.as_fd()
-    }
-}
-
-/// Returns a function that converts an I/O or framing error on the connection to `addr`. `timeout`
-/// is used only to describe a timeout error.
-pub(super) fn classify(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error) -> Error {
-    move |error| match error.kind() {
-        ErrorKind::ConnectionRefused => Error::Refused(addr),
-        ErrorKind::ConnectionReset
-        | ErrorKind::NotConnected
-        | ErrorKind::BrokenPipe
-        | ErrorKind::UnexpectedEof => Error::Closed(addr),
-        ErrorKind::InvalidData => Error::Rubbish(addr),
-        ErrorKind::InvalidInput if frame::is_too_long(&error) => Error::TooLong,
-        // On macOS, `setsockopt` and `getpeername` give `EINVAL` once the connection is reset.
-        ErrorKind::InvalidInput if error.raw_os_error().is_some() => Error::Closed(addr),
-        // A read timeout has either kind, depending on the platform.
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::TimedOut(addr, timeout),
-        _ => Error::Io(addr, error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_oversized_frame_is_too_long() {
-        let classify = classify(([127, 0, 0, 1], 0).into(), Duration::ZERO);
-        let oversized = frame::write(&mut io::sink(), &"x".repeat(FRAME_BYTES_MAX as usize));
-        assert!(matches!(classify(oversized.unwrap_err()), Error::TooLong));
-        assert!(matches!(classify(rustix::io::Errno::INVAL.into()), Error::Closed(_)));
-        // This is how the standard library rejects a timeout of zero.
-        assert!(matches!(classify(ErrorKind::InvalidInput.into()), Error::Io(..)));
+        self.connection.stream.socket.as_fd()
     }
 }

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize, Serializer};
 /// have `skip_serializing_if` or `flatten`, and none may change its type. One value that cannot be
 /// decoded, such as an enum variant of a later release, makes the whole struct fail to decode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fields(Vec<(String, Vec<u8>)>);
+pub(super) struct Fields(Vec<(String, Vec<u8>)>);
 
 impl Fields {
-    pub(crate) fn of(value: &impl Serialize) -> Self {
+    pub(super) fn of(value: &impl Serialize) -> Self {
         // `Fields` is its own serializer, which fails for anything but a struct.
         let unnamed = |_| Self(vec![(String::new(), codec::encode(value))]);
         value.serialize(Self::default()).unwrap_or_else(unnamed)
@@ -24,7 +24,7 @@ impl Fields {
 
     /// Decodes the value. Unknown fields are skipped, and missing ones take their defaults. Returns
     /// `None` if a field is malformed.
-    pub(crate) fn decode<T: Default + Serialize + DeserializeOwned>(&self) -> Option<T> {
+    pub(super) fn decode<T: Default + Serialize + DeserializeOwned>(&self) -> Option<T> {
         // The codec encodes a struct as its fields in order, without names. So build that encoding:
         // for each field of `T`, take the received value, or else the default.
         let mut bytes = Vec::new();

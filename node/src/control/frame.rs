@@ -1,8 +1,6 @@
 //! Length-prefixed frames over a stream.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
 
 use gossip_protocol::codec;
 use serde::Serialize;
@@ -31,7 +29,10 @@ pub fn read<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
 /// # Errors
 ///
 /// The same as [`read`].
-pub fn read_up_to<T: DeserializeOwned>(from: &mut impl Read, bytes_max: u32) -> io::Result<T> {
+pub(super) fn read_up_to<T: DeserializeOwned>(
+    from: &mut impl Read,
+    bytes_max: u32,
+) -> io::Result<T> {
     codec::decode(&read_bytes(from, bytes_max)?).map_err(|_| ErrorKind::InvalidData.into())
 }
 
@@ -75,7 +76,7 @@ pub fn write<T: Serialize>(to: &mut impl Write, value: &T) -> io::Result<()> {
 /// # Errors
 ///
 /// The same as [`write()`]. If any value is too long, nothing is written.
-pub fn write_all<T: Serialize>(to: &mut impl Write, values: &[T]) -> io::Result<()> {
+pub(super) fn write_all<T: Serialize>(to: &mut impl Write, values: &[T]) -> io::Result<()> {
     write_up_to(to, values, FRAME_BYTES_MAX)
 }
 
@@ -121,12 +122,6 @@ struct TooLongError;
 /// Whether a write failed because of the frame's length. Sockets report `InvalidInput` too.
 pub(super) fn is_too_long(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<TooLongError>())
-}
-
-/// Wraps `stream` in a reader with an overall deadline, so that a peer that trickles bytes cannot
-/// hold it for longer than `time` plus the stream's read timeout.
-pub fn timed(stream: &mut TcpStream, time: Duration) -> impl Read {
-    crate::listener::timed(stream, time)
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cluster::{ClusterRequest, ClusterResponse};
-use super::payloads::{PayloadRequest, PayloadResponse};
+use super::wire::{Call, ClusterRequest, ClusterResponse, Reply};
 use super::{Hello, Request, Response, frame};
 
 /// Checks that every frame that decodes from `data` survives a round trip.
@@ -16,8 +15,8 @@ pub fn control(data: &[u8]) {
     check_round_trips::<Response>(data);
     check_round_trips::<ClusterRequest>(data);
     check_round_trips::<ClusterResponse>(data);
-    check_round_trips::<PayloadRequest>(data);
-    check_round_trips::<PayloadResponse>(data);
+    check_round_trips::<Call>(data);
+    check_round_trips::<Reply>(data);
 }
 
 fn check_round_trips<T: DeserializeOwned + Serialize + Debug>(data: &[u8]) {

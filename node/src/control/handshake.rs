@@ -10,11 +10,9 @@
 //! by the token, so only a holder of the token can compute them. All that follows is authenticated
 //! with keys derived in the same way; see [`Channel`].
 //!
-//! Release 0.1.2 authenticates nothing after the handshake. Its hashes are *bound* instead: they
-//! cover both addresses of the connection, which rules out a forwarded port. One opening serves
-//! both kinds of node. Its tag is bound, and its nonce ends in an unbound hash, the *mark*, which
-//! 0.1.2 takes for random bytes. The tag covers the mark, so a forwarder cannot remove it to make
-//! two later releases act like 0.1.2.
+//! The client's nonce ends in a short hash, the *mark*, by which the node selects its token. The tag
+//! also covers both addresses of the connection, so a replayed opening earns no protection. Neither
+//! does a forwarded one, which is served nevertheless.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -23,7 +21,8 @@ use std::time::Duration;
 use constant_time_eq::{constant_time_eq, constant_time_eq_32};
 
 use super::channel::Channel;
-use super::{Hello, Response, Token, frame};
+use super::wire::{self, Hello, Response};
+use super::{Token, frame};
 use crate::key::random;
 use crate::listener::timed;
 
@@ -49,83 +48,76 @@ type Nonce = [u8; NONCE_BYTES];
 /// The node's nonce and proof, or `None` if it lacks the client's token.
 pub(super) type Challenge = Option<(Nonce, [u8; 32])>;
 
-/// What the tag and both proofs of a connection depend on.
+/// What the tag, the proofs and the keys of a connection depend on.
 #[derive(Clone, Copy)]
 pub(super) struct Transcript {
     token: Token,
-    /// The client's address and the node's, if the hashes are bound.
-    addresses: Option<[SocketAddr; 2]>,
     client_nonce: Nonce,
 }
 
 impl Transcript {
     /// Begins the client's side, and returns its first frame.
     pub(super) fn begin(stream: &TcpStream, token: Token) -> io::Result<(Self, Hello)> {
-        let addresses = Some([stream.local_addr()?, stream.peer_addr()?]);
-        let mut transcript = Self { token, addresses, client_nonce: random()? };
+        let mut transcript = Self { token, client_nonce: random()? };
         transcript.client_nonce = transcript.marked_nonce();
-        Ok((transcript, Hello { version: VERSION, token: transcript.opening() }))
+        let opening = transcript.opening([stream.local_addr()?, stream.peer_addr()?]);
+        Ok((transcript, Hello { version: VERSION, token: opening }))
     }
 
     /// Completes the client's side. Fails with `InvalidData`, and sends nothing, if the node's proof
     /// is wrong.
     pub(super) fn respond(
         self,
-        stream: &mut Channel,
+        mut stream: TcpStream,
         nonce: Nonce,
         proof: [u8; 32],
         version: u32,
-    ) -> io::Result<()> {
-        let fits = |it: &Self| constant_time_eq_32(&proof, &it.node_proof(&nonce));
-        let agreed = [self.unbound(), self].into_iter().find(fits);
-        let agreed = agreed.ok_or(io::ErrorKind::InvalidData)?;
-        frame::write(stream, &Hello { version, token: agreed.client_proof(&nonce, version) })?;
-        agreed.set_keys(stream, &nonce, CLIENT_KEY, NODE_KEY);
-        Ok(())
-    }
-
-    fn unbound(self) -> Self {
-        Self { addresses: None, ..self }
+    ) -> io::Result<Channel> {
+        if !constant_time_eq_32(&proof, &self.node_proof(&nonce)) {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        frame::write(&mut stream, &Hello { version, token: self.client_proof(&nonce, version) })?;
+        Ok(self.channel(stream, &nonce, CLIENT_KEY, NODE_KEY))
     }
 
     /// The client's nonce, with its end replaced by the mark of the rest.
     fn marked_nonce(self) -> Nonce {
         let mut client_nonce = self.client_nonce;
         client_nonce[MARK_START..].fill(0);
-        let hash = Self { client_nonce, ..self.unbound() }.hash(MARK, &[]);
+        let hash = Self { client_nonce, ..self }.hash(MARK, &[]);
         client_nonce[MARK_START..].copy_from_slice(&hash[..NONCE_BYTES - MARK_START]);
         client_nonce
     }
 
-    /// Authenticates the rest of `stream` with the keys of these contexts, unless the other end
-    /// runs release 0.1.2.
-    fn set_keys(&self, stream: &mut Channel, nonce: &Nonce, outgoing: &str, incoming: &str) {
-        if self.addresses.is_none() {
-            stream.authenticate(self.hash(outgoing, &[nonce]), self.hash(incoming, &[nonce]));
-        }
+    /// Authenticates the rest of `stream` with the keys of these contexts.
+    fn channel(&self, stream: TcpStream, nonce: &Nonce, outgoing: &str, incoming: &str) -> Channel {
+        Channel::new(stream, self.hash(outgoing, &[nonce]), self.hash(incoming, &[nonce]))
     }
 
-    /// Hashes any addresses, the client's nonce and `rest`, with a key derived from the token and
-    /// `context`.
+    fn hasher(&self, context: &str) -> blake3::Hasher {
+        blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0))
+    }
+
+    /// Hashes the client's nonce and `rest`, with a key derived from the token and `context`.
     fn hash(&self, context: &str, rest: &[&[u8]]) -> [u8; 32] {
-        let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key(context, &self.token.0));
-        for addr in self.addresses.iter().flatten() {
+        self.hasher(context).update(&self.client_nonce).update(&rest.concat()).finalize().into()
+    }
+
+    /// The client's nonce, followed by the tag for the addresses of the client and the node.
+    fn opening(&self, addresses: [SocketAddr; 2]) -> Token {
+        let mut hasher = self.hasher(OPENING);
+        for addr in addresses {
             let ip = match addr.ip() {
                 IpAddr::V4(ip) => ip.to_ipv6_mapped(),
                 IpAddr::V6(ip) => ip,
             };
             hasher.update(&ip.octets()).update(&addr.port().to_le_bytes());
         }
-        hasher.update(&self.client_nonce).update(&rest.concat());
-        hasher.finalize().into()
-    }
+        let hash = hasher.update(&self.client_nonce).finalize();
 
-    /// The client's nonce, followed by the tag: the first half of a keyed hash.
-    fn opening(&self) -> Token {
-        let hash = self.hash(OPENING, &[]);
         let mut opening = [0; 32];
         opening[..NONCE_BYTES].copy_from_slice(&self.client_nonce);
-        opening[NONCE_BYTES..].copy_from_slice(&hash[..NONCE_BYTES]);
+        opening[NONCE_BYTES..].copy_from_slice(&hash.as_bytes()[..NONCE_BYTES]);
         Token(opening)
     }
 
@@ -140,7 +132,7 @@ impl Transcript {
 
 /// What the node has learnt from a connection's first frame.
 pub(super) enum Opening {
-    /// The frame does not begin a handshake.
+    /// The frame does not begin this handshake.
     OtherVersion,
     /// The client has begun the handshake with this token.
     Tag(Transcript),
@@ -152,52 +144,57 @@ pub(super) enum Opening {
 
 impl Opening {
     /// Reads the first frame.
-    pub(super) fn read(stream: &mut Channel, tokens: &[Token]) -> io::Result<Self> {
-        stream.socket.set_read_timeout(Some(HELLO_TIMEOUT))?;
+    pub(super) fn read(stream: &mut TcpStream, tokens: &[Token]) -> io::Result<Self> {
+        stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
         let Hello { version, token: Token(given) } = read_hello(stream)?;
         let is_given = |token: &Token| constant_time_eq(&token.0, &given);
         if version != VERSION {
             return Ok(Self::OtherVersion);
         }
 
-        let addresses = Some([stream.socket.peer_addr()?, stream.socket.local_addr()?]);
+        let addresses = [stream.peer_addr()?, stream.local_addr()?];
         // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);
         let matching = tokens.iter().find_map(|&token| {
-            let bound = Transcript { token, addresses, client_nonce };
-            let is_marked = constant_time_eq(&bound.marked_nonce(), &client_nonce);
-            match (is_marked, is_given(&bound.opening())) {
-                (true, true) => Some(Self::Tag(bound.unbound())),
-                (true, false) => Some(Self::Forwarded(bound.unbound())),
-                (false, true) => Some(Self::Tag(bound)),
+            let transcript = Transcript { token, client_nonce };
+            let is_marked = constant_time_eq(&transcript.marked_nonce(), &client_nonce);
+            match (is_marked, is_given(&transcript.opening(addresses))) {
+                (true, true) => Some(Self::Tag(transcript)),
+                (true, false) => Some(Self::Forwarded(transcript)),
+                (false, true) => Some(Self::OtherVersion),
                 (false, false) => None,
             }
         });
         Ok(matching.unwrap_or(Self::WrongTag))
     }
 
-    /// Completes the authentication. Returns the version that the client wants, or `None` after
-    /// rejecting the client.
-    pub(super) fn answer(self, stream: &mut Channel) -> io::Result<Option<u32>> {
+    /// Completes the authentication. Returns the channel and the version that the client wants, or
+    /// `None` after rejecting the client.
+    pub(super) fn answer(self, mut stream: TcpStream) -> io::Result<Option<(Channel, u32)>> {
         let transcript = match self {
             Self::OtherVersion => {
-                let refusal = Response::OtherVersion(super::payloads::VERSION);
-                return frame::write(stream, &refusal).map(|()| None);
+                let refusal = Response::OtherVersion(wire::VERSION);
+                return frame::write(&mut stream, &refusal).map(|()| None);
             }
             // Do not reply `NotAllowed`, to which the commands of 0.1.9 respond with their token.
-            Self::WrongTag => return write_challenge(stream, None).map(|()| None),
+            Self::WrongTag => return write_challenge(&mut stream, None).map(|()| None),
             Self::Tag(transcript) | Self::Forwarded(transcript) => transcript,
         };
+
         let nonce = random()?;
-        write_challenge(stream, Some((nonce, transcript.node_proof(&nonce))))?;
-        let Hello { version, token: proof } = read_hello(stream)?;
-        let is_valid = constant_time_eq_32(&proof.0, &transcript.client_proof(&nonce, version).0);
-        transcript.set_keys(stream, &nonce, NODE_KEY, CLIENT_KEY);
-        if is_valid { Ok(Some(version)) } else { reject(stream) }
+        write_challenge(&mut stream, Some((nonce, transcript.node_proof(&nonce))))?;
+        let Hello { version, token: proof } = read_hello(&mut stream)?;
+
+        let mut channel = transcript.channel(stream, &nonce, NODE_KEY, CLIENT_KEY);
+        if constant_time_eq_32(&proof.0, &transcript.client_proof(&nonce, version).0) {
+            Ok(Some((channel, version)))
+        } else {
+            frame::write(&mut channel, &Response::NotAllowed).map(|()| None)
+        }
     }
 }
 
-fn read_hello(stream: &mut Channel) -> io::Result<Hello> {
+fn read_hello(stream: &mut TcpStream) -> io::Result<Hello> {
     frame::read_up_to(&mut timed(stream, HELLO_TIMEOUT), HELLO_BYTES_MAX)
 }
 
@@ -206,10 +203,6 @@ fn write_challenge(stream: &mut impl io::Write, challenge: Challenge) -> io::Res
     frame::write(&mut frames, &Response::Done)?;
     frame::write(&mut frames, &challenge)?;
     io::Write::write_all(stream, &frames)
-}
-
-fn reject(stream: &mut Channel) -> io::Result<Option<u32>> {
-    frame::write(stream, &Response::NotAllowed).map(|()| None)
 }
 
 #[cfg(test)]

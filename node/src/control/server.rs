@@ -1,87 +1,115 @@
-//! The control server, which authenticates connections and passes their requests to a [`Service`].
+//! The control server, which authenticates connections and serves each in a [`session`].
 //!
 //! One thread accepts, and each connection gets its own thread.
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, never};
+use crossbeam_channel::{Receiver, Sender, bounded};
+use gossip_protocol::{Keys, Limits};
 
 use super::channel::Channel;
-use super::cluster::{self, ClusterService};
 use super::handshake::Opening;
-use super::{RESPONSE_BYTES_MAX, Request, Response, Token, VERSION, frame};
+use super::wire::{CLUSTER_VERSION, Response, VERSION};
+use super::{Token, frame};
+use crate::handle::Handle;
 use crate::listener::{Listening, STACK_BYTES, listen};
+use crate::runtime::{self, bind_error};
+use crate::sync::lock;
 
-mod payloads;
+mod cluster;
+mod permits;
+mod session;
+mod streams;
 
-pub(crate) use payloads::{PayloadService, ReadBatch, SendOptions, Sent, Upload};
+use permits::Permits;
 
 /// The maximum number of unauthenticated connections ("strangers"). At the limit the oldest is
 /// closed, so that a client without the token cannot lock others out.
-pub const STRANGERS_MAX: usize = 64;
+const STRANGERS_MAX: usize = 64;
 /// How long a connection may be idle or leave a response unread.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a subscriber may stop reading before it is disconnected. Events that it misses in the
 /// meantime are counted.
 pub const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a request waits for a permit before the client is asked to retry.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a stopped node waits for the clients that send messages to hang up.
+const SENDERS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Handles control requests. Shared by all connection threads.
-pub trait Service: Send + Sync + 'static {
-    /// Returns the maximum number of authenticated connections. Others get [`Response::Busy`].
-    fn connections_max(&self) -> usize;
-
-    /// Called for each connection refused because of that maximum.
-    fn refused(&self);
-
-    /// Handles a request. Returns `None` if the node is shutting down.
-    fn answer(&self, request: Request) -> Option<Response>;
-
-    /// Passes batches of events to `send` until it fails or the node stops.
-    fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>);
+/// An open control port. Dropping it closes the port, and gives senders time to get their answers.
+#[derive(Debug)]
+pub(crate) struct Server {
+    port: Arc<Port>,
+    /// The accepting thread, and the guard that connections share while they send messages.
+    open: Option<(Listening, Arc<Sender<()>>)>,
+    /// Disconnects when nobody holds that guard.
+    released: Receiver<()>,
 }
 
-/// Accepts connections on a new thread until the returned guard is dropped.
-///
-/// # Errors
-///
-/// Fails if the listener's address cannot be read or the thread cannot be spawned.
-pub fn spawn(
-    listener: TcpListener,
-    token: Token,
-    service: Arc<dyn Service>,
-) -> io::Result<Accepting> {
-    spawn_services(
-        listener,
-        [token].into(),
-        never(),
-        Services { node: service, cluster: None, payloads: None },
-    )
+/// What all connections share.
+#[derive(Debug)]
+struct Port {
+    node: Handle,
+    /// One for each of the node's keys.
+    tokens: Mutex<Vec<Token>>,
+    connections_max: usize,
+    message_bytes_max: usize,
+    /// The permits for large payloads from clients, and to clients.
+    uploads: Permits,
+    downloads: Permits,
+    exit_guard: Weak<Sender<()>>,
 }
 
-/// The tokens that a control port accepts: one for each of the node's keys.
-pub(crate) type Tokens = Arc<[Token]>;
+impl Server {
+    /// Listens on loopback TCP, on the same port number as the node's UDP socket. It admits nobody
+    /// until it has [keys](Server::key_setter).
+    pub(crate) fn open(node: Handle, limits: &Limits) -> Result<Self, runtime::Error> {
+        let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, node.local_addr().port()));
+        let listener = TcpListener::bind(addr).map_err(|error| match bind_error(error, addr) {
+            runtime::Error::PortTaken(addr) => runtime::Error::ControlPortTaken(addr),
+            error => error,
+        })?;
 
-/// What a control port serves. The version in the [`Hello`](super::Hello) selects one.
-#[derive(Clone)]
-pub(crate) struct Services {
-    pub(crate) node: Arc<dyn Service>,
-    pub(crate) cluster: Option<Arc<dyn ClusterService>>,
-    pub(crate) payloads: Option<Arc<dyn PayloadService>>,
+        let (exit_guard, released) = bounded(0);
+        let exit_guard = Arc::new(exit_guard);
+        let port = Arc::new(Port {
+            node,
+            tokens: Mutex::default(),
+            connections_max: limits.control_connections_max,
+            message_bytes_max: limits.message_bytes_max(),
+            uploads: Permits::default(),
+            downloads: Permits::default(),
+            exit_guard: Arc::downgrade(&exit_guard),
+        });
+
+        let listening = accept(listener, Arc::clone(&port))
+            .map_err(|error| runtime::Error::Io("start the control thread", error))?;
+        Ok(Self { port, open: Some((listening, exit_guard)), released })
+    }
+
+    /// Returns a function that sets the keys whose tokens admit new connections.
+    pub(crate) fn key_setter(&self) -> impl FnMut(&Keys) + Send + use<> {
+        let port = Arc::clone(&self.port);
+        move |keys: &Keys| *lock(&port.tokens) = keys.iter().map(Token::of).collect()
+    }
 }
 
-/// Like [`spawn`], for all protocol versions. Each list received on `new_tokens` replaces `tokens`.
-pub(crate) fn spawn_services(
-    listener: TcpListener,
-    mut tokens: Tokens,
-    new_tokens: Receiver<Tokens>,
-    services: Services,
-) -> io::Result<Accepting> {
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.open = None;
+        // An idle client does not hang up.
+        let _ = self.released.recv_timeout(SENDERS_TIMEOUT);
+    }
+}
+
+/// Accepts connections on a new thread.
+fn accept(listener: TcpListener, port: Arc<Port>) -> io::Result<Listening> {
     let mut pending = VecDeque::new();
     // The reference counts of these two serve as counters. Each connection holds a clone of `open`
     // until it closes, and a clone of `authenticated` while it is served.
@@ -89,33 +117,16 @@ pub(crate) fn spawn_services(
     let authenticated = Arc::new(());
     // The factor of two leaves room for the threads of evicted connections, which are about to
     // exit.
-    let threads_max = services.node.connections_max() + 2 * STRANGERS_MAX;
+    let threads_max = port.connections_max + 2 * STRANGERS_MAX;
 
-    let on_connection = move |stream| {
-        if let Some(latest) = new_tokens.try_iter().last() {
-            tokens = latest;
-        }
-
+    listen("control", listener, move |stream| {
         // Beyond the thread limit, drop the new connection. Evicted threads exit soon, and the
         // client retries.
         if Arc::strong_count(&open) <= threads_max {
             make_room(&mut pending);
-            let authenticated = Arc::downgrade(&authenticated);
-            let spawned =
-                spawn_connection(stream, tokens.clone(), &services, &open, &authenticated);
-            if let Ok(connection) = spawned {
-                pending.push_back(connection);
-            }
+            pending.extend(spawn_connection(stream, &port, &open, &authenticated));
         }
-    };
-
-    Ok(Accepting { _listening: listen("control", listener, on_connection)? })
-}
-
-/// A guard that stops the accepting thread when dropped.
-#[derive(Debug)]
-pub struct Accepting {
-    _listening: Listening,
+    })
 }
 
 /// The accepting thread's handle to a connection that has not yet authenticated.
@@ -123,7 +134,7 @@ struct Unauthenticated {
     /// Set when the client has shown whether it has a token, or when [`make_room`] closes it. The
     /// thread that sets it first decides whether the connection continues.
     is_decided: Arc<AtomicBool>,
-    stream: TcpStream,
+    stream: Weak<TcpStream>,
 }
 
 /// Closes the oldest unauthenticated connection if there are too many.
@@ -132,9 +143,10 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
     if pending.len() >= STRANGERS_MAX
         && let Some(oldest) = pending.pop_front()
         && !oldest.is_decided.swap(true, Ordering::AcqRel)
+        && let Some(stream) = oldest.stream.upgrade()
     {
         // This unblocks its thread.
-        let _ = oldest.stream.shutdown(Shutdown::Both);
+        let _ = stream.shutdown(Shutdown::Both);
     }
 }
 
@@ -142,189 +154,199 @@ fn make_room(pending: &mut VecDeque<Unauthenticated>) {
 /// `authenticated` tracks the authenticated ones.
 fn spawn_connection(
     stream: TcpStream,
-    tokens: Tokens,
-    services: &Services,
+    port: &Arc<Port>,
     open: &Arc<()>,
-    authenticated: &Weak<()>,
+    authenticated: &Arc<()>,
 ) -> io::Result<Unauthenticated> {
-    stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_nodelay(true)?;
 
-    let unauthenticated =
-        Unauthenticated { is_decided: Arc::default(), stream: stream.try_clone()? };
-    let is_decided = Arc::clone(&unauthenticated.is_decided);
-    let services = services.clone();
+    // The accepting thread can reach the socket only during the handshake.
+    let stream = Arc::new(stream);
+    let pending = Unauthenticated { is_decided: Arc::default(), stream: Arc::downgrade(&stream) };
+    let is_decided = Arc::clone(&pending.is_decided);
+    let port = Arc::clone(port);
     let open = Arc::clone(open);
-    let authenticated = Weak::clone(authenticated);
+    let authenticated = Arc::downgrade(authenticated);
 
     let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     builder.spawn(move || {
-        let mut stream = Channel::plain(stream);
-        let keep = || !is_decided.swap(true, Ordering::AcqRel);
-        let answered = match Opening::read(&mut stream, &tokens) {
-            // This may be a replay, so the client remains a stranger until its proof.
-            Ok(opening @ Opening::Forwarded(_)) => {
-                let answered = opening.answer(&mut stream);
-                keep().then_some(answered)
-            }
-            opening => keep().then(|| opening?.answer(&mut stream)),
-        };
-
         // On any error the connection closes, which the client reports.
-        if let Some(Ok(Some(version))) = answered {
-            let _ = serve_authenticated(&mut stream, version, &services, &authenticated);
+        if let Some((channel, version)) = authenticate(stream, &port, &is_decided) {
+            let _ = serve(channel, version, &port, &authenticated);
         }
-
-        // Dropping the stream would not close it, because the accepting thread may still hold a
-        // clone.
-        let _ = stream.socket.shutdown(Shutdown::Both);
         drop(open);
     })?;
-    Ok(unauthenticated)
+    Ok(pending)
+}
+
+/// Returns the channel and the version that the client wants, if it has a token.
+fn authenticate(
+    shared: Arc<TcpStream>,
+    port: &Port,
+    is_decided: &AtomicBool,
+) -> Option<(Channel, u32)> {
+    let mut stream = shared.try_clone().ok()?;
+    let tokens = lock(&port.tokens).clone();
+    let keep = || !is_decided.swap(true, Ordering::AcqRel);
+
+    let answered = match Opening::read(&mut stream, &tokens) {
+        // This may be a replay, so the client remains a stranger until its proof.
+        Ok(opening @ Opening::Forwarded(_)) => {
+            let answered = opening.answer(stream);
+            keep().then_some(answered)
+        }
+        opening => keep().then(|| opening?.answer(stream)),
+    };
+    answered?.ok()?
 }
 
 /// Serves an authenticated connection, unless its version is unknown or there are too many.
-fn serve_authenticated(
-    stream: &mut Channel,
+fn serve(
+    mut stream: Channel,
     version: u32,
-    services: &Services,
+    port: &Port,
     authenticated: &Weak<()>,
 ) -> io::Result<()> {
-    // The version selects at most one of these. With neither, only the basic protocol is left.
-    let cluster = services.cluster.as_ref().filter(|_| version == cluster::VERSION);
-    let payloads = services.payloads.as_ref().filter(|_| version == super::payloads::VERSION);
-    if version != VERSION && cluster.is_none() && payloads.is_none() {
-        return frame::write(stream, &Response::OtherVersion(VERSION));
+    if version != VERSION && version != CLUSTER_VERSION {
+        return frame::write(&mut stream, &Response::OtherVersion(VERSION));
     }
 
     // Count this connection while it is served. The accepting thread holds one more reference.
     let _slot = authenticated.upgrade();
-    if authenticated.strong_count() > services.node.connections_max() + 1 {
-        services.node.refused();
-        return frame::write(stream, &Response::Busy);
+    if authenticated.strong_count() > port.connections_max + 1 {
+        port.node.count(|node, _| node.count_refused_connections(1));
+        return frame::write(&mut stream, &Response::Busy);
     }
 
     stream.socket.set_read_timeout(Some(IDLE_TIMEOUT))?;
     // Accept the `Hello`.
-    frame::write(stream, &Response::Done)?;
-    match (cluster, payloads) {
-        (Some(service), _) => cluster::serve(stream, service.as_ref()),
-        (_, Some(service)) => payloads::serve(stream, service.as_ref()),
-        _ => serve(stream, services),
-    }
-}
-
-/// Serves the basic protocol (version 11) until the connection closes or sends an invalid frame.
-fn serve(stream: &mut Channel, services: &Services) -> io::Result<()> {
-    loop {
-        let request = frame::read(stream)?;
-        if request == Request::Subscribe {
-            stream.socket.set_write_timeout(Some(SUBSCRIBER_TIMEOUT))?;
-            services.node.subscribe(&mut |it| frame::write_up_to(stream, it, RESPONSE_BYTES_MAX));
-            return Ok(());
-        }
-
-        let answer = match (&services.payloads, &request) {
-            // These responses may contain large payloads, so they need a permit, which limits how
-            // many such payloads are in memory. It is held until the response is written.
-            (Some(service), Request::Messages(_) | Request::Message(_)) => {
-                payloads::answer_whole(service.as_ref(), request)
-            }
-            _ => services.node.answer(request).map(|response| (response, None)),
-        };
-        let Some((response, _permit)) = answer else { return Ok(()) };
-        frame::write_up_to(stream, &[response], RESPONSE_BYTES_MAX)?;
+    frame::write(&mut stream, &Response::Done)?;
+    match version {
+        CLUSTER_VERSION => cluster::serve(stream, &port.node),
+        _ => session::serve(stream, port),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::{ErrorKind, Read, Write};
-    use std::net::SocketAddr;
-    use std::sync::atomic::AtomicUsize;
 
-    use gossip_protocol::Key;
+    use gossip_protocol::{Event, Key, MessageId};
 
-    use super::super::client::{Client, Error};
     use super::*;
+    use crate::Builder;
+    use crate::control::client::{Client, Error};
+    use crate::control::fields::Fields;
+    use crate::control::handshake::{Challenge, Transcript};
+    use crate::control::wire::{Call, Reply, Request, names};
 
     const CONNECTIONS_MAX: usize = 20;
-
-    /// Answers `Done` to every request except `Stop`, which closes the connection.
-    #[derive(Default)]
-    struct Stub {
-        refused: AtomicUsize,
-    }
-
-    impl Service for Stub {
-        fn connections_max(&self) -> usize {
-            CONNECTIONS_MAX
-        }
-
-        fn refused(&self) {
-            self.refused.fetch_add(1, Ordering::Relaxed);
-        }
-
-        fn answer(&self, request: Request) -> Option<Response> {
-            match request {
-                Request::Stop => None,
-                _ => Some(Response::Done),
-            }
-        }
-
-        fn subscribe(&self, send: &mut dyn FnMut(&[Response]) -> io::Result<()>) {
-            while send(&[Response::Done, Response::Done]).is_ok() {}
-        }
-    }
-
     const TIMEOUT: Duration = Duration::from_secs(5);
+    const NO_PEERS: Response = Response::Peers(Vec::new());
 
-    fn start() -> (Accepting, SocketAddr, Token) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = listener.local_addr().unwrap();
-        let token = Token::of(&Key([1; 32]));
-        (spawn(listener, token, Arc::new(Stub::default())).unwrap(), addr, token)
+    fn start() -> (Handle, SocketAddr, Token) {
+        let key = Key([1; 32]);
+        let limits = Limits { control_connections_max: CONNECTIONS_MAX, ..Limits::default() };
+        let builder = Builder::new(key).listen(([127, 0, 0, 1], 0).into()).limits(limits);
+        let node = builder.control_port().spawn().unwrap();
+        let addr = node.local_addr();
+        (node, addr, Token::of(&key))
+    }
+
+    /// Authenticates with any version, and returns the channel with the node's verdict.
+    fn open(addr: SocketAddr, token: Token, version: u32) -> (Channel, Response) {
+        let mut stream = TcpStream::connect(addr).unwrap();
+        let (transcript, opening) = Transcript::begin(&stream, token).unwrap();
+        frame::write(&mut stream, &opening).unwrap();
+        assert_eq!(frame::read::<Response>(&mut stream).unwrap(), Response::Done);
+
+        let (nonce, proof) = frame::read::<Challenge>(&mut stream).unwrap().unwrap();
+        let mut channel = transcript.respond(stream, nonce, proof, version).unwrap();
+        let verdict = frame::read(&mut channel).unwrap();
+        (channel, verdict)
     }
 
     #[test]
     fn serves_several_requests_per_connection() {
-        let (_guard, addr, token) = start();
+        let (node, addr, token) = start();
         let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
         for _ in 0..3 {
-            assert_eq!(client.ask(&Request::Peers).unwrap(), Response::Done);
+            assert_eq!(client.ask(&Request::Peers).unwrap(), NO_PEERS);
         }
-        assert!(matches!(client.ask(&Request::Stop), Err(Error::Closed(_))));
+
+        node.shutdown().unwrap();
+        assert!(matches!(client.ask(&Request::Peers), Err(Error::Closed(_))));
     }
 
     #[test]
-    fn a_server_without_cluster_queries_is_recognised() {
-        let (_guard, addr, token) = start();
-        assert!(cluster::ClusterClient::connect(addr, &token, TIMEOUT).unwrap().is_none());
+    fn server_does_not_keep_its_node_running() {
+        let (node, addr, token) = start();
+        let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
+        drop(node);
+
+        let refusal = client.send_texts(&["pear"], 1).unwrap();
+        assert_eq!(refusal, (Vec::new(), Some(gossip_protocol::Refused::Leaving)));
+    }
+
+    #[test]
+    fn other_version_is_refused() {
+        let (_node, addr, token) = start();
+        assert_eq!(open(addr, token, 11).1, Response::OtherVersion(VERSION));
+    }
+
+    /// The last release's commands judge a node by these names, and confirm a lone message by its id.
+    #[test]
+    fn answers_what_only_the_last_release_asks() {
+        let (node, addr, token) = start();
+        let (mut channel, _) = open(addr, token, VERSION);
+        let mut ask = |call: Call| {
+            frame::write(&mut channel, &call).unwrap();
+            frame::read::<Reply>(&mut channel).unwrap()
+        };
+
+        for name in [names::KNOWS_STAMPS, names::WAS_UNORDERED, names::CONFIRM, "unheard-of"] {
+            let reply = ask(Call::Named { name: name.into(), fields: Fields::default() });
+            assert_eq!(reply == Reply::Named(None), name == "unheard-of", "{name}");
+        }
+
+        let id = node.send("", "pear").unwrap();
+        assert_eq!(
+            ask(Call::Replicas { id, wanted: 1, timeout: Duration::ZERO }),
+            Reply::Replicas(0)
+        );
+    }
+
+    #[test]
+    fn named_request_replaces_a_closed_connection() {
+        let (_node, addr, token) = start();
+        let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
+        assert!(matches!(client.ask(&Request::Reserved), Err(Error::Closed(_))));
+        assert_eq!(client.statistics().unwrap().get("accepted"), Some(0));
     }
 
     #[test]
     fn another_networks_token_is_refused() {
-        let (_guard, addr, _) = start();
+        let (_node, addr, _) = start();
         let refused = Client::connect(addr, &Token::of(&Key([2; 32])), TIMEOUT);
         assert!(matches!(refused, Err(Error::NotAllowed(_))), "{refused:?}");
     }
 
     #[test]
     fn invalid_input_closes_only_its_connection() {
-        let (_guard, addr, token) = start();
+        let (_node, addr, token) = start();
         let mut stream = TcpStream::connect(addr).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         // Closed, perhaps with a reset, because bytes were left unread.
         assert!(matches!(stream.read(&mut [0; 16]), Ok(0) | Err(_)));
         let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
-        assert_eq!(client.ask(&Request::Peers).unwrap(), Response::Done);
+        assert_eq!(client.ask(&Request::Peers).unwrap(), NO_PEERS);
     }
 
     #[test]
     fn slow_hello_times_out() {
-        let (_guard, addr, _) = start();
+        let (_node, addr, _) = start();
         let mut stream = TcpStream::connect(addr).unwrap();
         stream.set_nodelay(true).unwrap();
         // Announce a frame of 100 bytes.
@@ -341,7 +363,7 @@ mod tests {
 
     #[test]
     fn retries_at_the_connection_limit() {
-        let (_guard, addr, token) = start();
+        let (_node, addr, token) = start();
         let mut clients: Vec<Client> = (0..CONNECTIONS_MAX)
             .map(|_| {
                 let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
@@ -358,7 +380,7 @@ mod tests {
         assert!(matches!(extra(), Err(Error::Busy(_))));
         let tried_for = crate::runtime::clock::monotonic().since(since);
         assert!(tried_for >= timeout, "{tried_for:?}");
-        assert_eq!(clients[0].ask(&Request::Peers).unwrap(), Response::Done);
+        assert_eq!(clients[0].ask(&Request::Peers).unwrap(), NO_PEERS);
 
         // A client that is retrying gets in once another disconnects.
         thread::scope(|scope| {
@@ -373,7 +395,7 @@ mod tests {
     #[test]
     #[ignore = "needs 512 file descriptors"]
     fn connection_flood_locks_no_client_out() {
-        let (_guard, addr, token) = start();
+        let (_node, addr, token) = start();
         let should_stop = AtomicBool::new(false);
         let flood = || {
             let mut open = VecDeque::new();
@@ -392,7 +414,7 @@ mod tests {
                     .and_then(|mut client| client.ask(&Request::Peers));
                 // Stop the flood before a panic, or the scope would never end.
                 should_stop.fetch_or(asked.is_err(), Ordering::Relaxed);
-                assert_eq!(asked.unwrap(), Response::Done);
+                assert_eq!(asked.unwrap(), NO_PEERS);
             }
             should_stop.store(true, Ordering::Relaxed);
         });
@@ -400,11 +422,15 @@ mod tests {
 
     #[test]
     fn streams_events_to_subscribers() {
-        let (_guard, addr, token) = start();
-        let client = Client::connect(addr, &token, TIMEOUT).unwrap();
-        let mut events = client.subscribe().unwrap();
-        for _ in 0..3 {
-            assert_eq!(events.wait().unwrap(), Response::Done);
-        }
+        let (node, addr, token) = start();
+        let mut events = Client::connect(addr, &token, TIMEOUT).unwrap().subscribe().unwrap();
+        let sent: [MessageId; 3] = std::array::from_fn(|_| node.send("", "pear").unwrap());
+
+        let responses = std::iter::repeat_with(|| events.wait().unwrap().response);
+        let accepted = responses.filter_map(|response| match response {
+            Response::Event { event: Event::Accepted { id, .. }, .. } => Some(id),
+            _ => None,
+        });
+        assert!(accepted.take(3).eq(sent));
     }
 }

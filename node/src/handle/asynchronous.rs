@@ -7,15 +7,18 @@ use futures_channel::oneshot;
 use futures_util::future::Shared;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
-use gossip_protocol::{Batch, Connectivity, Gap, Item, Message, MessageId, StartAt, members};
+use gossip_protocol::{
+    Batch, Connectivity, Gap, Item, Message, MessageId, StartAt, Survey, members,
+};
 
-use super::{Error, Handle, Topics, panicked};
-use crate::catch_up_goal::Goal;
+use super::operations::Operations;
+use super::shared::panicked;
+use super::{Handle, Topics};
+use crate::error::Error;
 use crate::reader::Reader;
 use crate::runtime::caller::Caller;
 use crate::runtime::members::MemberReader;
 use crate::runtime::shutdown::ShutdownError;
-use crate::runtime::{self, Runtime};
 
 /// A running node whose operations are futures and streams, for any executor; see
 /// [`Builder::spawn_async`](crate::Builder::spawn_async). Clones share the node.
@@ -40,7 +43,7 @@ struct Owner {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        self.handle.0.stopper.stop();
+        self.handle.shared.stopper.stop();
     }
 }
 
@@ -59,18 +62,9 @@ pub enum Update {
 }
 
 impl AsyncHandle {
-    pub(crate) fn spawn(runtime: Runtime) -> Result<Self, runtime::Error> {
-        let (end, ended) = oneshot::channel();
-        let handle = runtime.spawn_then(|result| {
-            let result = result.map_err(ShutdownError::from);
-            if let Err(Err(error)) = end.send(result.clone()) {
-                tracing::error!("the node did not stop cleanly: {error}");
-            }
-            result
-        })?;
-        // Detach the thread, so that no drop waits for it.
-        drop(handle.0.thread.try_recv());
-        Ok(Self(Arc::new(Owner { handle, ended: ended.shared() })))
+    /// `handle` must not own the node, so that no drop waits for it. `ended` gets the node's result.
+    pub(crate) fn new(handle: Handle, ended: oneshot::Receiver<Result<(), ShutdownError>>) -> Self {
+        Self(Arc::new(Owner { handle, ended: ended.shared() }))
     }
 
     /// Returns the blocking handle, whose clones do not keep the node running. Its methods that only
@@ -81,17 +75,21 @@ impl AsyncHandle {
     }
 
     fn caller(&self) -> Caller<'_> {
-        Caller::Task(&self.0.handle.0.queue)
+        Caller::Task(&self.0.handle.shared.queue)
+    }
+
+    fn node(&self) -> Operations<'_> {
+        Operations { caller: self.caller(), shared: &self.0.handle.shared }
     }
 
     /// See [`Handle::wait_caught_up`].
     pub async fn wait_caught_up(&self, timeout: Duration) -> Result<(), Error> {
-        self.caller().wait_for(Goal::CaughtUp, timeout).await
+        self.node().wait_caught_up(timeout).await
     }
 
     /// See [`Handle::send`].
     pub async fn send(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<MessageId, Error> {
-        self.caller().send(topic, payload.as_ref(), None).await
+        self.node().send(topic, payload.as_ref(), None).await
     }
 
     /// See [`Handle::send_timeout`].
@@ -101,7 +99,16 @@ impl AsyncHandle {
         payload: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.caller().send(topic, payload.as_ref(), Some(timeout)).await
+        self.node().send(topic, payload.as_ref(), Some(timeout)).await
+    }
+
+    /// See [`Handle::try_send`].
+    pub async fn try_send(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<MessageId, Error> {
+        self.send_timeout(topic, payload, Duration::ZERO).await
     }
 
     /// See [`Handle::send_confirmed`].
@@ -112,17 +119,48 @@ impl AsyncHandle {
         replicas: usize,
         timeout: Duration,
     ) -> Result<MessageId, Error> {
-        self.caller().send_confirmed(topic, payload.as_ref(), replicas, timeout).await
+        self.node().send_confirmed(topic, payload.as_ref(), replicas, timeout).await
+    }
+
+    /// See [`Handle::confirm`].
+    pub async fn confirm(
+        &self,
+        id: MessageId,
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<usize, Error> {
+        self.node().confirm(&[id], replicas, timeout).await
+    }
+
+    /// See [`Handle::confirm_all`].
+    pub async fn confirm_all(
+        &self,
+        ids: &[MessageId],
+        replicas: usize,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        self.node().confirm(ids, replicas, timeout).await.map(drop)
+    }
+
+    /// See [`Handle::send_all`]. If the future is dropped, some messages after those in `ids` may
+    /// still be sent.
+    pub async fn send_all(
+        &self,
+        topic: &str,
+        payloads: &[impl AsRef<[u8]>],
+        ids: &mut Vec<MessageId>,
+    ) -> Result<(), Error> {
+        self.node().send_all(topic, payloads, ids).await
     }
 
     /// See [`Handle::enqueue`]. If the future is dropped before it completes, nothing is queued.
     pub async fn enqueue(&self, topic: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
-        self.caller().enqueue(&self.0.handle.0.queue, topic, payload.as_ref()).await
+        self.node().enqueue(topic, payload.as_ref()).await
     }
 
     /// See [`Handle::flush`].
     pub async fn flush(&self) -> Result<(), Error> {
-        self.caller().flush(&self.0.handle.0.queue).await
+        self.node().flush().await
     }
 
     /// See [`Handle::send_retained`].
@@ -131,12 +169,31 @@ impl AsyncHandle {
         topic: &str,
         payload: impl AsRef<[u8]>,
     ) -> Result<MessageId, Error> {
-        self.caller().set_retained(topic, Some(payload.as_ref()), None).await
+        self.node().set_retained(topic, Some(payload.as_ref()), None).await
+    }
+
+    /// See [`Handle::send_retained_timeout`].
+    pub async fn send_retained_timeout(
+        &self,
+        topic: &str,
+        payload: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        self.node().set_retained(topic, Some(payload.as_ref()), Some(timeout)).await
     }
 
     /// See [`Handle::clear_retained`].
     pub async fn clear_retained(&self, topic: &str) -> Result<MessageId, Error> {
-        self.caller().set_retained(topic, None, None).await
+        self.node().set_retained(topic, None, None).await
+    }
+
+    /// See [`Handle::clear_retained_timeout`].
+    pub async fn clear_retained_timeout(
+        &self,
+        topic: &str,
+        timeout: Duration,
+    ) -> Result<MessageId, Error> {
+        self.node().set_retained(topic, None, Some(timeout)).await
     }
 
     /// See [`Handle::subscribe`].
@@ -177,16 +234,22 @@ impl AsyncHandle {
 
     /// See [`Handle::follow_members`].
     pub async fn follow_members(&self) -> Result<BoxStream<'static, members::Event>, Error> {
-        let state = (MemberReader::new(self.caller()).await??, Arc::clone(&self.0.handle.0.queue));
+        let state =
+            (MemberReader::new(self.caller()).await??, Arc::clone(&self.0.handle.shared.queue));
         let pages = stream::unfold(state, |(mut reader, queue)| async {
             Some((reader.read(Caller::Task(&queue)).await?, (reader, queue)))
         });
         Ok(pages.flat_map(stream::iter).fuse().boxed())
     }
 
+    /// See [`Handle::members`].
+    pub async fn members(&self) -> Result<Survey, Error> {
+        self.node().members().await
+    }
+
     /// See [`Handle::shutdown`]. Once the future has been polled, the node stops in any case.
     pub async fn shutdown(&self) -> Result<(), ShutdownError> {
-        self.0.handle.0.stopper.stop();
+        self.0.handle.shared.stopper.stop();
         self.wait().await
     }
 

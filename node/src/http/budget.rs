@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use gossip_protocol::Monotonic;
 use memmap2::MmapMut;
 
 use crate::requester::{HANG_UP_INTERVAL, Requester};
@@ -43,7 +42,7 @@ struct Long {
 
 /// Bytes of a [`Budget`], which return to it when this is dropped.
 #[derive(Debug)]
-pub struct Reservation {
+pub(super) struct Reservation {
     budget: Budget,
     bytes: usize,
 }
@@ -55,18 +54,9 @@ impl Budget {
         Self(Arc::new(Mutex::new(State { free_bytes: bytes, waiting: VecDeque::new() })))
     }
 
+    /// Waits in turn for `bytes`. Fails after [`TURN_TIMEOUT`], or if the client hangs up.
     pub(super) fn reserve(&self, bytes: usize, client: &dyn Requester) -> io::Result<Reservation> {
-        self.reserve_until(bytes, client, clock::monotonic() + TURN_TIMEOUT)
-            .ok_or_else(|| io::Error::new(ErrorKind::ResourceBusy, "too many large bodies wait"))
-    }
-
-    /// Waits in turn for `bytes`. Returns `None` at the deadline, or if the client hangs up.
-    pub fn reserve_until(
-        &self,
-        bytes: usize,
-        client: &dyn Requester,
-        deadline: Monotonic,
-    ) -> Option<Reservation> {
+        let deadline = clock::monotonic() + TURN_TIMEOUT;
         let me = thread::current();
         lock(&self.0).waiting.push_back(me.clone());
 
@@ -74,11 +64,11 @@ impl Budget {
             let mut state = lock(&self.0);
             if state.waiting[0].id() == me.id() && bytes <= state.free_bytes {
                 state.free_bytes -= bytes;
-                break Some(Reservation { budget: self.clone(), bytes });
+                break Ok(Reservation { budget: self.clone(), bytes });
             }
             drop(state);
             if client.has_left() || deadline <= clock::monotonic() {
-                break None;
+                break Err(io::Error::new(ErrorKind::ResourceBusy, "too many large bodies wait"));
             }
             thread::park_timeout(HANG_UP_INTERVAL.min(deadline.since(clock::monotonic())));
         };

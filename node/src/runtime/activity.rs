@@ -7,10 +7,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use gossip_protocol::observation::Datagram;
-use gossip_protocol::{Monotonic, Node, Now, Outputs, Wall};
-
-use crate::control::activity::{Activity, ActivityCursor};
+use gossip_protocol::observation::{Arrival, Datagram};
+use gossip_protocol::{Monotonic, Node, NodeId, Now, Outputs, PeerState, Wall};
+use serde::{Deserialize, Serialize};
 
 /// How many frames (the protocol units in a datagram) may be described in each `BUDGET_PERIOD`.
 const FRAME_BUDGET: usize = 512;
@@ -22,6 +21,31 @@ const IDLE_PERIODS_MAX: u32 = 50;
 const DATAGRAMS_MAX: usize = 1_024;
 /// The most messages in one answer.
 const ARRIVALS_MAX: u64 = 32;
+
+/// What a node has done since the previous request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Activity {
+    /// The datagrams that it sent, each with its time.
+    pub datagrams: Vec<(Wall, Datagram)>,
+    /// How many datagrams it sent that are not listed in `datagrams`.
+    pub missed_datagrams: u64,
+    /// The messages that it stored.
+    pub arrivals: Vec<Arrival>,
+    /// How many earlier messages it stored that are not listed in `arrivals`.
+    pub missed_arrivals: u64,
+    /// Its current and former neighbours.
+    pub links: Vec<(NodeId, PeerState)>,
+    /// The cursor for the next request.
+    pub next: ActivityCursor,
+}
+
+/// The point from which the next request continues: how many datagrams the node had sent, and how
+/// many messages it had stored, at its previous answer.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct ActivityCursor {
+    datagrams: u64,
+    messages: u64,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Recorder {

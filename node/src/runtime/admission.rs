@@ -21,9 +21,7 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
-#[cfg(any(test, feature = "control"))]
-use crate::control::SHORT_BYTES_MAX;
-use crate::control::StorageFailure;
+use crate::payloads::Payloads;
 use crate::requester::Requester;
 
 /// After a request has waited this long, one of its messages is accepted even if the window is
@@ -31,87 +29,80 @@ use crate::requester::Requester;
 /// exceptions.
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long accepted messages wait for the disk. Their sender then gets an error with their ids.
-pub(crate) const SAVE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const SAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a sender waits for the loop's reply: both timeouts above, and a margin.
 pub(crate) const SEND_TIMEOUT: Duration =
     Duration::from_secs(ADMISSION_TIMEOUT.as_secs() + SAVE_TIMEOUT.as_secs() + 1);
 /// The most messages taken from one request; the client resends the rest. This bounds the queue and
 /// keeps the reply within one frame.
-pub(crate) const TEXTS_MAX: usize = 16_384;
-/// A node whose sends do not wait for a disk takes at most 1/16 of its retention limits from one request, so that a
-/// request does not evict its own messages before the client can ask for their replicas.
-pub(super) const RETENTION_DIVISOR: usize = 16;
-/// About how many bytes a stored message needs beside its payload.
-pub(super) const RECORD_BYTES: usize = 320;
+const MESSAGES_MAX: usize = 16_384;
 /// The copies of a handle's message that a node may send per link. One is enough for delivery.
 pub(crate) const RELAYS: u8 = 1;
 /// A partly accepted request stays queued for this long, so that several send windows of messages
 /// share one reply and, with storage, one sync.
 const LINGER_TIME: Duration = Duration::from_millis(100);
 
-/// The reply to a request: the ids of the accepted messages, and why the next message was refused,
-/// if it was. It is an error if the data directory cannot be written.
-pub(crate) type Admitted = Result<(Vec<MessageId>, Option<Refused>), StorageFailure>;
+/// The reply to a request.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Admitted {
+    /// The accepted messages, which are the first of the request.
+    pub(crate) ids: Vec<MessageId>,
+    pub(crate) refusal: Option<Refusal>,
+}
+
+/// Why a request ended early.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The send window stayed closed for as long as the [`WaitPolicy`] allows.
+    WindowClosed,
+    /// The request has waited, and its client may have hung up meanwhile.
+    ClientInDoubt,
+    /// The next message is invalid, or the node is leaving.
+    Refused(Refused),
+    /// The next message cannot be a retained value.
+    NotRetainable(RetainError),
+    /// The data directory failed for this reason, so none of the accepted messages is saved.
+    Storage(String),
+}
 
 /// What happens to a request while the window stays closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
-    /// For clients of release 0.1.0 (577b404), which treat a refusal as a failure. One message is
-    /// accepted after [`ADMISSION_TIMEOUT`]. A short message is accepted even while senders are
-    /// held. A large one is not, because a few large messages would evict what the slow peer still
-    /// needs. Its request gets a reply with no ids and no refusal.
-    #[cfg(any(test, feature = "control"))]
-    OldClient,
     /// One message is accepted after [`ADMISSION_TIMEOUT`], unless senders are held. In that case
-    /// the request is refused with [`Refused::Full`], and the client retries.
+    /// the request is refused, and the client retries.
     RefuseIfHeld,
-    /// The request is refused with [`Refused::Full`] after this time.
+    /// The request is refused after this time.
     Timeout(Duration),
 }
 
 /// The messages of one request.
 pub(crate) struct Submission {
-    pub(crate) payloads: VecDeque<Vec<u8>>,
-    /// A single payload, used instead of `payloads`. It is shared so that the caller can retry.
-    pub(crate) shared: Option<Arc<dyn AsRef<[u8]> + Send + Sync>>,
+    pub(crate) payloads: Payloads,
     pub(crate) topic: Topic,
     /// The maximum copies of each message that a node may send per link.
     pub(crate) relays: u8,
+    /// Whether the messages are sent as retained values.
+    pub(crate) retains: bool,
     pub(crate) policy: WaitPolicy,
-    /// Present if the messages are sent as retained values. The channel carries the errors that
-    /// [`Refused`] has no variant for.
-    pub(crate) retain: Option<Sender<RetainError>>,
     /// Set when the loop takes the request. Until then, none of its messages can be accepted.
     pub(crate) is_taken: Arc<AtomicBool>,
-    /// If this client may have left when its turn comes, the request gets [`Refused::Full`]. Only
-    /// the loop can check that without a race against the client's next request.
+    /// The request ends if this client may have left when its turn comes. Only the loop can check
+    /// that without a race against the client's next request.
     pub(crate) requester: Option<Arc<dyn Requester>>,
 }
 
+#[cfg(test)]
 impl Submission {
-    pub(crate) fn new(
-        payloads: impl IntoIterator<Item = impl Into<Vec<u8>>>,
-        topic: Topic,
-        relays: u8,
-        policy: WaitPolicy,
-    ) -> Self {
-        let payloads = payloads.into_iter().take(TEXTS_MAX).map(Into::into).collect();
+    pub(super) fn of(texts: &[&str], policy: WaitPolicy) -> Self {
         Self {
-            payloads,
-            shared: None,
-            topic,
-            relays,
+            payloads: Payloads::many(texts.iter().copied()),
+            topic: Topic::default(),
+            relays: RELAYS,
+            retains: false,
             policy,
-            retain: None,
             is_taken: Arc::default(),
             requester: None,
         }
-    }
-
-    /// Returns the next payload to submit, or `None` if all have been accepted.
-    fn first(&self) -> Option<&[u8]> {
-        let shared = self.shared.as_deref().map(|shared| shared.as_ref());
-        self.payloads.front().map(Vec::as_slice).or(shared)
     }
 }
 
@@ -132,75 +123,62 @@ struct QueuedRequest {
 impl QueuedRequest {
     /// Submits up to `count` messages as the send window allows, and at least one. Returns any
     /// refusal.
-    fn accept(&mut self, now: Now, node: &mut Node, count: usize) -> Option<Refused> {
+    fn accept(&mut self, now: Now, node: &mut Node, count: usize) -> Option<Refusal> {
         let requester = self.submission.requester.as_ref();
         if requester.is_some_and(|client| client.may_have_left(self.has_waited)) {
-            return Some(Refused::Full);
+            return Some(Refusal::ClientInDoubt);
         }
 
-        let mut is_first_iteration = true;
-        let end = self.ids.len() + count;
-        while let Some(payload) = self.submission.first().filter(|_| self.ids.len() < end) {
-            let Submission { payloads, topic, relays, retain, .. } = &self.submission;
-            let is_first = std::mem::take(&mut is_first_iteration);
+        let before = self.ids.len();
+        let result = self.send(now, node, count);
+        self.submission.payloads.advance(self.ids.len() - before);
 
-            // On success, `sent` is the first id and the number of messages accepted.
-            let sent = if let Some(errors) = retain {
-                if !is_first && node.send_window_for(now, payload.len()) == 0 {
-                    return None;
-                }
-                match node.send_retained(now, topic, payload, *relays) {
-                    Ok(id) => Ok((id, 1)),
-                    Err(RetainError::Refused(refused)) => Err(refused),
-                    Err(error) => {
-                        // The client may have hung up.
-                        let _ = errors.try_send(error);
-                        // This refusal only ends the request. `Caller::admit_as` replaces it
-                        // when it finds the error.
-                        return Some(Refused::Full);
-                    }
-                }
-            } else if is_first {
-                // The first message bypasses the send window.
-                node.send_anyway_on(now, topic, payload, *relays).map(|id| (id, 1))
-            } else {
-                // Offer the following payloads too, so that the node can accept several at once.
-                let (contiguous, _) = payloads.as_slices();
-                let more = contiguous
-                    .get(1..contiguous.len().min(end - self.ids.len()))
-                    .unwrap_or_default();
-                node.send_run(now, topic, (payload, more), *relays)
-            };
-            let (first, count) = match sent {
-                Ok(run) => run,
-                // The window has closed. That does not count as a refusal, because the rest can be
-                // sent later.
-                Err(Refused::Full) => return None,
-                Err(why) => return Some(why),
-            };
-
-            let sequences = (0..count as u64).map(|n| first.sequence + n);
-            self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..first }));
-            self.submission.payloads.drain(..count.min(self.submission.payloads.len()));
-            self.submission.shared = None;
+        match result {
+            // If the window has closed, the rest can be sent later.
+            Ok(()) | Err(RetainError::Refused(Refused::Full)) => None,
+            Err(RetainError::Refused(refused)) => Some(Refusal::Refused(refused)),
+            Err(error) => Some(Refusal::NotRetainable(error)),
         }
-        None
+    }
+
+    /// Passes up to `count` messages to the node, and adds their ids. The first bypasses the window.
+    fn send(&mut self, now: Now, node: &mut Node, count: usize) -> Result<(), RetainError> {
+        let Submission { ref payloads, ref topic, relays, retains, .. } = self.submission;
+        let Some(first) = payloads.first() else { return Ok(()) };
+
+        if retains {
+            self.ids.push(node.send_retained(now, topic, first, relays)?);
+            for payload in payloads.iter().take(count).skip(1) {
+                if node.send_window_for(now, payload.len()) == 0 {
+                    break;
+                }
+                self.ids.push(node.send_retained(now, topic, payload, relays)?);
+            }
+            return Ok(());
+        }
+
+        self.ids.push(node.send_anyway_on(now, topic, first, relays)?);
+        let later = payloads.after_first(count - 1);
+        let mut rest = &later[..];
+        while let Some((payload, more)) = rest.split_first() {
+            // The node accepts several payloads at once if it can.
+            let (id, accepted) = node.send_run(now, topic, (payload, more), relays)?;
+            let sequences = id.sequence..id.sequence + accepted as u64;
+            self.ids.extend(sequences.map(|sequence| MessageId { sequence, ..id }));
+            rest = &rest[accepted..];
+        }
+        Ok(())
     }
 
     /// Applies the [`WaitPolicy`] after a timeout with the window closed. Returns any refusal.
-    fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refused> {
+    fn expire(&mut self, now: Now, node: &mut Node) -> Option<Refusal> {
         match self.submission.policy {
             // The request has made progress, so the client can resend the rest.
             _ if !self.ids.is_empty() => None,
-            WaitPolicy::Timeout(_) => Some(Refused::Full),
-            _ if !node.transport_status().senders_held => self.accept(now, node, 1),
-            WaitPolicy::RefuseIfHeld => Some(Refused::Full),
-            #[cfg(any(test, feature = "control"))]
-            WaitPolicy::OldClient => {
-                let is_large =
-                    self.submission.first().is_some_and(|payload| payload.len() > SHORT_BYTES_MAX);
-                if is_large { None } else { self.accept(now, node, 1) }
+            WaitPolicy::RefuseIfHeld if !node.transport_status().senders_held => {
+                self.accept(now, node, 1)
             }
+            _ => Some(Refusal::WindowClosed),
         }
     }
 
@@ -224,12 +202,13 @@ enum Turn {
     /// It was partly accepted, and stays queued with its remaining messages; see [`LINGER_TIME`].
     Lingers,
     /// It gets its reply, with the reason why its next message was refused, if it was.
-    Done(Option<Refused>),
+    Done(Option<Refusal>),
 }
 
 /// The waiting requests, and the replies to those that are done.
 pub(super) struct Admission {
-    /// The most messages and bytes taken from one request; see [`RETENTION_DIVISOR`].
+    /// The most messages and bytes taken from one request, unless sends wait for a disk. More might
+    /// evict each other before the client can ask for their replicas.
     messages_max: usize,
     bytes_max: usize,
     waiting: VecDeque<QueuedRequest>,
@@ -257,8 +236,8 @@ impl std::fmt::Debug for Admission {
 impl Admission {
     pub(super) fn new(limits: &Limits) -> Self {
         Self {
-            messages_max: limits.messages_max / RETENTION_DIVISOR,
-            bytes_max: limits.retained_bytes_max / RETENTION_DIVISOR,
+            messages_max: limits.share_messages(),
+            bytes_max: limits.share_bytes(),
             waiting: VecDeque::new(),
             done: Vec::new(),
             waits_for_disk: false,
@@ -278,20 +257,21 @@ impl Admission {
     ) {
         submission.is_taken.store(true, Ordering::SeqCst);
 
+        submission.payloads.truncate(MESSAGES_MAX);
         if !self.waits_for_disk {
             let mut bytes = 0;
             let fitting =
                 submission.payloads.iter().take(self.messages_max).take_while(|payload| {
-                    bytes += RECORD_BYTES + payload.len();
+                    bytes += Limits::record_bytes(payload.len());
                     bytes <= self.bytes_max
                 });
-            submission.payloads.truncate(fitting.count().max(1));
-            submission.payloads.shrink_to_fit();
+            let count = fitting.count().max(1);
+            submission.payloads.truncate(count);
         }
 
         let until = match submission.policy {
             WaitPolicy::Timeout(timeout) => now + timeout,
-            _ => now + ADMISSION_TIMEOUT,
+            WaitPolicy::RefuseIfHeld => now + ADMISSION_TIMEOUT,
         };
         self.waiting.push_back(QueuedRequest {
             submission,
@@ -318,7 +298,7 @@ impl Admission {
                 Turn::Waits => index += 1,
                 // Let the other requests go first, so that a stream does not delay them.
                 Turn::Lingers => self.waiting.make_contiguous()[index..].rotate_left(1),
-                Turn::Done(refused) => self.finish(index, refused),
+                Turn::Done(refusal) => self.finish(index, refusal),
             }
         }
 
@@ -330,7 +310,7 @@ impl Admission {
     /// Admits the request at `index`, unless it has to fail or wait.
     fn take_turn(&mut self, now: Now, node: &mut Node, index: usize) -> Turn {
         if self.is_leaving || node.is_leaving() {
-            return Turn::Done(Some(Refused::Leaving));
+            return Turn::Done(Some(Refusal::Refused(Refused::Leaving)));
         }
         if self.storage_error.is_some() {
             // `finish` puts the error in the reply.
@@ -346,7 +326,7 @@ impl Admission {
 
         // Wait until the whole request fits or a quarter of the window is free, because fewer,
         // larger replies are cheaper.
-        let next_bytes = request.submission.first().map_or(0, <[u8]>::len);
+        let next_bytes = request.submission.payloads.first().map_or(0, <[u8]>::len);
         let window = node.send_window_for(now, next_bytes);
         let needed = request.submission.payloads.len().min(node.send_window_size() / 4).max(1);
         if window < needed && may_wait {
@@ -368,7 +348,7 @@ impl Admission {
         debug_assert!(window > 0 || request.has_timed_out(now), "the request should still wait");
 
         let accepted_before = request.ids.len();
-        let refused = match window {
+        let refusal = match window {
             0 => request.expire(now, node),
             _ => request.accept(now, node, window),
         };
@@ -377,10 +357,10 @@ impl Admission {
 
         // If all links are slow, the window stays open for thousands of messages, and such a burst
         // would only fill their queues. Reply instead, unless that costs a sync.
-        let Some(next) = request.submission.first() else { return Turn::Done(refused) };
+        let Some(next) = request.submission.payloads.first() else { return Turn::Done(refusal) };
         let lingers = self.waits_for_disk || node.send_window_for(now, next.len()) == 0;
-        if !lingers || refused.is_some() || request.has_timed_out(now) {
-            return Turn::Done(refused);
+        if !lingers || refusal.is_some() || request.has_timed_out(now) {
+            return Turn::Done(refusal);
         }
 
         if accepted_before == 0 {
@@ -390,13 +370,10 @@ impl Admission {
     }
 
     /// Removes the request at `index`, and adds its reply to `done`.
-    fn finish(&mut self, index: usize, refused: Option<Refused>) {
+    fn finish(&mut self, index: usize, refusal: Option<Refusal>) {
         let Some(QueuedRequest { reply, ids, .. }) = self.waiting.remove(index) else { return };
-        let admitted = match &self.storage_error {
-            Some(reason) => Err(StorageFailure::new(reason.clone(), ids)),
-            None => Ok((ids, refused)),
-        };
-        self.done.push((reply, admitted));
+        let refusal = self.storage_error.clone().map(Refusal::Storage).or(refusal);
+        self.done.push((reply, Admitted { ids, refusal }));
     }
 }
 
@@ -468,14 +445,13 @@ mod tests {
         now: Now,
     ) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
-        let texts = Submission::new(texts.iter().copied(), Topic::default(), 1, policy);
-        admission.put(now.monotonic, texts, reply);
+        admission.put(now.monotonic, Submission::of(texts, policy), reply);
         answer
     }
 
-    /// Like `put`, for `count` short texts from an old client.
+    /// Like `put`, for `count` short texts.
     fn put_short(admission: &mut Admission, count: usize, now: Now) -> Receiver<Admitted> {
-        put(admission, &vec!["banana"; count], WaitPolicy::OldClient, now)
+        put(admission, &vec!["banana"; count], WaitPolicy::RefuseIfHeld, now)
     }
 
     fn admit_and_reply(admission: &mut Admission, node: &mut Node, now: Now) {
@@ -489,10 +465,17 @@ mod tests {
     /// How many messages were accepted, or `None` if there is no reply yet. Panics on a refusal.
     fn accepted(answer: &Receiver<Admitted>) -> Option<usize> {
         match answer.try_recv() {
-            Ok(Ok((ids, None))) => Some(ids.len()),
+            Ok(Admitted { ids, refusal: None }) => Some(ids.len()),
             Ok(other) => panic!("{other:?}"),
             Err(_) => None,
         }
+    }
+
+    /// The refusal of a request of which nothing was accepted.
+    fn refusal(answer: &Receiver<Admitted>) -> Refusal {
+        let Admitted { ids, refusal } = answer.try_recv().unwrap();
+        assert_eq!(ids, []);
+        refusal.unwrap()
     }
 
     /// The first request fills the window and the second waits. Two later requests with timeouts of
@@ -506,12 +489,11 @@ mod tests {
             let policy = WaitPolicy::Timeout(Duration::from_millis(millis));
             put(&mut admission, &["pear"], policy, at(1))
         });
-        let full = Ok(Ok((Vec::new(), Some(Refused::Full))));
         admit_and_reply(&mut admission, &mut node, at(1));
-        assert_eq!((at_once.try_recv(), accepted(&timed)), (full.clone(), None));
+        assert_eq!((refusal(&at_once), accepted(&timed)), (Refusal::WindowClosed, None));
         assert_eq!(admission.deadline(), Some(at(51).monotonic));
         admit_and_reply(&mut admission, &mut node, at(51));
-        assert_eq!((timed.try_recv(), accepted(&no_timeout)), (full, None));
+        assert_eq!((refusal(&timed), accepted(&no_timeout)), (Refusal::WindowClosed, None));
         assert_eq!(node.status().counters.accepted, 4);
     }
 
@@ -555,15 +537,15 @@ mod tests {
         let mut admission = admission();
         let (reply, answers) = bounded(5);
         for _ in 0..5 {
-            let mut submission =
-                Submission::new(["pear"], Topic::default(), 1, WaitPolicy::RefuseIfHeld);
+            let mut submission = Submission::of(&["pear"], WaitPolicy::RefuseIfHeld);
             submission.requester = Some(Arc::new(Gone));
             admission.put(at(0).monotonic, submission, reply.clone());
         }
         admit_and_reply(&mut admission, &mut node, at(0));
         exchange(&mut node, &mut neighbour);
         admit_and_reply(&mut admission, &mut node, at(0));
-        assert_eq!(answers.try_iter().last(), Some(Ok((Vec::new(), Some(Refused::Full)))));
+        let dropped = Admitted { ids: Vec::new(), refusal: Some(Refusal::ClientInDoubt) };
+        assert_eq!(answers.try_iter().last(), Some(dropped));
         assert_eq!(node.status().counters.accepted, 4);
     }
 
@@ -617,8 +599,8 @@ mod tests {
         admit_and_reply(&mut admission, &mut node, at(1));
         node.leave(at(2));
         admit_and_reply(&mut admission, &mut node, at(2));
-        let (ids, refused) = answer.try_recv().unwrap().unwrap();
-        assert_eq!((ids.len(), refused), (4, Some(Refused::Leaving)));
+        let Admitted { ids, refusal } = answer.try_recv().unwrap();
+        assert_eq!((ids.len(), refusal), (4, Some(Refusal::Refused(Refused::Leaving))));
     }
 
     #[test]
@@ -627,7 +609,7 @@ mod tests {
         let (mut node, mut admission) = (node(), Admission { storage_error, ..admission() });
         let answer = put_short(&mut admission, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
-        assert!(answer.try_recv().unwrap().is_err_and(|failure| !failure.was_relayed));
+        assert_eq!(refusal(&answer), Refusal::Storage("full".into()));
         assert_eq!(node.status().counters.accepted, 0);
     }
 
@@ -658,23 +640,16 @@ mod tests {
         assert_eq!(admission.deadline(), None);
     }
 
-    /// Three requests time out while senders are held. The current client is refused. Of the old
-    /// clients, the one with a large text gets an empty reply, and the other has one text accepted.
     #[test]
-    fn back_pressure_admits_only_short_texts_of_old_clients() {
+    fn back_pressure_admits_nothing_after_the_timeout() {
         let (mut node, mut admission) = (node(), admission());
         // Twenty unacknowledged messages are enough to make the neighbour a slow peer.
         for _ in 0..20 {
             node.send_anyway(at(1), b"apple", 1).unwrap();
         }
-        let refusable = put(&mut admission, &["banana"], WaitPolicy::RefuseIfHeld, at(1));
-        let text = "x".repeat(SHORT_BYTES_MAX + 1);
-        let large = put(&mut admission, &[&text], WaitPolicy::OldClient, at(1));
-        let short = put_short(&mut admission, 2, at(1));
+        let held = put_short(&mut admission, 1, at(1));
         admit_and_reply(&mut admission, &mut node, at(2_001));
-        let full = Ok((Vec::new(), Some(Refused::Full)));
-        assert_eq!(refusable.try_recv().unwrap(), full);
-        assert_eq!((accepted(&large), accepted(&short)), (Some(0), Some(1)));
+        assert_eq!(refusal(&held), Refusal::WindowClosed);
     }
 
     /// The empty text is refused, so "pear" before it is accepted and "plum" after it is not.
@@ -682,11 +657,11 @@ mod tests {
     fn invalid_text_ends_its_request() {
         let (mut node, mut admission) = (node(), admission());
         let answer = put_short(&mut admission, 1, at(1));
-        let several = put(&mut admission, &["pear", "", "plum"], WaitPolicy::OldClient, at(1));
+        let several = put(&mut admission, &["pear", "", "plum"], WaitPolicy::RefuseIfHeld, at(1));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
         let several = several.try_recv().unwrap();
-        assert!(matches!(several, Ok((ids, Some(_))) if ids.len() == 1));
+        assert!(matches!(several, Admitted { ids, refusal: Some(_) } if ids.len() == 1));
     }
 
     #[test]
@@ -696,14 +671,12 @@ mod tests {
             (limits.messages_max, limits.retained_bytes_max) = (messages_max, retained_bytes_max);
             let mut admission = Admission::new(&limits);
             drop(put_short(&mut admission, 100_000, at(1)));
-            let payloads = &admission.waiting[0].submission.payloads;
-            assert_eq!(payloads.capacity(), payloads.len());
-            payloads.len()
+            admission.waiting[0].submission.payloads.len()
         };
         assert_eq!(kept(64, usize::MAX), 4);
         assert_eq!(kept(usize::MAX, 16_000), 3);
         assert_eq!(kept(1, 1), 1);
-        assert_eq!(kept(usize::MAX, usize::MAX), TEXTS_MAX);
+        assert_eq!(kept(usize::MAX, usize::MAX), MESSAGES_MAX);
     }
 
     /// The message limit allows four messages, but the first already exceeds the limit of one byte.
@@ -737,13 +710,12 @@ mod tests {
     fn queued_invalid_text_is_refused_in_order() {
         let (mut node, mut admission) = (node(), admission());
         drop(put_short(&mut admission, 4, at(1)));
-        let bad = put(&mut admission, &[""], WaitPolicy::OldClient, at(1));
+        let bad = put(&mut admission, &[""], WaitPolicy::RefuseIfHeld, at(1));
         let last = put_short(&mut admission, 1, at(1_000));
         admit_and_reply(&mut admission, &mut node, at(1));
         assert!(bad.try_recv().is_err());
         admit_and_reply(&mut admission, &mut node, at(2_001));
-        let refused = Ok((Vec::new(), Some(Refused::Empty)));
-        assert_eq!(bad.try_recv().unwrap(), refused);
+        assert_eq!(refusal(&bad), Refusal::Refused(Refused::Empty));
         assert_eq!(accepted(&last), None);
     }
 
@@ -756,9 +728,8 @@ mod tests {
         let single = put_short(&mut admission, 1, at(2));
         node.leave(at(3));
         admit_and_reply(&mut admission, &mut node, at(3));
-        let refused = Ok((Vec::new(), Some(Refused::Leaving)));
-        assert_eq!(several.try_recv().unwrap(), refused);
-        assert_eq!(single.try_recv().unwrap(), refused);
+        assert_eq!(refusal(&several), Refusal::Refused(Refused::Leaving));
+        assert_eq!(refusal(&single), Refusal::Refused(Refused::Leaving));
         assert_eq!(admission.deadline(), None);
     }
 }

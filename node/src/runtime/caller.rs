@@ -10,12 +10,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use gossip_protocol::RetainError;
 
 use super::admission::{Admitted, SEND_TIMEOUT, Submission};
-use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue, Unanswered};
 use super::{Runtime, clock};
-use crate::control::Unanswered;
 use crate::requester::{HANG_UP_INTERVAL, Requester};
 
 #[derive(Clone, Copy)]
@@ -100,39 +98,11 @@ impl<'a> Caller<'a> {
 
     /// Submits messages and waits until they are accepted, and synced if the node has storage.
     pub(crate) async fn admit(self, submission: Submission) -> Result<Admitted, Unanswered> {
-        self.admit_with(|| submission).await
-    }
-
-    /// Like [`Caller::admit`], for a submission that is made on the loop's thread.
-    pub(crate) async fn admit_with(
-        self,
-        submission: impl FnOnce() -> Submission + Send + 'static,
-    ) -> Result<Admitted, Unanswered> {
         // The queue itself watches the submission's requester.
         let caller = if let Self::Server(queue, _) = self { Self::Thread(queue) } else { self };
         let put = |runtime: &mut Runtime, reply| {
-            runtime.admission.put(clock::monotonic(), submission(), reply);
+            runtime.admission.put(clock::monotonic(), submission, reply);
         };
         caller.ask(SEND_TIMEOUT, put).await
-    }
-
-    /// Like [`Caller::admit`], but sends the messages as retained values if `retains` is set.
-    ///
-    /// A message that cannot be retained ends the request. If it is the first, its [`RetainError`]
-    /// is returned. Otherwise the reply has the ids accepted so far and no refusal, so the client
-    /// resends the rest and gets the error then.
-    pub(crate) async fn admit_as(
-        self,
-        submission: Submission,
-        retains: bool,
-    ) -> Result<Result<Admitted, RetainError>, Unanswered> {
-        let (retain, errors) = retains.then(|| bounded(1)).unzip();
-        let admitted = self.admit(Submission { retain, ..submission }).await?;
-        let retain_error = errors.and_then(|errors| errors.try_recv().ok());
-        Ok(match (retain_error, admitted) {
-            (Some(error), Ok((ids, _))) if ids.is_empty() => Err(error),
-            (Some(_), Ok((ids, _))) => Ok(Ok((ids, None))),
-            (_, admitted) => Ok(admitted),
-        })
     }
 }

@@ -7,12 +7,11 @@ use crossbeam_channel::Sender;
 use gossip_protocol::{Connectivity, Monotonic, Node};
 
 use super::caller::Caller;
-use super::command_queue::ANSWER_TIMEOUT;
+use super::command_queue::{ANSWER_TIMEOUT, Unanswered};
 use crate::catch_up_goal::{Goal, Outcome};
-use crate::control::Unanswered;
 
 /// How long to wait for a node to catch up, unless the caller says. A new cluster waits up to 30 s
-/// for running members, if many of its seeds are silent. Not a stable API.
+/// for running members, if many of its seeds are silent.
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Waits up to `timeout` for the node to reach `goal`.

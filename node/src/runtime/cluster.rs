@@ -211,7 +211,7 @@ impl Runtime {
     }
 
     /// Starts a survey, or replies `None` if the node is busy.
-    pub(super) fn on_survey(
+    pub(crate) fn on_survey(
         &mut self,
         query: Query,
         timeout: Duration,
@@ -378,128 +378,22 @@ fn own_messages(node: &Node, number: NodeId) -> Vec<MessageInfo> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-    use std::thread;
-
     use gossip_protocol::testing::start;
-    use gossip_protocol::{Key, MemberState, PeerAddr, QueryResult, SlowPeers, Statistics};
+    use gossip_protocol::{Key, SlowPeers};
 
     use super::*;
-    use crate::control::Token;
-    use crate::control::client::Client;
-    use crate::control::cluster::ClusterClient;
-    use crate::control::payloads::PayloadClient;
-    use crate::control::{Request, Response};
-    use crate::runtime::Stopper;
 
     const KEY: Key = Key([3; 32]);
-    const TEST_TIMEOUT: Duration = Duration::from_secs(60);
-
-    /// A node on loopback that runs until it is dropped.
-    struct Running {
-        addr: SocketAddr,
-        stopper: Stopper,
-    }
-
-    impl Drop for Running {
-        fn drop(&mut self) {
-            self.stopper.stop();
-        }
-    }
 
     fn bind(config: &Config, cluster: &ClusterConfig) -> Result<Runtime, Error> {
         let listen = ([127, 0, 0, 1], 0).into();
         let options =
             Options { config: config.clone(), faults: Vec::new(), listen, confirm_within: None };
-        let mut runtime = Runtime::in_cluster(&options, cluster.clone(), Clock::default())?;
-        match runtime.open_control_port(config) {
-            // The system picked a port that is free only for UDP.
-            Err(Error::ControlPortTaken(_)) => bind(config, cluster),
-            opened => opened.map(|()| runtime),
-        }
+        Runtime::in_cluster(&options, cluster.clone(), Clock::default())
     }
 
     fn config(number: u32) -> Config {
         Config::new(NodeId(number), start(number.into()), KEY, number.into())
-    }
-
-    fn run(config: &Config, seed: Option<SocketAddr>) -> Running {
-        let mut cluster = ClusterConfig::default();
-        cluster.options.name = Some(format!("name{}", config.node));
-        cluster.seeds.extend(seed.map(|seed| seed.to_string().parse().unwrap()));
-        let runtime = bind(config, &cluster).unwrap();
-        let running = Running { addr: runtime.local_addr(), stopper: runtime.stopper() };
-        thread::Builder::new().spawn(move || runtime.run(&mut |_, _| {})).unwrap();
-        running
-    }
-
-    fn connect(node: &Running) -> ClusterClient {
-        ClusterClient::connect(node.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap().unwrap()
-    }
-
-    /// Nodes 2 and 3 join through node 1. A survey from node 3 must eventually list all three, and
-    /// a client of the basic control protocol must be served too.
-    #[test]
-    fn member_serves_surveys_and_old_clients() {
-        let seed = run(&config(1), None);
-        let others = [2, 3].map(|number| run(&config(number), Some(seed.addr)));
-        let mut client = connect(&others[1]);
-        assert_eq!(client.member().unwrap().name.as_deref(), Some("name3"));
-        let expired = crossbeam_channel::after(TEST_TIMEOUT);
-        loop {
-            let survey = client.survey(Query::Status, Duration::from_secs(5)).unwrap();
-            if survey.is_complete() && survey.members.iter().map(|it| it.node.0).eq(1..=3) {
-                break;
-            }
-            assert!(expired.try_recv().is_err(), "{survey:?}");
-        }
-        let mut older = Client::connect(seed.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
-        assert!(matches!(older.ask(&Request::Peers), Ok(Response::Peers(_))));
-    }
-
-    /// One `PayloadClient` alternates between cluster queries and other requests, for which it has
-    /// to switch protocol versions.
-    #[test]
-    fn one_client_makes_requests_of_every_protocol() {
-        let seed = run(&config(1), None);
-        let joiner = run(&config(2), Some(seed.addr));
-        let mut client =
-            PayloadClient::connect(joiner.addr, &Token::of(&KEY), TEST_TIMEOUT).unwrap();
-        let expired = crossbeam_channel::after(TEST_TIMEOUT);
-        let remote = loop {
-            let survey = client.survey(Query::Statistics, Duration::from_secs(5)).unwrap().unwrap();
-            let seed = survey.members.into_iter().find(|member| member.node == NodeId(1));
-            if let Some(answer) = seed.and_then(|member| member.answer) {
-                break answer.result;
-            }
-            assert!(expired.try_recv().is_err(), "the seed does not answer");
-        };
-        let QueryResult::Statistics(remote) = remote else { panic!("{remote:?}") };
-        for statistics in [remote, client.statistics().unwrap()] {
-            assert!(statistics.iter().map(|(statistic, _)| statistic).eq(Statistics::declared()));
-        }
-        assert_eq!(client.options().unwrap(), Some(gossip_protocol::NodeOptions::default()));
-        assert_eq!(client.member().unwrap().unwrap().node, NodeId(2));
-        assert!(matches!(client.ask(Request::Peers).unwrap().response, Response::Peers(_)));
-    }
-
-    #[test]
-    fn surveys_beyond_concurrency_limit_finish() {
-        let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let mut config = config(1);
-        config.neighbours.push(PeerAddr { node: NodeId(2), addr: silent.local_addr().unwrap() });
-        let node = run(&config, None);
-        thread::scope(|scope| {
-            // A node runs at most eight surveys at once, and each waits for the silent peer.
-            for _ in 0..12 {
-                scope.spawn(|| {
-                    let survey = connect(&node).survey(Query::Members, Duration::from_millis(500));
-                    let survey = survey.unwrap();
-                    assert_eq!(survey.members[0].state, MemberState::Alive);
-                    assert!(!survey.is_complete());
-                });
-            }
-        });
     }
 
     #[test]

@@ -83,8 +83,7 @@ impl Runtime {
     /// If a reply waits for the disk, so does the next send.
     fn has_single_sends(&self) -> bool {
         let mut replies = self.admission.done.iter();
-        !self.admission.waits_for_disk
-            && replies.any(|(_, it)| matches!(it, Ok((ids, _)) if ids.len() == 1))
+        !self.admission.waits_for_disk && replies.any(|(_, admitted)| admitted.ids.len() == 1)
     }
 
     pub(super) fn reply_to_senders(&mut self) {

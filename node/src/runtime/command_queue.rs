@@ -11,14 +11,13 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use gossip_protocol::{Limits, Node, Query, Survey};
+use gossip_protocol::{Limits, Node};
 use rustix::net::sendto;
 
 use super::Runtime;
 use super::send_queue::SendQueue;
 use super::socket::SEND_FLAGS;
 use crate::addresses::canonical;
-use crate::control::Unanswered;
 use crate::sync::lock;
 
 /// How long a caller waits for the socket loop.
@@ -29,6 +28,15 @@ const WAKE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The capacity of the queue.
 const COMMANDS_MAX: usize = 256;
+
+/// Why the node gave no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unanswered {
+    /// The node is overloaded or the wait timed out. It may answer later.
+    Busy,
+    /// The node has stopped, or the client has hung up.
+    Closed,
+}
 
 /// Code to run on the socket loop. It must not block.
 pub(super) type Command = Box<dyn FnOnce(&mut Runtime) + Send>;
@@ -129,6 +137,7 @@ impl CommandQueue {
     }
 
     /// Queues a command that replies later, and returns the channel of its reply.
+    #[cfg(any(test, feature = "control"))]
     pub(crate) fn request<T: Send + 'static>(
         &self,
         command: impl FnOnce(&mut Runtime, Sender<T>) + Send + 'static,
@@ -144,16 +153,6 @@ impl CommandQueue {
         command: impl FnOnce(&mut Runtime) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
         self.block(|caller| caller.call(command))
-    }
-
-    /// Starts a survey, which puts `query` to every member. The reply is `None` if the node is
-    /// busy.
-    pub(crate) fn start_survey(
-        &self,
-        query: Query,
-        timeout: Duration,
-    ) -> Result<Receiver<Option<Survey>>, Unanswered> {
-        self.request(move |runtime, reply| runtime.on_survey(query, timeout, reply))
     }
 
     /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.

@@ -28,10 +28,9 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::members::Tags;
 use gossip_protocol::{Monotonic, Node, PeerState};
 
-use super::admission::{Admission, Admitted, SAVE_TIMEOUT};
+use super::admission::{Admission, Admitted, Refusal, SAVE_TIMEOUT};
 use super::command_queue::CommandQueue;
 use super::{Runtime, clock};
-use crate::control::StorageFailure;
 use crate::storage::{Batch, DataDir, Identity, StorageError};
 
 mod backlog;
@@ -319,10 +318,10 @@ impl Journal {
 
     /// Takes the replies that report accepted messages, which have to wait for the disk.
     fn take_replies(&mut self, now: Monotonic, node: &Node, admission: &mut Admission) {
-        let has_ids = |(_, admitted): &mut (_, Admitted)| {
-            admitted.as_ref().is_ok_and(|(ids, _)| !ids.is_empty())
+        let must_wait = |(_, admitted): &mut (_, Admitted)| {
+            !admitted.ids.is_empty() && !matches!(admitted.refusal, Some(Refusal::Storage(_)))
         };
-        let accepted = admission.done.extract_if(.., has_ids);
+        let accepted = admission.done.extract_if(.., must_wait);
         let end = node.stored().end;
         let until = now + SAVE_TIMEOUT;
         let replies = accepted.map(|(sender, admitted)| Reply { end, until, sender, admitted });
@@ -489,8 +488,8 @@ impl Journal {
     /// Fails the `count` senders that have waited longest.
     fn fail_replies(&mut self, count: usize, reason: &str) {
         for Reply { sender, admitted, .. } in self.replies.drain(..count) {
-            let failed = admitted.and_then(|(ids, _)| Err(StorageFailure::new(reason.into(), ids)));
-            let _ = sender.try_send(failed);
+            let refusal = Some(Refusal::Storage(reason.into()));
+            let _ = sender.try_send(Admitted { refusal, ..admitted });
         }
     }
 

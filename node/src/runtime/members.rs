@@ -10,9 +10,8 @@ use gossip_protocol::members::{Changes, Cursor, Error, Event, Follower, Tags};
 use gossip_protocol::{Monotonic, Node, NodeId, Now};
 
 use super::caller::Caller;
-use super::command_queue::ANSWER_TIMEOUT;
+use super::command_queue::{ANSWER_TIMEOUT, Unanswered};
 use super::{Runtime, clock};
-use crate::control::Unanswered;
 
 /// How long the loop waits for a change before it answers with none. The reader can then check
 /// whether its consumer still exists.
@@ -29,6 +28,18 @@ pub(crate) async fn changes(
         runtime.member_waits.0.push(Wait { cursor, until, reply });
     });
     answer.await
+}
+
+/// Why a change to the tags was not saved.
+#[cfg(feature = "control")]
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub enum PersistError {
+    /// The node has no data directory. Nothing has changed.
+    NoDataDir,
+    /// The table refused the tags. Nothing has changed.
+    Table(Error),
+    /// The tags have changed, but the write failed for this reason. The node keeps trying.
+    Unsaved(String),
 }
 
 /// Turns the changes to the table into events.

@@ -17,8 +17,7 @@ use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic,
 
 use super::caller::Caller;
 use super::clock;
-use super::command_queue::{ANSWER_TIMEOUT, CommandQueue};
-use crate::control::Unanswered;
+use super::command_queue::{ANSWER_TIMEOUT, CommandQueue, Unanswered};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::raw_batch::RawBatch;
 use crate::retained::SeenValues;
@@ -56,7 +55,7 @@ pub(crate) struct StoreReader {
     /// `None` if it should not spool. Of retained values, a slow consumer wants only the latest.
     pub(crate) spool: Option<spool::Options>,
     /// Whether batches say which retained values are unknown.
-    pub(super) reports_unknown: bool,
+    pub(crate) reports_unknown: bool,
     /// Where long payloads go, if they are shared.
     pub(crate) pool: Option<Arc<PayloadPool>>,
     /// With `returned`, the channel on which the loop returns the subscription and its batch.

@@ -11,46 +11,14 @@ use gossip_protocol::{Confirmed, MessageId, Monotonic, Node, Now};
 
 use super::caller::Caller;
 use super::clock;
-use super::command_queue::ANSWER_TIMEOUT;
+use super::command_queue::{ANSWER_TIMEOUT, Unanswered};
 use crate::confirm_request::ConfirmRequest;
-use crate::control::Unanswered;
 
 /// The longest wait of one request. The protocol must be asked again within two seconds.
 const STEP: Duration = Duration::from_secs(1);
 
-/// How far a wait has got, which is known even if the node stops meanwhile.
-#[derive(Debug, Default)]
-pub(crate) struct Progress {
-    pub(crate) confirmed: Confirmed,
-    /// The known replicas of the first message that is not confirmed.
-    pub(crate) next_replicas: usize,
-}
-
-/// Waits until `wanted` other nodes hold each of the messages, or for `timeout`.
-pub(crate) async fn wait(
-    caller: Caller<'_>,
-    mut ids: &[MessageId],
-    wanted: usize,
-    timeout: Duration,
-    progress: &mut Progress,
-) -> Result<(), Unanswered> {
-    let end = clock::monotonic() + timeout;
-    while !ids.is_empty() {
-        let left = end.since(clock::monotonic());
-        let next = wait_for_any(caller, ConfirmRequest::new(ids, wanted, left)).await?;
-
-        ids = &ids[next.messages as usize..];
-        progress.confirmed.append(next);
-        progress.next_replicas = if next.messages == 0 { next.replicas } else { 0 };
-        if next.messages == 0 && end <= clock::monotonic() {
-            break;
-        }
-    }
-    Ok(())
-}
-
 /// Waits until at least the first message is confirmed, for the request's timeout or [`STEP`].
-pub(crate) async fn wait_for_any(
+pub(crate) async fn wait(
     caller: Caller<'_>,
     request: ConfirmRequest,
 ) -> Result<Confirmed, Unanswered> {

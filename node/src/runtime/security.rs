@@ -21,14 +21,16 @@ const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 /// erases the deeper stack frames itself.
 const SEED_STACK_BYTES: usize = 8 << 10;
 
+type KeyWatcher = Box<dyn FnMut(&Keys) + Send>;
+
 /// The security settings, kept so that they can be applied again if the node is rebuilt after a
 /// number collision.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct SecurityState {
     security: Security,
     keys: Option<Keys>,
-    /// The channels of [`Runtime::key_changes`].
-    watchers: Vec<Sender<Key>>,
+    /// See [`Runtime::watch_keys`].
+    watchers: Vec<KeyWatcher>,
     /// The reloading thread ends when this is dropped.
     reloading: Option<Sender<Infallible>>,
 }
@@ -64,34 +66,41 @@ impl Runtime {
         applied.map_err(|error| Error::Io("secure the node", error))
     }
 
-    /// Replaces the network keys; see [`Node::set_keys`]. The control port accepts the same ones.
+    /// Replaces the network keys; see [`Node::set_keys`].
     pub(crate) fn set_keys(&mut self, keys: Keys) {
         self.node.set_keys(self.clock.now(), &keys);
-        #[cfg(feature = "control")]
-        if let Some(control) = &self.control {
-            control.set_keys(&keys);
-        }
+        self.security_state.watchers.iter_mut().for_each(|watcher| watcher(&keys));
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
         }
 
-        if let Some(before) = self.security_state.keys.as_ref().filter(|before| **before != keys) {
+        if self.security_state.keys.as_ref().is_some_and(|before| *before != keys) {
             let fingerprints: Vec<_> =
                 keys.iter().map(|key| key.fingerprint().to_string()).collect();
             tracing::info!(fingerprints = %fingerprints.join(","), "changed the keys; the first is in use");
-            if before.first() != keys.first() {
-                self.security_state.watchers.retain(|watcher| watcher.send(*keys.first()).is_ok());
-            }
         }
         self.security_state.keys = Some(keys);
+    }
+
+    /// Calls `watcher` with the keys, now and whenever they are set. It must not block.
+    pub(crate) fn watch_keys(&mut self, mut watcher: impl FnMut(&Keys) + Send + 'static) {
+        self.security_state.keys.iter().for_each(&mut watcher);
+        self.security_state.watchers.push(Box::new(watcher));
     }
 
     /// Returns a channel that gets the key in use whenever it changes. It disconnects when the node
     /// stops.
     pub fn key_changes(&mut self) -> Receiver<Key> {
-        let (watcher, keys) = unbounded();
-        self.security_state.watchers.push(watcher);
-        keys
+        let (sender, changes) = unbounded();
+        let mut in_use = None;
+        self.watch_keys(move |keys| {
+            let fingerprint = keys.first().fingerprint();
+            if in_use.replace(fingerprint.clone()).is_some_and(|before| before != fingerprint) {
+                // The receiver may have been dropped.
+                let _ = sender.send(*keys.first());
+            }
+        });
+        changes
     }
 
     /// See [`Builder::watch_key_file`](crate::Builder::watch_key_file).

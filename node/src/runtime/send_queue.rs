@@ -8,10 +8,7 @@ use std::collections::VecDeque;
 use crossbeam_channel::Sender;
 use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, Topic};
 
-use super::admission::{
-    ADMISSION_TIMEOUT, Admission, Admitted, RECORD_BYTES, RELAYS, RETENTION_DIVISOR,
-};
-use crate::control::StorageFailure;
+use super::admission::{ADMISSION_TIMEOUT, Admission, Admitted, RELAYS, Refusal};
 
 /// The capacity, unless a sixteenth of the retention is less. A shutdown accepts all of it at once.
 const MESSAGES_MAX: usize = 1_024;
@@ -49,8 +46,8 @@ impl SendQueue {
             last_id: None,
             waiters: Vec::new(),
             is_closed: false,
-            messages_max: (limits.messages_max / RETENTION_DIVISOR).clamp(1, MESSAGES_MAX) as u64,
-            bytes_max: (limits.retained_bytes_max / RETENTION_DIVISOR).clamp(1, BYTES_MAX),
+            messages_max: limits.share_messages().clamp(1, MESSAGES_MAX) as u64,
+            bytes_max: limits.share_bytes().clamp(1, BYTES_MAX),
             payload_bytes_max: limits.message_bytes_max(),
         }
     }
@@ -72,7 +69,7 @@ impl SendQueue {
             _ => self.groups.push_back((topic.clone(), [payload.to_vec()].into())),
         }
 
-        self.bytes += RECORD_BYTES + bytes;
+        self.bytes += Limits::record_bytes(bytes);
         self.queued += 1;
         Ok(self.queued - self.accepted == 1)
     }
@@ -89,7 +86,7 @@ impl SendQueue {
         Wait { accepted: self.queued, is_flush: true }
     }
 
-    /// If the wait takes long, the reply is [`Refused::Full`], and a caller that is still there asks again.
+    /// If the wait takes long, the reply is [`Refusal::WindowClosed`], and a caller that is still there asks again.
     pub(crate) fn add_waiter(&mut self, now: Monotonic, wait: Wait, reply: Sender<Admitted>) {
         self.waiters.push((wait, now + ADMISSION_TIMEOUT, reply));
     }
@@ -116,13 +113,13 @@ impl SendQueue {
         self.waiters.retain(|(wait, until, reply)| {
             // A reply with an id waits for the disk.
             let ids = self.last_id.filter(|_| wait.is_flush);
-            let result = match &admission.storage_error {
-                Some(reason) => Err(StorageFailure::new(reason.clone(), Vec::from_iter(ids))),
-                None if wait.accepted <= self.accepted => Ok((Vec::from_iter(ids), None)),
-                None if *until <= now.monotonic => Ok((Vec::new(), Some(Refused::Full))),
+            let (ids, refusal) = match &admission.storage_error {
+                Some(reason) => (ids, Some(Refusal::Storage(reason.clone()))),
+                None if wait.accepted <= self.accepted => (ids, None),
+                None if *until <= now.monotonic => (None, Some(Refusal::WindowClosed)),
                 None => return true,
             };
-            admission.done.push((reply.clone(), result));
+            admission.done.push((reply.clone(), Admitted { ids: Vec::from_iter(ids), refusal }));
             false
         });
     }
@@ -156,7 +153,8 @@ impl SendQueue {
             let Ok((first, count)) = sent else { break };
 
             left -= count;
-            self.bytes -= payloads.drain(..count).map(|it| RECORD_BYTES + it.len()).sum::<usize>();
+            let sizes = payloads.drain(..count).map(|payload| payload.len());
+            self.bytes -= sizes.map(Limits::record_bytes).sum::<usize>();
             self.accepted += count as u64;
             self.last_id = Some(MessageId { sequence: first.sequence + count as u64 - 1, ..first });
         }

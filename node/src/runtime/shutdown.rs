@@ -111,7 +111,7 @@ impl Runtime {
         self.handover_timeout = timeout;
     }
 
-    pub(super) fn begin_shutdown(&mut self) {
+    pub(crate) fn begin_shutdown(&mut self) {
         if self.state == State::Running {
             let now = self.clock.now();
             tracing::info!("leaving the network");

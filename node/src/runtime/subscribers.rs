@@ -12,8 +12,8 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
 use gossip_protocol::{Event, Gap, Monotonic, Wall};
 
-use crate::control::SHORT_BYTES_MAX;
-
+/// A longer payload is called *large*. Excerpts are cut to this length.
+pub(crate) const SHORT_BYTES_MAX: usize = gossip_protocol::Query::PAYLOAD_BYTES_MAX;
 /// The capacity of a subscriber's queue in events.
 const EVENTS_MAX: usize = 4_096;
 /// The queue's approximate capacity in bytes: first for short payloads, and second for large ones
@@ -23,37 +23,28 @@ const BYTES_MAX: [usize; 2] = [4 << 20, 32 << 20];
 /// How long a stopping node waits for subscribers to process their last events.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A notification for a subscriber: an event, a count of dropped events, or both.
+/// What a subscriber is told: an event or a gap, a count of dropped events, or both.
 #[derive(Debug)]
-pub struct Told {
+pub struct Notification {
     /// When it occurred, by the node's wall clock.
     pub at: Wall,
-    /// The event, or `None` if this only reports dropped events.
+    /// The event, unless this reports a gap or only dropped events.
     pub event: Option<Event>,
+    /// The length of the event's payload before any truncation.
+    pub full_bytes: usize,
+    /// A range of messages that the node has missed.
+    pub gap: Option<Gap>,
     /// The number of events dropped since the previous notification.
     pub lost: u64,
-}
-
-/// A notification in a subscriber's queue.
-#[derive(Debug)]
-pub(super) struct Queued {
-    pub(super) notification: Told,
-    /// The length of the event's payload before any truncation.
-    #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
-    pub(super) full_bytes: usize,
-    /// A range of messages that the node has missed. If set, the notification has no event.
-    pub(super) gap: Option<Gap>,
 }
 
 /// The socket loop's end of one subscription.
 #[derive(Debug)]
 pub(super) struct Subscriber {
-    channel: Sender<Queued>,
+    channel: Sender<Notification>,
     queued_bytes: Arc<QueuedBytes>,
     /// Whether large payloads are truncated to [`SHORT_BYTES_MAX`].
     truncates: bool,
-    /// Whether gaps are queued as well as events.
-    pub(super) gets_gaps: bool,
     /// The events dropped since the last notification that was queued.
     lost: u64,
     /// Whether the [`Events`] has been dropped.
@@ -67,7 +58,7 @@ pub(super) struct Subscriber {
 /// The receiving end of [`Runtime::subscribe`](super::Runtime::subscribe).
 #[derive(Debug)]
 pub struct Events {
-    channel: Receiver<Queued>,
+    channel: Receiver<Notification>,
     queued_bytes: Arc<QueuedBytes>,
     /// The other end of `Subscriber::_closed`.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "for the control port"))]
@@ -90,52 +81,30 @@ impl Events {
     /// # Errors
     ///
     /// Fails on timeout, or if the node has stopped and the queue is empty.
-    pub fn wait(&self, timeout: Duration) -> Result<Told, RecvTimeoutError> {
-        self.wait_queued(timeout).map(|queued| queued.notification)
-    }
-
-    /// Like [`Events::wait`]. After
-    /// [`Runtime::subscribe_with_gaps`](super::Runtime::subscribe_with_gaps), a notification
-    /// without an event may come with a gap that the node has found.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`Events::wait`].
-    pub fn wait_with_gap(
-        &self,
-        timeout: Duration,
-    ) -> Result<(Told, Option<Gap>), RecvTimeoutError> {
-        self.wait_queued(timeout).map(|queued| (queued.notification, queued.gap))
+    pub fn wait(&self, timeout: Duration) -> Result<Notification, RecvTimeoutError> {
+        self.channel.recv_timeout(timeout).inspect(|notification| self.on_dequeued(notification))
     }
 
     /// Returns the next notification without blocking, if there is one.
     #[must_use]
-    pub fn take(&self) -> Option<Told> {
-        self.take_queued().map(|queued| queued.notification)
-    }
-
-    pub(super) fn wait_queued(&self, timeout: Duration) -> Result<Queued, RecvTimeoutError> {
-        self.channel.recv_timeout(timeout).inspect(|queued| self.on_dequeued(&queued.notification))
-    }
-
-    pub(super) fn take_queued(&self) -> Option<Queued> {
-        self.channel.try_recv().ok().inspect(|queued| self.on_dequeued(&queued.notification))
+    pub fn take(&self) -> Option<Notification> {
+        self.channel.try_recv().ok().inspect(|notification| self.on_dequeued(notification))
     }
 
     /// Sleeps for `time`, or until the node stops.
     #[cfg(any(test, feature = "control"))]
-    pub(super) fn pause(&self, time: Duration) {
+    pub(crate) fn pause(&self, time: Duration) {
         let _ = self.closed.recv_timeout(time);
     }
 
-    fn on_dequeued(&self, notification: &Told) {
+    fn on_dequeued(&self, notification: &Notification) {
         let bytes = notification.payload_bytes();
         self.queued_bytes[size_class(bytes)].fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
-impl Told {
-    pub(super) fn payload_bytes(&self) -> usize {
+impl Notification {
+    pub(crate) fn payload_bytes(&self) -> usize {
         self.event.as_ref().map_or(0, |event| event.payload().len())
     }
 }
@@ -156,7 +125,6 @@ impl Subscriber {
                 channel: sender,
                 queued_bytes,
                 truncates: false,
-                gets_gaps: false,
                 lost: 0,
                 is_gone: false,
                 _closed,
@@ -166,12 +134,11 @@ impl Subscriber {
         )
     }
 
-    /// Like [`Subscriber::new`], but for the control port: the subscriber also gets gaps, and its
-    /// payloads are truncated to [`SHORT_BYTES_MAX`].
+    /// Like [`Subscriber::new`], with payloads truncated to [`SHORT_BYTES_MAX`].
     #[cfg(any(test, feature = "control"))]
     pub(super) fn of_excerpts() -> (Self, Events) {
         let (subscriber, events) = Self::new();
-        (Self { truncates: true, gets_gaps: true, ..subscriber }, events)
+        (Self { truncates: true, ..subscriber }, events)
     }
 
     /// Queues an event or a gap, along with the count of dropped events. With neither, queues only
@@ -181,18 +148,17 @@ impl Subscriber {
         let is_truncated = self.truncates && full_bytes > SHORT_BYTES_MAX;
         let event =
             event.map(|event| if is_truncated { truncated(&event) } else { event.into_owned() });
-        let notification = Told { at, event, lost: self.lost };
+        let notification = Notification { at, event, full_bytes, gap, lost: self.lost };
 
         let bytes = notification.payload_bytes();
         let queued_bytes = &self.queued_bytes[size_class(bytes)];
         // `fetch_add` returns the previous total, so the payload that crosses the limit still fits.
         let has_room =
             queued_bytes.fetch_add(bytes, Ordering::Relaxed) <= BYTES_MAX[size_class(bytes)];
-        let queued = Queued { notification, full_bytes, gap };
         let sent = if has_room && self.channel.len() < EVENTS_MAX {
-            self.channel.try_send(queued)
+            self.channel.try_send(notification)
         } else {
-            Err(TrySendError::Full(queued))
+            Err(TrySendError::Full(notification))
         };
 
         match sent {
@@ -200,9 +166,9 @@ impl Subscriber {
                 self.lost = 0;
                 return;
             }
-            Err(TrySendError::Full(queued)) => {
+            Err(TrySendError::Full(notification)) => {
                 // A notification that only reports the count is not itself a lost event.
-                self.lost += u64::from(queued.notification.event.is_some() || gap.is_some());
+                self.lost += u64::from(notification.event.is_some() || gap.is_some());
             }
             Err(TrySendError::Disconnected(_)) => self.is_gone = true,
         }
@@ -238,8 +204,9 @@ impl Subscribers {
     pub(super) fn finish(self, at: Wall, clock: impl Fn() -> Monotonic) {
         let until = clock() + DRAIN_TIMEOUT;
         for Subscriber { channel, lost, .. } in self.0.iter().filter(|it| it.lost > 0) {
-            let notification = Told { at, event: None, lost: *lost };
-            let _ = channel.try_send(Queued { notification, full_bytes: 0, gap: None });
+            let notification =
+                Notification { at, event: None, full_bytes: 0, gap: None, lost: *lost };
+            let _ = channel.try_send(notification);
         }
         // Collecting drops every subscriber, which disconnects it. Do that before waiting for any
         // of them, because it wakes the threads that are sleeping between batches.
@@ -256,7 +223,7 @@ impl Subscribers {
     }
 
     pub(super) fn notify_gap(&mut self, at: Wall, gap: Gap) {
-        for subscriber in self.0.iter_mut().filter(|subscriber| subscriber.gets_gaps) {
+        for subscriber in &mut self.0 {
             subscriber.notify(at, None, Some(gap));
         }
     }
@@ -341,7 +308,7 @@ mod tests {
         subscribers.add(subscriber);
         subscribers.notify(Wall(1), &mut (0..EVENTS_MAX + 5).map(|_| dead()).collect());
         subscribers.finish(Wall(2), || Monotonic(0));
-        let all: Vec<Told> = std::iter::from_fn(|| events.take()).collect();
+        let all: Vec<Notification> = std::iter::from_fn(|| events.take()).collect();
         assert_eq!(all.len(), EVENTS_MAX + 1);
         assert_eq!(
             all.last().map(|notification| (notification.event.is_none(), notification.lost)),
@@ -378,9 +345,8 @@ mod tests {
         let large = || Event::Accepted { id, payload: vec![0; bytes] };
         subscribers.notify(Wall(1), &mut vec![large(), large(), dead()]);
         for (events, kept) in [(whole, bytes), (cut, SHORT_BYTES_MAX)] {
-            let all = std::iter::from_fn(|| events.take_queued());
-            let lengths: Vec<_> =
-                all.map(|it| (it.notification.payload_bytes(), it.full_bytes)).collect();
+            let all = std::iter::from_fn(|| events.take());
+            let lengths: Vec<_> = all.map(|it| (it.payload_bytes(), it.full_bytes)).collect();
             assert_eq!(lengths, [(kept, bytes), (kept, bytes), (0, 0)]);
         }
     }

@@ -9,9 +9,8 @@ use crossbeam_channel::Receiver;
 use futures_channel::oneshot;
 use gossip_protocol::Monotonic;
 
-use super::command_queue::{Command, CommandQueue};
+use super::command_queue::{Command, CommandQueue, Unanswered};
 use super::{Runtime, clock};
-use crate::control::Unanswered;
 
 /// The most calls that begin between two socket reads.
 const CALLS_PER_TURN: usize = 256;

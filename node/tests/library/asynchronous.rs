@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::harness::{SHORT_WAIT, TIMEOUT, builder, mute};
+use crate::harness::{SHORT_WAIT, TIMEOUT, builder, mute, numbered};
 
 async fn pair() -> [AsyncHandle; 2] {
     let first = builder().handover_timeout(TIMEOUT).spawn_async().unwrap();
@@ -87,6 +87,30 @@ async fn neither_a_wait_nor_the_last_drop_blocks() {
     stopping.set_faults(Vec::new()).unwrap();
     assert_eq!(stopping.wait(), Ok(()));
     second.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn burst_is_sent_and_confirmed_without_blocking() {
+    let [first, second] = pair().await;
+    let sender = first.clone();
+    // Spawning shows that the futures are `Send`.
+    let burst = tokio::spawn(async move {
+        let mut ids = vec![sender.send_retained_timeout("t", "value", TIMEOUT).await?];
+        ids.push(sender.clear_retained_timeout("t", TIMEOUT).await?);
+        sender.send_all("t", &numbered(5_000), &mut ids).await?;
+        sender.confirm_all(&ids, 1, TIMEOUT).await?;
+        Ok::<_, Error>((ids, sender.members().await?))
+    });
+    let (ids, survey) = burst.await.unwrap().unwrap();
+    assert_eq!((ids.len(), survey.members.len()), (5_002, 2));
+    assert_eq!(second.blocking().status().unwrap().messages, 5_003);
+
+    // A wait that cannot end leaves the only thread to other futures.
+    tokio::select! {
+        biased;
+        confirmed = first.confirm(ids[0], 2, Duration::MAX) => panic!("{confirmed:?}"),
+        sent = first.try_send("t", "meanwhile") => assert!(sent.is_ok()),
+    }
 }
 
 /// The recipe of docs/embed/library.md.

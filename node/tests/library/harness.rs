@@ -14,9 +14,11 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for something that must not happen.
 pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(200);
 
+pub(crate) const KEY: Key = Key([1; 32]);
+
 /// A node on a free port of loopback.
 pub(crate) fn builder() -> Builder {
-    Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into())
+    Builder::new(KEY).listen(([127, 0, 0, 1], 0).into())
 }
 
 /// Limits with which a node retains at most this many messages.

@@ -5,6 +5,7 @@
 mod asynchronous;
 mod config_map;
 mod confirming;
+mod control;
 mod harness;
 mod key_file;
 mod members;

@@ -1,6 +1,6 @@
 //! `gossip attach-node`: makes a node inside another program visible to the other commands.
 //!
-//! The record names this command's process instead of the application's. No command of any release
+//! The record names this command's process instead of the application's. No command
 //! can therefore signal the application, and its pid need not be visible from here.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -153,15 +153,12 @@ impl Attachment<'_> {
 }
 
 fn is_authentication_failure(error: &client::Error) -> bool {
-    matches!(error, client::Error::NotAllowed(_) | client::Error::NoHandshake(_))
+    matches!(error, client::Error::NotAllowed(_) | client::Error::Outdated(_))
 }
 
 fn unreachable(port: u16, error: &client::Error) -> Error {
     let next = match error {
-        client::Error::NotAllowed(_) => {
-            "give --key-file the key that the program uses; if the port is forwarded to a node of \
-             release 0.1.2, upgrade that node"
-        }
+        client::Error::NotAllowed(_) => "give --key-file the key that the program uses",
         _ => concat!(
             "check the port with `",
             tool!(list_tcp_ports),

@@ -3,13 +3,13 @@
 use std::env;
 use std::time::Duration;
 
-use gossip_protocol::{Connectivity, NodeId, PeerState};
+use gossip_protocol::{MemberInfo, NodeId, PeerState};
 
 use crate::api;
 use crate::cli::args::timeout;
 use crate::cli::render::{count, nodes_text};
 use crate::cli::{Error, Global, args, output};
-use crate::network::{NodeRecord, ProcessId, Record, StateDir, query};
+use crate::network::{NodeRecord, ProcessId, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -85,18 +85,12 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
 
 fn check_caught_up(record: &Record, node: NodeId) -> Result<(), Error> {
     let mut client = record.client(node)?;
-    let wait = client.catch_up_wait().map_err(|error| Error::no_answer(node, &error))?;
-    match client.verified_connectivity().map_err(|error| Error::no_answer(node, &error))? {
-        Some(Connectivity::CaughtUp) => Ok(()),
-        Some(_) => Err(Error::failed(
+    match client.catch_up_wait().map_err(|error| Error::no_answer(node, &error))? {
+        None => Ok(()),
+        Some(wait) => Err(Error::failed(
             format!("node {node} has not caught up"),
-            format!("it is {}", wait.as_deref().unwrap_or("cut off, or still joining or fetching")),
+            format!("it is {wait}"),
             "wait for it with --timeout; `gossip status` shows its neighbours",
-        )),
-        None => Err(Error::failed(
-            format!("cannot check whether node {node} has caught up"),
-            "its older release does not report that",
-            "restart it with this release, or leave out --caught-up",
         )),
     }
 }
@@ -135,12 +129,7 @@ fn select(record: &Record, text: &str) -> Result<api::NodeChecked, Error> {
 fn check(record: &Record, found: &NodeRecord) -> Result<api::NodeChecked, Error> {
     let node = found.node;
     let info = record.client(node)?.member().map_err(|error| Error::no_answer(node, &error))?;
-    let (name, ready, peers) = match info {
-        Some(info) => (info.name, Some(info.ready), info.peers),
-        None => (None, None, query::one(record, node, query::peers)?),
-    };
+    let MemberInfo { name, ready, peers, .. } = info;
     let alive_neighbours = peers.iter().filter(|it| it.state == PeerState::Alive).count() as u64;
-    // Otherwise, apply the rule that release 577b404 uses for `/ready`.
-    let ready = ready.unwrap_or(alive_neighbours > 0 || found.peers.is_empty());
     Ok(api::NodeChecked { network: record.name.clone(), node, name, ready, alive_neighbours })
 }

@@ -106,6 +106,6 @@ fn resolve(
 /// Whether a node on this host waits through a partition for a member. That can outlast its record.
 fn is_awaited(record: &Record, cluster: &Cluster, member: NodeId) -> bool {
     let local = cluster.members().filter(|it| it.is_local && it.peers.is_some());
-    let waits = local.filter_map(|it| record.client(it.node).ok()?.partition_waits().ok()?);
+    let waits = local.filter_map(|it| record.client(it.node).ok()?.partition_waits().ok());
     waits.flatten().any(|wait| wait.absent.contains(&member))
 }

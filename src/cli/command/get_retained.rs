@@ -47,17 +47,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let is_prefix = args.topics.topic.is_none();
 
     let waited = Lacking::wait(args.timeout, || {
-        let is_cut_off = client.connectivity()? == Some(Connectivity::CutOff);
+        let is_cut_off = client.connectivity()? == Connectivity::CutOff;
         Ok(Lacking { is_cut_off, unknown: client.unknown_retained(topic, is_prefix)? })
     });
     // A timeout is reported after the values.
     let mut lacking = waited.map_err(no_answer)?;
 
-    let values = client.retained(topic.map_or("", Topic::as_str));
-    let mut values = values.map_err(no_answer)?.ok_or_else(|| {
-        let what = format!("cannot list the retained values of node {node}");
-        Error::failed(what, "its older release has none", "restart it with this release")
-    })?;
+    let mut values = client.retained(topic.map_or("", Topic::as_str)).map_err(no_answer)?;
     values.retain(|value| args.topics.topic.as_ref().is_none_or(|topic| *topic == value.topic));
 
     // A value may have arrived or become unknown during the listing.

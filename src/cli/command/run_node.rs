@@ -8,9 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded};
-use gossip_node::Builder;
 use gossip_node::discovery::{ParseSeedError, SEEDS_MAX, Seed};
-use gossip_node::runtime::{self, Runtime};
+use gossip_node::{Bound, Builder, runtime};
 use gossip_protocol::{ClusterOptions, Incarnation, Keys, NodeId, Origin, PartnerChoice, PeerAddr};
 use gossip_sim::topology::Kind;
 use nix::sys::signal::{SigSet, Signal};
@@ -194,7 +193,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
     let bound = builder.first_number(node).rng_seed(seed).bind();
-    let mut runtime = bound.map_err(|cause| error::cannot_start(node, cause))?;
+    let mut bound = bound.map_err(|cause| error::cannot_start(node, cause))?;
+    let runtime = &mut bound.runtime;
     let Origin { node, incarnation } = runtime.origin();
 
     let level = if output::is_quiet() { LogLevel::Error } else { LogLevel::Info };
@@ -223,7 +223,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         registrar = Some(record_numbers(state.clone(), global.network.clone(), process, numbers)?);
     }
 
-    let done = live(&Global { json, ..global.clone() }, args, runtime, api, &log);
+    let done = live(&Global { json, ..global.clone() }, args, bound, api, &log);
     let redrawn = registrar.and_then(|registrar| registrar.join().ok().flatten());
     let _ = state.unregister(&global.network, redrawn.unwrap_or(node));
     done
@@ -233,11 +233,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 fn live(
     global: &Global,
     args: &Args,
-    mut runtime: Runtime,
+    mut bound: Bound,
     api: Option<http_api::Port>,
     log: &Log,
 ) -> Result<(), Error> {
     let json = global.json;
+    let runtime = &mut bound.runtime;
     let node = runtime.origin().node;
     log.note(&format!(
         "node {node} listens on {}, with a receive buffer of {} KiB; press Ctrl-C to leave",
@@ -246,13 +247,12 @@ fn live(
     ));
 
     interrupt::wait_for_children();
-    let print =
-        || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe_with_gaps());
+    let print = || printer::print(json, node, runtime.redrawn_numbers(), runtime.subscribe());
     let printer = args::prints_payloads(args.events, json).then(print).transpose()?;
 
     // The error of a `Handle` has no room for the peers that lack messages.
     let (explain, explained) = bounded(1);
-    let handle = runtime.spawn_then(move |ended| {
+    let handle = bound.spawn(move |ended| {
         let Err((error, why)) = ended.map_err(stop::explain) else { return Ok(()) };
         // The channel has room for this one.
         let _ = explain.try_send(why);

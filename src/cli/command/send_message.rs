@@ -13,9 +13,8 @@ mod restart;
 mod stdin_lines;
 mod unconfirmed;
 mod wait_note;
-mod window;
 
-use gossip_node::control::payloads::SendError;
+use gossip_node::control::client::SendError;
 use gossip_node::runtime::clock;
 use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
 
@@ -123,16 +122,12 @@ fn send(
     let id = submit(&mut client, record, node, payload, options, began)?;
     let warning = options.warn_if_unordered(&mut client);
 
-    let confirmation = if options.replicas.is_some() {
+    let confirm = |wanted| {
         // The error names the id even after Ctrl-C.
-        let wait = replicas::Wait { record, node, options, interrupt: &interrupt::watch()? };
-        wait.confirm(&mut client, &[id], began)
-    } else {
-        None
+        let wait = replicas::Wait { node, options, interrupt: &interrupt::watch()? };
+        wait.confirm(&mut client, id, wanted, began)
     };
-
-    let replicas = confirmation.as_ref().map(|confirmation| confirmation.replicas);
-    confirmation.map_or(Ok(()), |confirmation| confirmation.result)?;
+    let replicas = options.replicas.map(confirm).transpose()?;
 
     let document = api::MessageSent { id: id.to_string(), replicas, warning };
     let printed = output::answer(global, &document, &format!("{id}\n"));
@@ -161,10 +156,10 @@ fn submit(
         Err(SendError::Storage(failure)) => Err(error::unsaved(node, WHAT, &failure)),
         Err(SendError::Retain(why)) => Err(error::not_retained(node, WHAT, &why)),
         Err(SendError::Refused(Refused::Full)) => Err(note.error(node, WHAT)),
-        Err(SendError::Refused(refused)) if !matches!(refused, Refused::TooLong { .. }) => {
-            Err(Error::refused(node, &refused))
+        Err(SendError::Refused(Refused::TooLong { .. })) => {
+            Err(Limit::of(client, node)?.refusal(WHAT, payload.len() as u64))
         }
-        Err(_) => Err(Limit::of(client, node)?.refusal(WHAT, payload.len() as u64)),
+        Err(SendError::Refused(refused)) => Err(Error::refused(node, &refused)),
     }
 }
 

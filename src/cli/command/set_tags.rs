@@ -1,6 +1,6 @@
 //! `gossip set-tags`.
 
-use gossip_node::control::members::PersistError;
+use gossip_node::control::PersistError;
 use gossip_protocol::members::{self, Tags};
 
 use crate::api::Change;
@@ -50,7 +50,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let what = format!("cannot set the tags of node {node}");
     let answer = if args.persist {
         let answer = client.persist_tags(&set, &args.remove);
-        Ok(Some(persisted(&what, answer.map_err(|error| Error::no_answer(node, &error))?)?))
+        Ok(persisted(&what, answer.map_err(|error| Error::no_answer(node, &error))?)?)
     } else {
         client.update_tags(&set, &args.remove)
     };
@@ -66,25 +66,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 /// Separates the failures that only `--persist` has from the member table's answer.
 fn persisted(
     what: &str,
-    answer: Option<Result<Tags, PersistError>>,
+    answer: Result<Tags, PersistError>,
 ) -> Result<Result<Tags, members::Error>, Error> {
     match answer {
-        Some(Ok(tags)) => Ok(Ok(tags)),
-        Some(Err(PersistError::Table(error))) => Ok(Err(error)),
-        Some(Err(PersistError::NoDataDir)) => Err(Error::failed(
+        Ok(tags) => Ok(Ok(tags)),
+        Err(PersistError::Table(error)) => Ok(Err(error)),
+        Err(PersistError::NoDataDir) => Err(Error::failed(
             what,
             "it has no data directory to keep them in",
             "start it with `run-node --data-dir DIR`, or leave out --persist",
         )),
-        Some(Err(PersistError::Unsaved(why))) => Err(Error::failed(
+        Err(PersistError::Unsaved(why)) => Err(Error::failed(
             "the tags have changed, but may not survive a restart",
             why,
             "check the disk, and run the command again",
-        )),
-        None => Err(Error::failed(
-            what,
-            "it runs an earlier release or a build without storage, which cannot save tags",
-            "restart it with this release, or leave out --persist",
         )),
     }
 }

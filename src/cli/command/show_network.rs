@@ -51,7 +51,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         Ok(options) => shown.launch_options = options,
         Err(error) => output::warn(&Error::from(error).on_one_line()),
     }
-    shown.options = record.query_each(shown.responsive(), |client| client.options());
+    shown.options = record.query_each(shown.responsive(), |client| client.options().map(Some));
     if global.json {
         shown.fetch_statistics(args.survey.timeout);
     }
@@ -189,7 +189,7 @@ impl<'a> Shown<'a> {
             groups.entry(text(options)).or_default().push(*node);
         }
         groups.remove(&common);
-        // A node that an earlier release added may lack some of the network's options.
+        // A node that did not answer this request may lack some of the network's options.
         let is_silent = |node: &NodeId| !common.is_empty() && !self.options.contains_key(node);
         for node in self.responsive().map(|local| local.node).filter(is_silent) {
             groups.entry("not reported".into()).or_default().push(node);

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::thread;
 
 use crossbeam_channel::Sender;
+use gossip_node::control::Excerpt;
 use gossip_node::control::Response;
-use gossip_node::control::payloads::Excerpt;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, Gap, NodeId, Wall};
 

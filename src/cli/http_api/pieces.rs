@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use gossip_node::control::payloads::EXCERPT_BYTES_MAX;
+use gossip_node::control::EXCERPT_BYTES_MAX;
 use gossip_node::{SharedPayload, SharedPayloads};
 use gossip_protocol::Item;
 

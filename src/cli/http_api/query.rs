@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use gossip_node::http::{Body, Budget, Request};
+use gossip_node::send::SendRequest;
 use gossip_protocol::members::MEMBERS_MAX;
 use gossip_protocol::{StartAt, Topic, parse_duration};
 use percent_encoding::percent_decode_str;
@@ -151,6 +152,12 @@ impl Query {
                 .refuse("conflicting parameters", "give either topic or topic-prefix"));
         }
         Ok(query)
+    }
+
+    /// Returns a request to send on the topic, with the replicas.
+    pub(super) fn send_request(&self) -> SendRequest<()> {
+        let topic = self.topics.topic.clone().unwrap_or_default();
+        SendRequest { replicas: self.replicas.unwrap_or(0), ..SendRequest::new(topic, ()) }
     }
 
     /// Returns what every selected topic begins with.

@@ -166,7 +166,7 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
 pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     let node = api.node.info()?.node;
     let timeout = query.timeout.unwrap_or(CATCH_UP_TIMEOUT);
-    let unknown = || api.node.unknown_values(query.topics.start().cloned());
+    let unknown = || api.node.unknown_values(query.topics.start().cloned(), true);
     let check = |lacking: Lacking| {
         lacking.check(node, timeout).map_err(|error| Refusal(Status::UNAVAILABLE, Box::new(error)))
     };

@@ -1,10 +1,11 @@
 //! The routes that send messages, and set or clear retained values.
 
-use std::sync::Arc;
+use std::iter;
 
 use gossip_node::http::{Body, Request};
-use gossip_node::runtime::{CATCH_UP_TIMEOUT, UNORDERED_WRITE, clock};
-use gossip_node::{Error, Refused, RetainError};
+use gossip_node::runtime::CATCH_UP_TIMEOUT;
+use gossip_node::send::{Retain, SendRequest, Timeout, UNORDERED_WRITE};
+use gossip_node::{Error, Payloads, Refused};
 
 use super::Api;
 use super::query::{DEFAULT_TIMEOUT, Query, body};
@@ -25,8 +26,7 @@ pub(super) fn clear(api: &Api, query: &Query, request: &mut Request) -> Result<R
     submit(api, query, request, true, |_| Ok(Body::default()))
 }
 
-/// Waits for the stamp, the send window and any replicas within one timeout. Only the second wait
-/// holds the payload, so the others delay no upload.
+/// Sends one message. Its body is read only after any wait for the stamp, which so delays no upload.
 fn submit(
     api: &Api,
     query: &Query,
@@ -34,39 +34,33 @@ fn submit(
     retains: bool,
     read_payload: impl FnOnce(&mut Request) -> Result<Body, Refusal>,
 ) -> Result<Reply, Refusal> {
-    let topic = query.topics.topic.clone().unwrap_or_default();
-    if retains && topic.is_empty() {
-        read_payload(request)?;
-        return Err(Error::from(RetainError::NoTopic).into());
-    }
+    let retain = if query.replicas.is_some() { Retain::MustWin } else { Retain::MayLose };
+    let default_timeout = if retains { CATCH_UP_TIMEOUT } else { DEFAULT_TIMEOUT };
+    let message = SendRequest {
+        retain: retains.then_some(retain),
+        timeout: Timeout::After(query.timeout.unwrap_or(default_timeout)),
+        ..query.send_request()
+    };
 
     let client = request.client();
-    let timeout = query.timeout.unwrap_or(if retains { CATCH_UP_TIMEOUT } else { DEFAULT_TIMEOUT });
-    let deadline = clock::monotonic() + timeout;
-    let must_win = query.replicas.is_some();
-    let is_ordered =
-        if retains { api.node.wait_for_stamp(&client, must_win, timeout) } else { Ok(true) };
-    let left = deadline.since(clock::monotonic());
+    let mut unreadable = None;
+    let mut body =
+        iter::once_with(|| read_payload(request).map_err(|refusal| unreadable = Some(refusal)));
+    let payloads = body.by_ref().flatten().map(Payloads::one);
+    let sent = api.node.submit(message.with(payloads), Some(&client), None);
 
-    // The body has its own timeout. It is read even for a refusal, which keeps the connection open.
-    let payload = Arc::new(read_payload(request)?);
-    let warning = (!is_ordered?).then_some(UNORDERED_WRITE);
-    let deadline = clock::monotonic() + left;
-
-    let was_running = !api.node.is_stopped();
-    let id =
-        api.node.send_for(&client, topic, payload, retains, left).map_err(|error| match error {
-            Error::Stopped if was_running => {
-                Status::UNCERTAIN.refuse("the node did not answer", error)
-            }
-            error => error.into(),
-        })?;
-    if let Some(warning) = warning {
-        tracing::warn!(%id, "{warning}");
+    // The body is read even for a refusal, which keeps the connection open.
+    body.for_each(drop);
+    if let Some(refusal) = unreadable {
+        return Err(refusal);
+    }
+    if sent.is_uncertain
+        && let Some(error) = sent.error
+    {
+        return Err(Status::UNCERTAIN.refuse("the node did not answer", error));
     }
 
-    let confirm =
-        |wanted| api.node.confirm_for(&client, &[id], wanted, deadline.since(clock::monotonic()));
-    let replicas = query.replicas.map(confirm).transpose()?.map(|count| count as u64);
-    Ok(Reply::of(&api::MessageSent { id: id.to_string(), replicas, warning }))
+    let replicas = query.replicas.map(|_| sent.confirmed.replicas as u64);
+    let warning = sent.is_unordered.then_some(UNORDERED_WRITE);
+    Ok(Reply::of(&api::MessageSent { id: sent.into_id()?.to_string(), replicas, warning }))
 }

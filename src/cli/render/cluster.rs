@@ -83,17 +83,11 @@ pub(crate) fn gaps_text(cluster: &Cluster) -> Option<String> {
     }
 
     let with = |wanted| members_text(cluster.unanswered().filter(|it| state(it) == wanted));
-    let is_old = |member: &&Member| member.is_local && member.state == MemberState::Unsupported;
     let reasons = [
         ("no answer from", with(api::MemberState::NoAnswer), ""),
         ("neighbours declared", with(api::MemberState::Dead), " dead"),
         ("an earlier release runs on", with(api::MemberState::Unsupported), ""),
         ("no live neighbour at", members_text(cluster.cut_off()), ""),
-        (
-            "an earlier release runs on local",
-            members_text(cluster.members().filter(is_old)),
-            ", and cannot query other hosts",
-        ),
     ];
 
     let reasons = reasons

@@ -56,7 +56,7 @@ pub(crate) fn text(report: &DeliveryReport, nodes: &[Observed<DeliveryStatus>]) 
     let unknown = nodes.iter().filter(|it| it.state == NodeState::Up && it.answer.is_none());
     if let unknown @ 1.. = unknown.count() as u64 {
         let unknown = count(unknown, "node");
-        text += &format!("  gaps, disks   unknown at {unknown}, which did not report in time\n");
+        text += &format!("  gaps, disks   unknown at {unknown}, which did not report them\n");
     }
 
     let durable: Vec<NodeId> =

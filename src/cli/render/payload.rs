@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::str;
 
-use gossip_node::control::payloads::EXCERPT_BYTES_MAX;
+use gossip_node::control::EXCERPT_BYTES_MAX;
 
 use super::count;
 use crate::api;

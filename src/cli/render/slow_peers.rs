@@ -78,7 +78,7 @@ pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>])
         nodes.iter().filter(|node| node.state == NodeState::Up && node.answer.is_none()).count();
     if unknown > 0 {
         let unknown = count(unknown as u64, "node");
-        text += &format!("  slow peers    unknown at {unknown}, which did not report in time\n");
+        text += &format!("  slow peers    unknown at {unknown}, which did not report them\n");
     }
     text
 }

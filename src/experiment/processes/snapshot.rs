@@ -83,7 +83,7 @@ impl Snapshot {
 
 fn ask(client: &mut Client) -> Reply<((NodeId, Incarnation), NodeSnapshot)> {
     let Some(status) = query::status(client)? else { return Ok(None) };
-    let Some(traffic) = client.traffic()? else { return Ok(None) };
+    let traffic = client.traffic()?;
     let statistics = client.statistics()?;
     let Some(announced) = statistics.get("copies_announced") else { return Ok(None) };
     let Some(repair_payloads) = statistics.get("repair_payloads_sent") else { return Ok(None) };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{MemberInfo, NodeId, PeerInfo, Query, Survey};
+use gossip_protocol::{MemberInfo, NodeId, Query, Survey};
 
 use crate::network::connections::{self, Protocol};
 use crate::network::query::{self, Diagnostic, Reply};
@@ -12,13 +12,6 @@ use crate::network::{CONTROL_TIMEOUT, Client, Record, fan_out};
 
 /// How many nodes [`has_names`] tries before it gives up.
 const PROBES_MAX: usize = 2;
-
-/// What a local node says about itself.
-pub(super) enum Description {
-    Member(MemberInfo),
-    /// A node of a release without surveys reports only its neighbours.
-    Peers(Vec<PeerInfo>),
-}
 
 /// Whether a launched network's nodes have names, which they get only if they join a cluster.
 pub(super) fn has_names(record: &Record, timeout: Duration) -> bool {
@@ -28,21 +21,18 @@ pub(super) fn has_names(record: &Record, timeout: Duration) -> bool {
             connections::each(record, [node], Protocol::Cluster, timeout, describe).next()?;
         reply.ok()
     });
-    matches!(first, Some(Some(Description::Member(info))) if info.name.is_some())
+    matches!(first, Some(Some(info)) if info.name.is_some())
 }
 
 /// Describes the running nodes that respond within `timeout`.
-pub(super) fn describe_all(record: &Record, timeout: Duration) -> BTreeMap<NodeId, Description> {
+pub(super) fn describe_all(record: &Record, timeout: Duration) -> BTreeMap<NodeId, MemberInfo> {
     let running = record.nodes.iter().filter(|node| record.is_running(node));
     fan_out::answered(connections::each(record, running, Protocol::Cluster, timeout, describe))
         .collect()
 }
 
-fn describe(client: &mut Client) -> Reply<Description> {
-    match client.member()? {
-        Some(info) => Ok(Some(Description::Member(info))),
-        None => Ok(query::peers(client)?.map(Description::Peers)),
-    }
+fn describe(client: &mut Client) -> Reply<MemberInfo> {
+    client.member().map(Some)
 }
 
 /// Has a local node run a survey. Returns `None` if it cannot.
@@ -54,7 +44,7 @@ pub(super) fn survey(
 ) -> Option<Survey> {
     let gateway = record.find(node).ok()?;
     let began = clock::monotonic();
-    let ask = move |client: &mut Client| client.survey(query, timeout);
+    let ask = move |client: &mut Client| client.survey(query, timeout).map(Some);
     let (_, survey) =
         connections::each(record, [gateway], Protocol::Cluster, CONTROL_TIMEOUT, ask).next()?;
     query::log(match &survey {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use gossip_node::control::Token;
-use gossip_node::control::activity::{Activity, ActivityCursor};
+use gossip_node::control::{Activity, ActivityCursor};
 use gossip_node::runtime::clock;
 use gossip_protocol::{MessageId, NodeId, Wall};
 use gossip_sim::playground::event::{self, Change, Event, NodeState};
@@ -214,14 +214,14 @@ impl Watched {
         Self { process: node.process, since, client: None, cursor: None, retry_at: Duration::ZERO }
     }
 
-    /// Returns `None` if the node does not answer, or its release lacks the request.
+    /// Returns `None` if the node does not answer.
     fn ask(&mut self, record: &Record, node: &NodeRecord) -> Option<Activity> {
         let connect = || {
             let addr = record.control_addr(node.node).ok()?;
             Client::connect(addr, &Token::of(&record.key), TIMEOUT).ok()
         };
         let mut client = self.client.take().or_else(connect)?;
-        let activity = client.activity(self.cursor).ok()??;
+        let activity = client.activity(self.cursor).ok()?;
         self.client = Some(client);
         self.cursor = Some(activity.next);
         Some(activity)

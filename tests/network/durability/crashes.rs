@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use gossip_node::control::payloads::PayloadClient;
+use gossip_node::control::Client;
 use gossip_protocol::{Cursor, Item, MessageId, StartAt};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -33,12 +33,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(2);
 type Texts = BTreeMap<MessageId, Vec<u8>>;
 
 /// Sends messages until `should_stop` is set, and returns those for which the node returned an id.
-fn send(connect: impl Fn() -> Option<PayloadClient>, host: u16, should_stop: &AtomicBool) -> Texts {
+fn send(connect: impl Fn() -> Option<Client>, host: u16, should_stop: &AtomicBool) -> Texts {
     let (mut sent, mut client) = (Texts::new(), None);
     for attempt in (0..).take_while(|_| !should_stop.load(Ordering::Relaxed)) {
         client = client.or_else(&connect);
         let texts: Vec<String> = (0..3).map(|n| format!("{host} {attempt} {n}")).collect();
-        match client.as_mut().map(|client| client.send_texts(texts.clone(), RELAYS)) {
+        let offer = Vec::from_iter(texts.iter().map(String::as_str));
+        match client.as_mut().map(|client| client.send_texts(&offer, RELAYS)) {
             Some(Ok((ids, _))) => {
                 sent.extend(ids.into_iter().zip(texts.into_iter().map(Vec::from)))
             }
@@ -62,9 +63,12 @@ struct Consumer {
 impl Consumer {
     /// Reads from the cursor onwards, until the connection breaks or `is_done` returns true. Does
     /// nothing if `client` is `None` or cannot subscribe.
-    fn resume(&mut self, client: Option<PayloadClient>, is_done: impl Fn(&Self) -> bool) {
+    fn resume(&mut self, client: Option<Client>, is_done: impl Fn(&Self) -> bool) {
         let start = StartAt::Cursor(self.cursor.clone());
-        let Some(Ok(Some(mut follower))) = client.map(|it| it.follow(None, &start)) else { return };
+        let Some(Ok(mut follower)) = client.map(|it| it.follow(None, &start, Default::default()))
+        else {
+            return;
+        };
         while !is_done(self)
             && let Ok(batch) = follower.read()
         {
@@ -79,7 +83,7 @@ impl Consumer {
     }
 
     /// Keeps resuming until the consumer has received every message in `sent`.
-    fn await_all(&mut self, connect: impl Fn() -> Option<PayloadClient>, sent: &Texts) {
+    fn await_all(&mut self, connect: impl Fn() -> Option<Client>, sent: &Texts) {
         let first_missing = |consumer: &Self| {
             sent.iter().find(|(id, text)| consumer.received.get(id) != Some(text)).map(|it| *it.0)
         };

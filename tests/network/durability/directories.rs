@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use gossip_node::control::payloads::SendError;
+use gossip_node::control::client::SendError;
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{Item, NodeId, StartAt};
 
@@ -125,13 +125,13 @@ fn eviction_survives_restart() {
 
     let _node = start(&lab, 1, "1 --data-dir data");
     let mut follower =
-        connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning).unwrap().unwrap();
+        connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning, Default::default()).unwrap();
     let items = follower.read().unwrap().items;
     assert!(matches!(items[0], Item::Gap(gap) if gap.count() == 900), "{:?}", items[0]);
     // One gap for the evicted messages, and the 100 messages that were kept.
     assert_eq!(items.len(), 101);
     // The node itself missed nothing, so it counts no gap.
-    assert_eq!(connector(&lab)(1).unwrap().delivery_status().unwrap().unwrap().gaps, 0);
+    assert_eq!(connector(&lab)(1).unwrap().delivery_status().unwrap().gaps, 0);
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn newest_message_and_its_read_mark_survive_history_and_a_restart() {
     lab.ok("send-message 2 newest --replicas 1 --timeout 60s");
     drop(quiet);
     lab.ok("resume-node 1");
-    let mut client = lab.record().connect(NodeId(3)).unwrap();
+    let mut client = lab.record().client(NodeId(3)).unwrap();
     wait_for(
         "the history",
         || matches!(client.ask(&Request::Status), Ok(Response::Status(status)) if status.known_messages == 61),

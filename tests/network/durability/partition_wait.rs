@@ -27,7 +27,7 @@ fn wait_for_two_dead_members_shows_until_they_are_forgotten() {
     // The file would take minutes, so only the message behind it arrives.
     let effect = Effect { bandwidth: NonZeroU64::new(100_000), ..Effect::default() };
     let narrow = Request::SetFaults(vec![FaultRule { from: vec![], to: vec![], effect }]);
-    connector(&lab)(1).unwrap().ask(narrow).unwrap();
+    connector(&lab)(1).unwrap().ask(&narrow).unwrap();
     std::fs::write(lab.directory().join("file"), vec![7; 2_000_000]).unwrap();
     lab.ok("send-message 1 --file file");
     lab.ok("send-message 1 behind --replicas 3 --timeout 60s");

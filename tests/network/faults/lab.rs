@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use gossip::internals::Record;
-use gossip_node::control::client::Client;
+use gossip_node::control::Client;
 use gossip_node::control::server::IDLE_TIMEOUT;
 use gossip_node::control::{Request, Response, Token};
 use gossip_node::runtime::clock;
@@ -74,9 +74,15 @@ impl Lab {
         numbers.filter(|node| self.clients[*node as usize - 1].is_some()).collect()
     }
 
-    /// Sends a request to a node. Reconnects first if the node may have closed the idle connection.
+    /// Sends a request to a node.
     #[track_caller]
     pub(crate) fn ask(&mut self, node: u32, request: &Request) -> Response {
+        self.client(node).ask(request).unwrap_or_else(|error| panic!("node {node}: {error}"))
+    }
+
+    /// Returns a node's connection, or a new one if the node may have closed it as idle.
+    #[track_caller]
+    fn client(&mut self, node: u32) -> &mut Client {
         let now = clock::now().monotonic;
         let (_, last_used) = self.clients[node as usize - 1].as_ref().expect("the node was killed");
         if now.since(*last_used) > IDLE_TIMEOUT / 2 {
@@ -85,7 +91,7 @@ impl Lab {
         let (client, last_used) =
             self.clients[node as usize - 1].as_mut().expect("the node is connected");
         *last_used = now;
-        client.ask(request).unwrap_or_else(|error| panic!("node {node}: {error}"))
+        client
     }
 
     /// Sends a message from a node.
@@ -101,11 +107,8 @@ impl Lab {
     /// Sends a message from a node. Each node sends up to `relays` copies of it on each link.
     #[track_caller]
     pub(crate) fn send_with(&mut self, node: u32, text: &str, relays: u8) -> MessageId {
-        let request = Request::Send { texts: vec![text.to_owned()], relays };
-        match self.ask(node, &request) {
-            Response::Sent { ids, .. } if ids.len() == 1 => ids[0],
-            other => panic!("node {node}: {other:?}"),
-        }
+        let sent = self.client(node).send(text.as_bytes(), relays, &mut || true);
+        sent.unwrap_or_else(|error| panic!("node {node}: {error}"))
     }
 
     #[track_caller]

@@ -1,4 +1,4 @@
-//! The handshake between this release, earlier ones, and programs without the token.
+//! The handshake between clients, nodes, and programs without the token.
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
@@ -16,8 +16,8 @@ fn listener() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").unwrap()
 }
 
-fn accept(listener: &TcpListener) -> Channel {
-    Channel::plain(listener.accept().unwrap().0)
+fn accept(listener: &TcpListener) -> TcpStream {
+    listener.accept().unwrap().0
 }
 
 /// Runs a client against `serve`, and checks that it leaves no further connection behind.
@@ -34,31 +34,24 @@ fn connect(listener: &TcpListener, token: Token, serve: impl FnOnce()) -> Result
     result
 }
 
-/// Serves one connection as this release does, and returns the version if it is accepted.
-fn serve_as_current_node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
+/// Serves one connection as a node does, and returns the version if it is accepted.
+fn serve_as_node(listener: &TcpListener, tokens: &[Token]) -> Option<u32> {
     let mut stream = accept(listener);
-    let version = Opening::read(&mut stream, tokens).unwrap().answer(&mut stream).unwrap();
-    version.inspect(|_| frame::write(&mut stream, &Response::Done).unwrap())
+    let (mut channel, version) =
+        Opening::read(&mut stream, tokens).unwrap().answer(stream).unwrap()?;
+    frame::write(&mut channel, &Response::Done).unwrap();
+    Some(version)
 }
 
-/// Opens a raw connection, and returns it with the transcript of a client of release 0.1.2.
-fn dial(listener: &TcpListener) -> (TcpStream, Transcript) {
-    let node = listener.local_addr().unwrap();
-    let stream = TcpStream::connect(node).unwrap();
-    let client = stream.local_addr().unwrap();
-    (stream, Transcript { token: TOKEN, addresses: Some([client, node]), client_nonce: [3; 16] })
+fn dial(listener: &TcpListener) -> TcpStream {
+    TcpStream::connect(listener.local_addr().unwrap()).unwrap()
 }
 
 #[test]
 fn accepts_any_token_of_the_node() {
     let listener = listener();
     for token in [TOKEN, OTHER] {
-        let serve = || {
-            assert_eq!(
-                serve_as_current_node(&listener, &[TOKEN, OTHER]),
-                Some(crate::control::VERSION)
-            )
-        };
+        let serve = || assert_eq!(serve_as_node(&listener, &[TOKEN, OTHER]), Some(wire::VERSION));
         connect(&listener, token, serve).unwrap();
     }
 }
@@ -66,17 +59,16 @@ fn accepts_any_token_of_the_node() {
 #[test]
 fn wrong_key_causes_no_fallback() {
     let listener = listener();
-    let result =
-        connect(&listener, TOKEN, || assert_eq!(serve_as_current_node(&listener, &[OTHER]), None));
+    let result = connect(&listener, TOKEN, || assert_eq!(serve_as_node(&listener, &[OTHER]), None));
     assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
 }
 
 #[test]
 fn plain_token_is_refused() {
     let listener = listener();
-    let (mut stream, _) = dial(&listener);
+    let mut stream = dial(&listener);
     frame::write(&mut stream, &Hello { version: 13, token: TOKEN }).unwrap();
-    assert_eq!(serve_as_current_node(&listener, &[TOKEN]), None);
+    assert_eq!(serve_as_node(&listener, &[TOKEN]), None);
     assert_eq!(frame::read::<Response>(&mut stream).unwrap(), Response::OtherVersion(13));
 }
 
@@ -89,7 +81,7 @@ fn program_that_refuses_the_handshake_gets_no_token() {
         frame::write(&mut stream, &Response::NotAllowed).unwrap();
         assert_eq!(frame::read::<Hello>(&mut stream).unwrap_err().kind(), ErrorKind::UnexpectedEof);
     });
-    assert!(matches!(result, Err(Error::NoHandshake(_))), "{result:?}");
+    assert!(matches!(result, Err(Error::Outdated(_))), "{result:?}");
 }
 
 /// A program without the token echoes the client's opening as its proof. The client must
@@ -107,28 +99,36 @@ fn sends_nothing_after_a_wrong_proof() {
     assert!(matches!(result, Err(Error::Rubbish(_))), "{result:?}");
 }
 
-/// The opening of release 0.1.2 is rejected on another connection, both as an opening and as a
-/// token.
+#[test]
+fn opening_without_a_mark_is_refused() {
+    let listener = listener();
+    let mut stream = dial(&listener);
+    let addresses = [stream.local_addr().unwrap(), stream.peer_addr().unwrap()];
+    let token = Transcript { token: TOKEN, client_nonce: [3; 16] }.opening(addresses);
+
+    frame::write(&mut stream, &Hello { version: VERSION, token }).unwrap();
+    assert_eq!(serve_as_node(&listener, &[TOKEN]), None);
+    assert_eq!(frame::read::<Response>(&mut stream).unwrap(), Response::OtherVersion(13));
+}
+
 #[test]
 fn opening_is_bound_to_its_connection() {
     let (first, second) = (listener(), listener());
-    let opening = dial(&first).1.opening();
-    for version in [VERSION, crate::control::VERSION] {
-        let (mut stream, _) = dial(&second);
-        frame::write(&mut stream, &Hello { version, token: opening }).unwrap();
-        assert_eq!(serve_as_current_node(&second, &[TOKEN]), None);
-    }
+    let (_, opening) = Transcript::begin(&dial(&first), TOKEN).unwrap();
+    let mut stream = dial(&second);
+    frame::write(&mut stream, &opening).unwrap();
+    assert!(matches!(Opening::read(&mut accept(&second), &[TOKEN]), Ok(Opening::Forwarded(_))));
 }
 
 #[test]
 fn opening_without_proof_is_rejected() {
     let listener = listener();
-    let (mut stream, transcript) = dial(&listener);
-    let opening = Hello { version: VERSION, token: transcript.opening() };
+    let mut stream = dial(&listener);
+    let (transcript, opening) = Transcript::begin(&stream, TOKEN).unwrap();
     // This proof is for a nonce that the node did not choose.
     let stale = Hello { version: 13, token: transcript.client_proof(&[0; 16], 13) };
     frame::write_all(&mut stream, &[opening, stale]).unwrap();
-    assert_eq!(serve_as_current_node(&listener, &[TOKEN]), None);
+    assert_eq!(serve_as_node(&listener, &[TOKEN]), None);
 }
 
 /// Once the handshake is over, a forwarder sends a request of its own, or returns the node's first
@@ -137,21 +137,21 @@ fn opening_without_proof_is_rejected() {
 fn forwarder_cannot_issue_requests() {
     let listener = listener();
     for (is_visible, reflects) in [(true, true), (true, false), (false, true), (false, false)] {
-        let mut client = Channel::plain(dial(&listener).0);
-        let (transcript, mut opening) = Transcript::begin(&client.socket, TOKEN).unwrap();
+        let mut client = dial(&listener);
+        let (transcript, mut opening) = Transcript::begin(&client, TOKEN).unwrap();
         opening.token.0[NONCE_BYTES] ^= u8::from(is_visible);
         frame::write(&mut client, &opening).unwrap();
         thread::scope(|scope| {
             let node = scope.spawn(|| {
                 let mut stream = accept(&listener);
                 let opening = Opening::read(&mut stream, &[TOKEN]).unwrap();
-                assert_eq!(opening.answer(&mut stream).unwrap(), Some(11));
+                let (mut stream, _) = opening.answer(stream).unwrap().unwrap();
                 frame::write(&mut stream, &Request::Stop).unwrap();
                 frame::read::<Request>(&mut stream)
             });
             assert_eq!(frame::read::<Response>(&mut client).unwrap(), Response::Done);
             let (nonce, proof) = frame::read::<Challenge>(&mut client).unwrap().unwrap();
-            transcript.respond(&mut client, nonce, proof, 11).unwrap();
+            let mut client = transcript.respond(client, nonce, proof, 13).unwrap();
             if reflects {
                 io::copy(&mut &client.socket, &mut &client.socket).unwrap();
             } else {
@@ -165,7 +165,7 @@ fn forwarder_cannot_issue_requests() {
 #[test]
 fn changing_the_mark_causes_no_downgrade() {
     let listener = listener();
-    let (mut stream, _) = dial(&listener);
+    let mut stream = dial(&listener);
     let (_, mut opening) = Transcript::begin(&stream, TOKEN).unwrap();
     opening.token.0[MARK_START] ^= 1;
     frame::write(&mut stream, &opening).unwrap();
@@ -176,31 +176,27 @@ fn changing_the_mark_causes_no_downgrade() {
 #[test]
 fn hashes_match_docs() {
     let [client, node] = ["127.0.0.1:258", "[::1]:772"].map(|addr| addr.parse().unwrap());
-    let transcript =
-        Transcript { token: TOKEN, addresses: Some([client, node]), client_nonce: [5; 16] };
-    let hash = |name: &str, rest: &[u8]| {
-        let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
-        // Each address is 16 bytes of IPv6, then the little-endian port (0x0102 and 0x0304).
-        let client = [&[0; 10][..], &[255, 255, 127, 0, 0, 1, 2, 1]].concat();
-        let node = [&[0; 15][..], &[1, 4, 3]].concat();
-        *blake3::keyed_hash(&key, &[&client[..], &node, &[5; 16], rest].concat()).as_bytes()
-    };
-    assert_eq!(transcript.opening().0[..], [&[5; 16], &hash("opening", &[])[..16]].concat());
-    assert_eq!(transcript.node_proof(&[6; 16]), hash("node", &[6; 16]));
-    // The client's proof covers the node's nonce and the little-endian protocol version.
-    let rest = [&[6; 16][..], &[13, 0, 0, 0]].concat();
-    assert_eq!(transcript.client_proof(&[6; 16], 13).0, hash("client", &rest));
-
-    let unbound = |name: &str, input: &[u8]| {
+    let transcript = Transcript { token: TOKEN, client_nonce: [5; 16] };
+    let hash = |name: &str, input: &[u8]| {
         let key = blake3::derive_key(&format!("gossip-network 2026 control {name} v1"), &[1; 32]);
         *blake3::keyed_hash(&key, input).as_bytes()
     };
-    let mark = unbound("mark", &[&[5; 10][..], &[0; 6]].concat());
+
+    // Each address is 16 bytes of IPv6, then the little-endian port (0x0102 and 0x0304).
+    let addresses = [&[0; 10][..], &[255, 255, 127, 0, 0, 1, 2, 1], &[0; 15], &[1, 4, 3]].concat();
+    let tag = hash("opening", &[&addresses[..], &[5; 16]].concat());
+    assert_eq!(transcript.opening([client, node]).0[..], [&[5; 16], &tag[..16]].concat());
+
+    // The client's proof covers the node's nonce and the little-endian protocol version.
+    let input = [&[5; 16][..], &[6; 16], &[13, 0, 0, 0]].concat();
+    assert_eq!(transcript.client_proof(&[6; 16], 13).0, hash("client", &input));
+
+    let mark = hash("mark", &[&[5; 10][..], &[0; 6]].concat());
     assert_eq!(transcript.marked_nonce()[..], [&[5; 10], &mark[..6]].concat());
     for (context, name) in
         [(NODE_PROOF, "node"), (NODE_KEY, "node key"), (CLIENT_KEY, "client key")]
     {
-        let expected = unbound(name, &[[5; 16], [6; 16]].concat());
-        assert_eq!(transcript.unbound().hash(context, &[&[6; 16]]), expected);
+        let expected = hash(name, &[[5; 16], [6; 16]].concat());
+        assert_eq!(transcript.hash(context, &[&[6; 16]]), expected);
     }
 }

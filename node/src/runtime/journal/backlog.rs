@@ -5,7 +5,6 @@ use std::ops::Range;
 use gossip_protocol::Node;
 
 use super::{BATCH_BYTES, BATCH_MESSAGES};
-use crate::runtime::admission::RETENTION_DIVISOR;
 
 /// The size of a full batch under a commit interval, and the bytes that transactions have taken.
 #[derive(Debug, Default)]
@@ -21,8 +20,8 @@ impl Backlog {
     pub(super) fn new(node: &Node) -> Self {
         let limits = node.status().limits;
         Self {
-            messages_max: BATCH_MESSAGES.min(limits.messages_max / RETENTION_DIVISOR) as u64,
-            bytes_max: BATCH_BYTES.min(limits.retained_bytes_max / RETENTION_DIVISOR) as u64,
+            messages_max: BATCH_MESSAGES.min(limits.share_messages()) as u64,
+            bytes_max: BATCH_BYTES.min(limits.share_bytes()) as u64,
             bytes_taken: node.bytes_ever_stored(),
         }
     }

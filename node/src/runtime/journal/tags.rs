@@ -5,10 +5,9 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use gossip_protocol::members::{Tags, validate_tags};
 
-use crate::control::Unanswered;
-use crate::control::members::PersistError;
 use crate::runtime::Runtime;
-use crate::runtime::command_queue::CommandQueue;
+use crate::runtime::command_queue::{CommandQueue, Unanswered};
+use crate::runtime::members::PersistError;
 
 /// How long a client waits for the disk. The program gives up on a request after 5 s.
 const TIMEOUT: Duration = Duration::from_secs(4);

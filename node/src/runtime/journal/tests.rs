@@ -1,7 +1,7 @@
 //! Tests of a journal whose disk hangs, and of its commit interval. Time is simulated.
 
 use gossip_protocol::testing::start;
-use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Refused, Topic};
+use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Topic};
 
 use super::*;
 use crate::runtime::admission::{ADMISSION_TIMEOUT, Submission, WaitPolicy};
@@ -94,7 +94,7 @@ impl Fixture {
         fixture.await_result();
         let hang = fixture.disk.hang();
         fixture.serve();
-        assert!(first.try_recv().unwrap().is_ok());
+        assert!(first.try_recv().unwrap().refusal.is_none());
         (fixture, second, hang)
     }
 
@@ -105,7 +105,7 @@ impl Fixture {
 
     fn send(&mut self, texts: &[&str]) -> Receiver<Admitted> {
         let (reply, answer) = bounded(1);
-        let texts = Submission::new(texts.to_vec(), Topic::default(), 1, WaitPolicy::RefuseIfHeld);
+        let texts = Submission::of(texts, WaitPolicy::RefuseIfHeld);
         self.admission.put(self.now.monotonic, texts, reply);
         self.serve();
         answer
@@ -116,6 +116,13 @@ impl Fixture {
     }
 }
 
+/// Returns the messages that were relayed before a storage failure.
+#[track_caller]
+fn unsaved(admitted: Admitted) -> Vec<MessageId> {
+    assert!(matches!(admitted.refusal, Some(Refusal::Storage(_))), "{admitted:?}");
+    admitted.ids
+}
+
 #[test]
 fn stall_reports_relayed_ids_and_refuses_new_messages() {
     let (mut fixture, hang) = Fixture::hanging();
@@ -123,15 +130,12 @@ fn stall_reports_relayed_ids_and_refuses_new_messages() {
     assert!(waiting.is_empty() && !fixture.is_failing());
     fixture.serve_at_deadline();
     assert_eq!(fixture.now.monotonic, Monotonic(0) + WRITE_TIMEOUT);
-    let failure = waiting.try_recv().unwrap().unwrap_err();
-    assert_eq!(failure.ids, [1, 2].map(|sequence| MessageId::new(1, 1, sequence)));
-    assert!(failure.was_relayed && failure.to_string().contains("1.1 to 1.2"), "{failure}");
+    assert_eq!(unsaved(waiting.try_recv().unwrap()), [1, 2].map(|it| MessageId::new(1, 1, it)));
     assert!(fixture.is_failing());
     assert_eq!(fixture.journal.deadline(&fixture.node), None, "the loop must not spin");
 
     // During the stall, new messages are refused.
-    let failure = fixture.send(&["plum"]).try_recv().unwrap().unwrap_err();
-    assert!(!failure.was_relayed && failure.ids.is_empty());
+    assert_eq!(unsaved(fixture.send(&["plum"]).try_recv().unwrap()), []);
     assert_eq!(fixture.node.status().counters.accepted, 2);
 
     // Once the write returns, the node accepts messages again.
@@ -140,7 +144,7 @@ fn stall_reports_relayed_ids_and_refuses_new_messages() {
     assert!(!fixture.is_failing());
     let saved = fixture.send(&["fig"]);
     fixture.serve_after_write();
-    assert!(saved.try_recv().unwrap().is_ok());
+    assert!(saved.try_recv().unwrap().refusal.is_none());
     assert_eq!(fixture.journal.saved, 0..3);
 }
 
@@ -161,12 +165,15 @@ fn full_disk_fails_a_flush_and_keeps_the_queue() {
     };
     fixture.disk.fail_after(0, rustix::io::Errno::NOSPC);
     for text in ["relayed", "queued"] {
-        assert_eq!(flush(&mut fixture, text).unwrap_err().ids, [MessageId::new(1, 1, 1)]);
+        assert_eq!(unsaved(flush(&mut fixture, text)), [MessageId::new(1, 1, 1)]);
     }
     fixture.disk.heal();
     fixture.serve_at_deadline();
     fixture.serve_after_write();
-    assert_eq!(flush(&mut fixture, "last"), Ok((vec![MessageId::new(1, 1, 3)], None)));
+    assert_eq!(
+        flush(&mut fixture, "last"),
+        Admitted { ids: vec![MessageId::new(1, 1, 3)], refusal: None }
+    );
     assert_eq!(fixture.journal.saved, 0..3);
 }
 
@@ -179,7 +186,7 @@ fn slow_commits_within_timeouts_succeed() {
     assert!(waiting.is_empty() && !fixture.is_failing());
     drop(hang);
     fixture.serve_after_write();
-    assert!(waiting.try_recv().unwrap().is_ok());
+    assert!(waiting.try_recv().unwrap().refusal.is_none());
 }
 
 /// The waiting message spends 7 s behind another commit, so it reaches `SAVE_TIMEOUT` before its
@@ -190,13 +197,13 @@ fn timeout_fails_only_its_sender() {
     let later = fixture.send(&["plum"]);
     fixture.serve_at_deadline();
     assert_eq!(fixture.now.monotonic, Monotonic(0) + SAVE_TIMEOUT);
-    assert_eq!(waiting.try_recv().unwrap().unwrap_err().ids, [MessageId::new(1, 1, 2)]);
+    assert_eq!(unsaved(waiting.try_recv().unwrap()), [MessageId::new(1, 1, 2)]);
     assert!(later.is_empty() && !fixture.is_failing());
     drop(hang);
     while later.is_empty() {
         fixture.serve_after_write();
     }
-    assert!(later.try_recv().unwrap().is_ok());
+    assert!(later.try_recv().unwrap().refusal.is_none());
 }
 
 #[test]
@@ -219,7 +226,7 @@ fn close_times_out_on_stalled_write() {
     let (mut fixture, _hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
     assert!(fixture.journal.close(&fixture.node).is_err());
-    assert_eq!(waiting.try_recv().unwrap().unwrap_err().ids, [MessageId::new(1, 1, 1)]);
+    assert_eq!(unsaved(waiting.try_recv().unwrap()), [MessageId::new(1, 1, 1)]);
 }
 
 #[test]
@@ -234,7 +241,7 @@ fn close_continues_after_sender_times_out() {
     fixture.journal.write_started_at = until;
     thread::scope(|scope| {
         scope.spawn(move || {
-            assert!(waiting.recv_timeout(timeout).unwrap().is_err());
+            assert!(!unsaved(waiting.recv_timeout(timeout).unwrap()).is_empty());
             drop(hang);
         });
         assert_eq!(fixture.journal.close_by(&fixture.node, until), Ok(()));
@@ -292,7 +299,7 @@ fn crash_with_a_backlog_keeps_a_value() {
 fn interval_answers_at_once_and_commits_together() {
     let (mut fixture, _) = Fixture::with_interval(1_000);
     for text in ["apple", "pear", "plum"] {
-        assert!(fixture.send(&[text]).try_recv().unwrap().is_ok());
+        assert!(fixture.send(&[text]).try_recv().unwrap().refusal.is_none());
         fixture.serve_after(Duration::from_secs(1));
         assert!(fixture.journal.writing.is_none());
     }
@@ -308,7 +315,7 @@ fn interval_runs_during_a_slow_commit() {
     let (mut fixture, hang) = Fixture::with_interval(1_000);
     fixture.send(&["apple"]);
     fixture.serve_at_deadline();
-    assert!(fixture.send(&["pear"]).try_recv().unwrap().is_ok());
+    assert!(fixture.send(&["pear"]).try_recv().unwrap().refusal.is_none());
 
     fixture.serve_after(Duration::from_secs(3));
     drop(hang);
@@ -340,7 +347,7 @@ fn interval_refuses_sends_once_the_disk_hangs_or_fails() {
         if !is_hung {
             fixture.disk.fail_after(0, rustix::io::Errno::NOSPC);
         }
-        assert!(fixture.send(&["apple"]).try_recv().unwrap().is_ok());
+        assert!(fixture.send(&["apple"]).try_recv().unwrap().refusal.is_none());
 
         fixture.serve_at_deadline();
         if is_hung {
@@ -349,7 +356,7 @@ fn interval_refuses_sends_once_the_disk_hangs_or_fails() {
             fixture.serve_after_write()
         }
         assert!(fixture.is_failing());
-        assert!(!fixture.send(&["pear"]).try_recv().unwrap().unwrap_err().was_relayed);
+        assert_eq!(unsaved(fixture.send(&["pear"]).try_recv().unwrap()), []);
     }
 }
 
@@ -373,13 +380,16 @@ fn overdue_message_holds_senders_until_it_is_saved() {
     fixture.send(&["apple"]);
     fixture.serve_at_deadline();
     fixture.serve_after(OVERDUE_MAX);
-    assert!(fixture.send(&["pear"]).try_recv().unwrap().is_ok());
+    assert!(fixture.send(&["pear"]).try_recv().unwrap().refusal.is_none());
     assert_eq!(gauges(&fixture), [10_000_000, 0]);
 
     fixture.serve_after(Duration::from_millis(1));
     let refused = fixture.send(&["plum"]);
     fixture.serve_after(ADMISSION_TIMEOUT);
-    assert_eq!(refused.try_recv().unwrap(), Ok((Vec::new(), Some(Refused::Full))));
+    assert_eq!(
+        refused.try_recv().unwrap(),
+        Admitted { ids: Vec::new(), refusal: Some(Refusal::WindowClosed) }
+    );
     assert_eq!(gauges(&fixture), [12_001_000, 1]);
 
     let waiting = fixture.send(&["plum"]);
@@ -387,7 +397,7 @@ fn overdue_message_holds_senders_until_it_is_saved() {
     fixture.serve_after_write();
     assert_eq!(fixture.journal.deadline(&fixture.node), Some(AT_ONCE));
     fixture.serve();
-    assert_eq!(waiting.try_recv().unwrap().unwrap().0.len(), 1);
+    assert_eq!(waiting.try_recv().unwrap().ids.len(), 1);
     assert_eq!(gauges(&fixture), [2_001_000, 0]);
 }
 

@@ -7,7 +7,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvError, Sender, bounded};
-use gossip_node::control::payloads::{FollowOptions, Follower};
+use gossip_node::control::FollowOptions;
+use gossip_node::control::client::Follower;
 use gossip_node::runtime::clock;
 use gossip_node::spool::{self, Closed, Log, Spool, Writer};
 use gossip_protocol::{Batch, Connectivity, NodeId, StartAt};
@@ -75,7 +76,7 @@ impl Source {
 
         let connection =
             Connection { global: global.clone(), args: args.clone(), since, node, start };
-        let follower = connection.subscribe(&record, node)?.ok_or_else(|| too_old(node))?;
+        let follower = connection.subscribe(&record, node)?;
         let run = move || connection.run(follower, outbox);
         let thread = thread::Builder::new().name("follow".into()).spawn(run);
         let thread = thread.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
@@ -161,7 +162,6 @@ impl Connection {
             thread::park_timeout(delay);
             match self.find_again() {
                 Ok(Some((node, follower))) => {
-                    let follower = follower.ok_or_else(|| too_old(node))?;
                     self.node = node;
                     output::note(&format!("following node {node} again"));
                     return Ok(follower);
@@ -173,15 +173,14 @@ impl Connection {
         }
     }
 
-    fn find_again(&self) -> Result<Option<(NodeId, Option<Follower>)>, Error> {
+    fn find_again(&self) -> Result<Option<(NodeId, Follower)>, Error> {
         let Some((record, node)) = follow::find_again(&self.global, &self.args.node)? else {
             return Ok(None);
         };
         Ok(Some((node, self.subscribe(&record, node)?)))
     }
 
-    /// Returns `None` if the node's release has no subscriptions, or lacks one of the options.
-    fn subscribe(&self, record: &Record, node: NodeId) -> Result<Option<Follower>, Error> {
+    fn subscribe(&self, record: &Record, node: NodeId) -> Result<Follower, Error> {
         let client = record.client(node)?;
         let mut options = FollowOptions::default();
         options.since = self.since;
@@ -189,19 +188,11 @@ impl Connection {
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
         client
-            .follow_with(self.args.topics.start().cloned(), &self.start, options)
+            .follow(self.args.topics.start().cloned(), &self.start, options)
             .map_err(|error| Error::no_answer(node, &error))
     }
 }
 
 fn cannot_follow(node: NodeId) -> String {
     format!("cannot follow node {node}")
-}
-
-fn too_old(node: NodeId) -> Error {
-    Error::failed(
-        cannot_follow(node),
-        "its older release cannot deliver messages in order, or not with these options",
-        "restart it with this release; until then, `gossip get-messages N` lists them",
-    )
 }

@@ -4,8 +4,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
-use gossip_node::runtime::{self, Events};
-use gossip_protocol::{Event, Gap, NodeId};
+use gossip_node::runtime::{Events, Notification};
+use gossip_protocol::{Event, NodeId};
 
 use super::CANNOT_RUN;
 use crate::cli::render::event_line::{Form, Line};
@@ -26,21 +26,21 @@ pub(super) fn print(
     let write = move || {
         let form = Form { json, zone: TimeZone::system(), style: output::style(), digits: 1 };
         let mut out = output::Lossy::default();
-        let mut lines = |(told, gap): (runtime::Told, Option<Gap>)| {
+        let mut lines = |told: Notification| {
             let lost = (told.lost > 0).then(|| Line::lost(told.at, node, Some(told.lost)));
             let event = told.event.as_ref().map(|event| Line::of(told.at, node, event));
-            let gap = gap.map(|gap| Line::gap(told.at, node, &gap));
+            let gap = told.gap.map(|gap| Line::gap(told.at, node, &gap));
             if told.lost > 0 || matches!(told.event, Some(Event::NumberTaken { .. })) {
                 node = redrawn.try_iter().last().unwrap_or(node);
             }
             lost.into_iter().chain(event).chain(gap).map(|line| form.text(line)).collect::<String>()
         };
 
-        while let Ok(first) = events.wait_with_gap(Duration::MAX) {
+        while let Ok(first) = events.wait(Duration::MAX) {
             // Batch pending events: one system call per event would be too slow.
             let mut text = lines(first);
             while text.len() < WRITE_BYTES_MAX
-                && let Ok(next) = events.wait_with_gap(Duration::ZERO)
+                && let Ok(next) = events.wait(Duration::ZERO)
             {
                 text.push_str(&lines(next));
             }

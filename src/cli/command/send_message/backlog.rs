@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
+use gossip_node::control::EXCERPT_BYTES_MAX;
 use gossip_node::control::FRAME_BYTES_MAX;
-use gossip_node::control::payloads::EXCERPT_BYTES_MAX;
 
 use super::unconfirmed::Line;
 

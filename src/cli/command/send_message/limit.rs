@@ -6,16 +6,11 @@ use gossip_protocol::{Limits, MESSAGE_BYTES_MAX, NodeId};
 use crate::cli::Error;
 use crate::network::Client;
 
-/// A large message must fit this many times into `retained_bytes_max`.
-const RETAINED_PER_BYTE: u64 = 16;
-
 /// What one node accepts.
 #[derive(Debug)]
 pub(super) struct Limit {
     node: NodeId,
     pub(super) limits: Limits,
-    /// Whether its release accepts only short texts.
-    is_old: bool,
 }
 
 impl Limit {
@@ -25,14 +20,14 @@ impl Limit {
         let Response::Status(status) = answer else {
             return Err(Error::unexpected_response(node));
         };
-        Ok(Self { node, limits: status.limits, is_old: !client.supports_any_payload() })
+        Ok(Self { node, limits: status.limits })
     }
 
     pub(super) fn bytes_max(&self) -> usize {
         self.limits.message_bytes_max()
     }
 
-    /// The error for a payload of `bytes` that is too long, or binary at an old node.
+    /// The error for a payload of `bytes` that is too long.
     pub(super) fn refusal(&self, what: &str, bytes: u64) -> Error {
         let why = format!("it is {bytes} bytes long, but the limit is {}", self.bytes_max());
         self.error(what, why, bytes)
@@ -47,14 +42,6 @@ impl Limit {
     fn error(&self, what: &str, why: String, needed: u64) -> Error {
         let what = format!("node {} did not accept {what}", self.node);
         let most = self.bytes_max();
-        if self.is_old {
-            return Error::failed(
-                what,
-                format!("the node's older release accepts only UTF-8 texts of up to {most} bytes"),
-                "restart the nodes with this release, or send it as shorter texts (`base64`, `split`)",
-            );
-        }
-
         if needed > MESSAGE_BYTES_MAX as u64 || needed <= most as u64 {
             let next = format!(
                 "split it into messages of up to {most} bytes; `--limit text-bytes-max` allows \
@@ -70,7 +57,7 @@ impl Limit {
             options.push(format!("--limit text-bytes-max={needed}"));
         }
         if (raised.message_bytes_max() as u64) < needed {
-            options.push(format!("--limit retained-bytes-max={}", needed * RETAINED_PER_BYTE));
+            options.push(format!("--limit retained-bytes-max={}", needed * Limits::SHARES as u64));
         }
 
         let options = options.join(" ");
@@ -86,7 +73,7 @@ mod tests {
     fn the_advice_names_each_limit_that_must_be_raised() {
         let advice = |retained_bytes_max, bytes| {
             let limits = Limits { retained_bytes_max, ..Limits::default() };
-            Limit { node: NodeId(1), limits, is_old: false }.refusal("it", bytes).to_string()
+            Limit { node: NodeId(1), limits }.refusal("it", bytes).to_string()
         };
         assert!(advice(128 << 20, 5_000_000).ends_with("`--limit text-bytes-max=5000000`"));
         assert!(advice(4 << 20, 2_000_000).ends_with("`--limit retained-bytes-max=32000000`"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_node::runtime::UNORDERED_WRITE;
+use gossip_node::send::{Retain, UNORDERED_WRITE};
 use gossip_protocol::{NodeId, Topic};
 
 use crate::cli::args::{self, timeout};
@@ -44,37 +44,18 @@ impl Options {
 
     /// Prints and returns a warning if the client has set a value without the cluster's stamp.
     pub(super) fn warn_if_unordered(&self, client: &mut Client) -> Option<&'static str> {
-        let is_unordered = self.retain && matches!(client.was_unordered(), Ok(Some(true)));
+        let is_unordered = self.retain && matches!(client.was_unordered(), Ok(true));
         is_unordered.then_some(UNORDERED_WRITE).inspect(|warning| output::warn(warning))
     }
 
-    /// Connects to a node, and fails if its release lacks one of the options.
+    /// Connects to a node, for sends with these options.
     pub(super) fn connect(&self, record: &Record, node: NodeId) -> Result<Client, Error> {
         let mut client = record.client(node)?;
-        let topic = self.topic.clone().unwrap_or_default();
-
-        let used = [("--topic", !topic.is_empty()), ("--replicas", self.replicas.is_some())];
-        let mut used: Vec<&str> = used.iter().filter(|it| it.1).map(|it| it.0).collect();
-        if client.supports_any_payload() {
-            used.clear();
+        client.set_topic(self.topic.clone().unwrap_or_default());
+        if self.retain {
+            let retain = if self.replicas.is_some() { Retain::MustWin } else { Retain::MayLose };
+            client.set_retain(retain, self.timeout);
         }
-        let mut retain = || {
-            client.set_stamp_wait(self.replicas.is_some(), self.timeout)?;
-            client.retain()
-        };
-        if self.retain && !retain().map_err(|error| Error::no_answer(node, &error))? {
-            used.push("--retain");
-        }
-
-        if !used.is_empty() {
-            return Err(Error::failed(
-                format!("cannot send from node {node} with {}", used.join(" and ")),
-                "it runs an older release, which does not support that; nothing was sent",
-                "restart the node with this release, or send from another node",
-            ));
-        }
-
-        client.set_topic(topic);
         Ok(client)
     }
 }

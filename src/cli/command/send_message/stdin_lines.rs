@@ -9,7 +9,8 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{self as channel, Receiver};
-use gossip_node::control::payloads::{EXCERPT_BYTES_MAX, SendError};
+use gossip_node::control::EXCERPT_BYTES_MAX;
+use gossip_node::control::client::{Accepted, SendError};
 use gossip_node::control::{Request, client};
 use gossip_node::runtime::clock;
 use gossip_protocol::{MessageId, Monotonic, NodeId, Refused};
@@ -19,7 +20,7 @@ use super::limit::Limit;
 use super::restart::{self, Restart};
 use super::unconfirmed::Unconfirmed;
 use super::wait_note::WaitNote;
-use super::{Options, error, replicas};
+use super::{Options, error};
 use crate::api;
 use crate::cli::args::node_choice::NodeChoice;
 use crate::cli::follow::RECONNECT_MIN;
@@ -38,9 +39,6 @@ use reader::{Batch, FIX_AND_RESEND, LineError, read_stdin};
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// For how long printing may delay the next confirmation.
 const PRINT_TIME_MAX: Duration = Duration::from_millis(50);
-
-/// The ids of the lines that were accepted, and why the next was refused, if it was.
-type Accepted = (Vec<MessageId>, Option<Refused>);
 
 /// The state of a transfer to one node.
 struct Sending<'a> {
@@ -65,8 +63,6 @@ struct Sending<'a> {
     last: Option<MessageId>,
     /// The fewest holders of a message so far, with `--replicas`.
     replicas: Option<u64>,
-    /// Whether lines are confirmed in bulk, while later ones are sent.
-    is_pipelined: bool,
     unconfirmed: Unconfirmed,
     /// The ids that stdout has yet to take.
     unprinted: Vec<u8>,
@@ -109,7 +105,6 @@ pub(super) fn run(
         first: None,
         last: None,
         replicas: None,
-        is_pipelined: confirming::is_pipelined(&mut client, options),
         unconfirmed: Unconfirmed::default(),
         unprinted: Vec::new(),
         stop_at: None,
@@ -241,7 +236,7 @@ impl Sending<'_> {
             }
 
             let Some((ids, refused)) = self.send_some(client, &mut backlog, began)? else { break };
-            self.on_accepted(client, &ids, began)?;
+            self.on_accepted(client, &ids)?;
             if refused.is_some() && !self.unconfirmed.ids().is_empty() {
                 self.confirm_all(client)?;
                 began = clock::monotonic();
@@ -306,7 +301,7 @@ impl Sending<'_> {
             });
             sent.map(|id| (vec![id], None))
         } else {
-            client.send_borrowed_texts(&texts, self.options.relays)
+            client.send_texts(&texts, self.options.relays)
         };
 
         let (ids, refused) = match sent {
@@ -321,6 +316,7 @@ impl Sending<'_> {
             }
             Err(SendError::Storage(failure)) => {
                 let what = match failure.ids.len() {
+                    // The request for the ids has failed.
                     0 if failure.was_relayed => lines_text(*number, offered),
                     0 | 1 => format!("line {number}"),
                     relayed => format!("{relayed} lines from line {number} on"),
@@ -330,11 +326,10 @@ impl Sending<'_> {
             Err(SendError::Retain(why)) => {
                 return Err(error::not_retained(self.node, &format!("line {number}"), &why));
             }
-            Err(_) => return Err(Error::unexpected_response(self.node)),
         };
 
         self.accepted += ids.len() as u64;
-        if self.is_pipelined {
+        if self.options.replicas.is_some() {
             self.unconfirmed.extend(clock::monotonic(), &ids, backlog.lines());
         }
         self.last_line = backlog.on_accepted(ids.len(), offered).unwrap_or(self.last_line);
@@ -393,33 +388,20 @@ impl Sending<'_> {
         let restart = Restart { global, choice, options, interrupt, next_line: self.last_line + 1 };
         if let Some(found) = restart.wait(&self.record, node)? {
             (self.record, self.node, *client, self.limit) = found;
-            self.is_pipelined = confirming::is_pipelined(client, options);
             output::note(&format!("sending through node {} again", self.node));
         }
         Ok(())
     }
 
-    /// Prints the ids that need no more waiting. At an older node, it waits for their replicas first.
-    fn on_accepted(
-        &mut self,
-        client: &mut Client,
-        ids: &[MessageId],
-        began: Monotonic,
-    ) -> Result<(), Error> {
-        let Self { ref record, node, options, interrupt, .. } = *self;
+    /// Prints the ids that need no more waiting.
+    fn on_accepted(&mut self, client: &mut Client, ids: &[MessageId]) -> Result<(), Error> {
         if !ids.is_empty() {
-            self.warning = self.warning.or_else(|| options.warn_if_unordered(client));
+            self.warning = self.warning.or_else(|| self.options.warn_if_unordered(client));
         }
-        if self.is_pipelined {
-            return self.confirm_some(client, Duration::ZERO);
+        match self.options.replicas {
+            Some(_) => self.confirm_some(client, Duration::ZERO),
+            None => self.note(ids),
         }
-
-        let wait = replicas::Wait { record, node, options, interrupt };
-        let Some(confirmation) = wait.confirm(client, ids, began) else { return self.note(ids) };
-
-        let printed = self.note(&ids[..confirmation.confirmed]);
-        self.note_replicas(confirmation.replicas);
-        confirmation.result.and(printed)
     }
 
     /// Counts messages that were accepted, and prints their ids.

@@ -3,21 +3,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use gossip_node::send;
 use gossip_protocol::{Limits, MessageId, Monotonic};
-
-use super::window::Window;
 
 /// The most lines that wait. The JSON error names them all, in up to 43 bytes each, and has to fit
 /// the largest pipe that Linux grants any user: 1 MiB.
 const LINES_MAX: usize = 24_000;
-/// They take at most a sixteenth of the node's retention, so that later messages do not evict them.
-const RETENTION_DIVISOR: usize = 16;
-/// About how many bytes a stored message needs beside its payload.
-const RECORD_BYTES: usize = 512;
 /// A longer pause between requests does not count as waiting, because the node may stop probing.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Release 0.1.6 sent this much before it waited. Scripts rely on such a *batch* reaching the live
-/// nodes even if it cannot be confirmed.
+/// An input of up to this size, a *batch*, reaches the live nodes even if it cannot be confirmed.
 const BATCH_LINES: usize = 256;
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -30,12 +24,9 @@ pub(super) struct Line {
 
 #[derive(Debug, Default)]
 pub(super) struct Unconfirmed {
-    ids: Vec<MessageId>,
-    /// The line of each id, and when it was accepted.
-    lines: VecDeque<(Line, Monotonic)>,
-    window: Window,
-    /// What they take of the node's retention.
-    bytes: usize,
+    messages: send::Unconfirmed,
+    /// The line of each message.
+    lines: VecDeque<Line>,
     /// How long the command has waited for the first line since the last confirmation.
     pub(super) waited: Duration,
     /// When the node last said that the first line is not confirmed.
@@ -48,24 +39,17 @@ pub(super) struct Unconfirmed {
 
 impl Unconfirmed {
     pub(super) fn ids(&self) -> &[MessageId] {
-        &self.ids
+        self.messages.ids()
     }
 
     pub(super) fn first_line(&self) -> Option<u64> {
-        self.lines.front().map(|(line, _)| line.number)
+        self.lines.front().map(|line| line.number)
     }
 
     /// Returns how many of the `next` lines may be sent now. A lone line of any size may.
     pub(super) fn room(&self, limits: &Limits, next: impl Iterator<Item = Line>) -> usize {
-        let lines_max = LINES_MAX.min(limits.messages_max / RETENTION_DIVISOR);
-        let bytes_max = self.window.bytes().min(limits.retained_bytes_max / RETENTION_DIVISOR);
-
-        let mut bytes = self.bytes;
-        let fitting = next.take(lines_max.saturating_sub(self.ids.len())).take_while(|line| {
-            bytes += RECORD_BYTES + line.bytes;
-            bytes <= bytes_max
-        });
-        fitting.count().max(usize::from(self.ids.is_empty()))
+        let lines_max = LINES_MAX.min(limits.share_messages());
+        self.messages.room(lines_max, limits.share_bytes(), next.map(|line| line.bytes))
     }
 
     /// Returns whether the waiting lines and all of the `rest` are within one batch.
@@ -76,13 +60,13 @@ impl Unconfirmed {
     ) -> bool {
         let mut lines = 0;
         let mut bytes = 0;
-        for line in self.lines.iter().map(|(line, _)| *line).chain(rest) {
+        for line in self.lines.iter().copied().chain(rest) {
             lines += 1;
             bytes += line.bytes;
         }
 
         lines <= BATCH_LINES.min(limits.messages_max)
-            && bytes <= BATCH_BYTES.min(limits.retained_bytes_max / RETENTION_DIVISOR)
+            && bytes <= BATCH_BYTES.min(limits.share_bytes())
     }
 
     /// Adds the first of the `offered` lines, which the node has accepted under `ids`.
@@ -92,11 +76,9 @@ impl Unconfirmed {
         ids: &[MessageId],
         offered: impl Iterator<Item = Line>,
     ) {
-        for (id, line) in ids.iter().zip(offered) {
-            self.ids.push(*id);
-            self.lines.push_back((line, now));
-            self.bytes += RECORD_BYTES + line.bytes;
-        }
+        let before = self.lines.len();
+        self.lines.extend(offered.take(ids.len()));
+        self.messages.extend(now, ids, self.lines.range(before..).map(|line| line.bytes));
     }
 
     /// Notes that a request from `began` until `now` found only `replicas` for the first line.
@@ -109,30 +91,22 @@ impl Unconfirmed {
 
     /// Removes the first `count` lines, which are confirmed, and returns their ids.
     pub(super) fn on_confirmed(&mut self, now: Monotonic, count: usize) -> Vec<MessageId> {
-        let accepted_at = self.lines.front().map_or(now, |(_, at)| *at);
-        let waiting = self.bytes;
-
-        let ids = self.take(count);
-        self.window.on_confirmed(waiting - self.bytes, waiting, now.since(accepted_at));
-        ids
+        self.remove_lines(count);
+        self.messages.on_confirmed(now, count)
     }
 
     /// Removes all lines, and returns their ids.
     pub(super) fn abandon(&mut self) -> Vec<MessageId> {
-        self.take(self.ids.len())
+        self.remove_lines(self.lines.len());
+        self.messages.abandon()
     }
 
-    fn take(&mut self, count: usize) -> Vec<MessageId> {
-        for (line, _) in self.lines.drain(..count) {
-            self.bytes -= RECORD_BYTES + line.bytes;
-        }
+    fn remove_lines(&mut self, count: usize) {
+        self.lines.drain(..count);
         self.waited = Duration::ZERO;
         self.answered_at = None;
         self.timed_out_at = None;
         self.replicas = 0;
-
-        let rest = self.ids.split_off(count);
-        std::mem::replace(&mut self.ids, rest)
     }
 }
 

@@ -54,9 +54,8 @@ impl WaitNote {
     fn show(&mut self, record: &Record, node: NodeId, options: &Options) {
         // The sending connection is in the middle of a request.
         let Ok(mut client) = record.client(node) else { return };
-        let lacks_stamp = options.retain && client.holds_retained().unwrap_or(false);
-        let is_catching_up = lacks_stamp
-            && (options.replicas.is_some() || matches!(client.was_unordered(), Ok(None)));
+        let lacks_stamp = options.retain && matches!(client.knows_stamps(), Ok(false));
+        let is_catching_up = lacks_stamp && options.replicas.is_some();
         let statistics = client.statistics().unwrap_or_default();
         let is_set = |gauge| statistics.get(gauge) == Some(1);
         self.cause = match () {
@@ -65,7 +64,7 @@ impl WaitNote {
             () => Cause::Load,
         };
 
-        let Ok(Some(status)) = client.transport_status() else { return };
+        let Ok(status) = client.transport_status() else { return };
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
         let text = if lacks_stamp {
             format!("waiting for node {node} to catch up with its cluster")

@@ -28,7 +28,7 @@ pub(super) fn survey(
     let names = cluster.names();
     let waiting = |&Observed { node, ref answer, .. }: &Observed<Statistics>| {
         let senders = answer.as_ref()?.get("partition_waits").filter(|count| *count > 0)?;
-        let waits = record.client(node).ok().and_then(|mut it| it.partition_waits().ok()?);
+        let waits = record.client(node).ok().and_then(|mut it| it.partition_waits().ok());
         let has_just_ended = waits.as_ref().is_some_and(Vec::is_empty);
         (!has_just_ended).then(|| Waiting { node, name: names.get(&node).cloned(), senders, waits })
     };

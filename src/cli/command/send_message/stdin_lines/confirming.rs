@@ -17,7 +17,7 @@ use super::Sending;
 use super::reader::Batch;
 use crate::cli::Error;
 use crate::cli::command::send_message::backlog::Backlog;
-use crate::cli::command::send_message::{Options, replicas};
+use crate::cli::command::send_message::replicas;
 use crate::network::Client;
 
 /// How long a new line may wait while the connection is busy with a confirmation.
@@ -27,27 +27,18 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the rest of a short input may take after a timeout.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns whether replicas are wanted, and the node's release confirms ranges.
-pub(super) fn is_pipelined(client: &mut Client, options: &Options) -> bool {
-    // A broken connection shows again at the first send.
-    options.replicas.is_some() && client.confirms_ranges().unwrap_or(false)
-}
-
 impl Sending<'_> {
     /// Returns how many of the next `count` lines may be sent before more are confirmed.
     pub(super) fn room(&self, backlog: &Backlog, count: usize) -> usize {
-        if self.is_pipelined && !self.unprinted.is_empty() {
+        if self.options.replicas.is_none() {
+            count
+        } else if !self.unprinted.is_empty() {
             0
         } else if self.unconfirmed.timed_out_at.is_some() {
             let is_short = self.unconfirmed.completes_batch(&self.limit.limits, backlog.lines());
             if is_short { count } else { 0 }
-        } else if self.is_pipelined {
-            self.unconfirmed.room(&self.limit.limits, backlog.lines().take(count))
-        } else if self.options.replicas.is_some() {
-            // Confirming is slow, and other traffic must not evict messages that wait for their turn.
-            count.min(replicas::PIPELINE_IDS)
         } else {
-            count
+            self.unconfirmed.room(&self.limit.limits, backlog.lines().take(count))
         }
     }
 
@@ -111,7 +102,7 @@ impl Sending<'_> {
         Ok(())
     }
 
-    pub(super) fn note_replicas(&mut self, replicas: u64) {
+    fn note_replicas(&mut self, replicas: u64) {
         self.replicas = Some(self.replicas.map_or(replicas, |fewest| fewest.min(replicas)));
     }
 
@@ -125,8 +116,8 @@ impl Sending<'_> {
         // Earlier ids may still wait for stdout. Missing replicas matter more than its failure.
         let _ = self.print();
 
-        let Self { ref record, node, options, interrupt, .. } = *self;
-        let wait = replicas::Wait { record, node, options, interrupt };
+        let Self { node, options, interrupt, .. } = *self;
+        let wait = replicas::Wait { node, options, interrupt };
         wait.shortfall(ids[0], lines, replicas, wanted, failure).with_unconfirmed(&ids)
     }
 }

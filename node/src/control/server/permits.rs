@@ -10,14 +10,14 @@ const PERMITS: usize = 4;
 
 /// A counting semaphore: each item in the channel is a permit that is taken.
 #[derive(Debug)]
-pub(crate) struct Permits {
+pub(super) struct Permits {
     acquire: Sender<()>,
     release: Receiver<()>,
 }
 
 /// The right to hold one large payload, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Permit(Receiver<()>);
+pub(super) struct Permit(Receiver<()>);
 
 impl Default for Permits {
     fn default() -> Self {
@@ -28,7 +28,7 @@ impl Default for Permits {
 
 impl Permits {
     /// Waits up to `timeout` for a permit.
-    pub(crate) fn take(&self, timeout: Duration) -> Option<Permit> {
+    pub(super) fn take(&self, timeout: Duration) -> Option<Permit> {
         self.acquire.send_timeout((), timeout).ok().map(|()| Permit(self.release.clone()))
     }
 }

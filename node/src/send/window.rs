@@ -1,10 +1,10 @@
-//! How many bytes of a pipe may wait for their replicas.
+//! How many bytes of a stream may wait for their replicas.
 //!
 //! A node behind a narrow link accepts far more than the link carries soon. Such a backlog would
 //! delay the node's other senders, and outlast its handover. So the window doubles in each round
 //! trip while confirmations are prompt, and halves while they queue.
 //!
-//! Delay that remains at the smallest window is not this pipe's queue. The replicas may have moved
+//! Delay that remains at the smallest window is not this stream's queue. The replicas may have moved
 //! further away, so it becomes the new *baseline*, against which confirmations are judged.
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ const MARGIN_MIN: Duration = Duration::from_millis(250);
 const MARGIN_MAX: Duration = Duration::from_secs(1);
 /// The baseline is measured again over this many late bytes in a row, which take four round trips.
 const MEASURED_BYTES: usize = 4 * BYTES_MIN;
-/// A longer delay counts as a queue, or pipes that share a link would outbid each other.
+/// A longer delay counts as a queue, or streams that share a link would outbid each other.
 const RAISED_BASELINE_MAX: Duration = Duration::from_millis(800);
 
 #[derive(Debug)]
@@ -48,6 +48,11 @@ impl Default for Window {
 }
 
 impl Window {
+    /// Creates a window of about this size, which has yet to measure its path.
+    pub(super) fn of_size(bytes: usize) -> Self {
+        Self { bytes: bytes.max(BYTES_MIN), ..Self::default() }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -73,7 +78,7 @@ impl Window {
     fn measure(&mut self, confirmed: usize, latency: Duration) {
         let measurement =
             self.measurement.get_or_insert(Measurement { bytes: 0, quickest: latency });
-        // A line that exceeds the window is still only one round trip.
+        // A message that exceeds the window is still only one round trip.
         measurement.bytes += confirmed.min(BYTES_MIN);
         measurement.quickest = measurement.quickest.min(latency);
 
@@ -124,7 +129,8 @@ mod tests {
         }
     }
 
-    /// The pipes start one after another, so each finds the queue of the others.
+    /// The pipes start one after another, so each finds the queue of the others. A pipe gives up
+    /// after 10 s.
     #[test]
     fn eight_pipes_on_one_megabit_stay_within_the_timeout() {
         let mut windows = Vec::new();
@@ -135,7 +141,7 @@ mod tests {
 
             let queued: usize = windows.iter().map(Window::bytes).sum();
             let latency = Duration::from_secs_f64(queued as f64 / 125e3);
-            assert!(latency < super::super::replicas::TIMEOUT, "{windows:?}");
+            assert!(latency < Duration::from_secs(10), "{windows:?}");
 
             for window in &mut windows {
                 window.on_confirmed(window.bytes(), window.bytes(), latency);

@@ -5,12 +5,14 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::Arc;
 
-use super::command_queue::CommandQueue;
-use super::{Runtime, metrics};
+use gossip_protocol::Node;
+
+use crate::handle::Handle;
 use crate::http::{Limits, Request, Server};
 use crate::listener::STACK_BYTES;
+
+mod text;
 
 /// Enough for a few scrapers and probes.
 const LIMITS: Limits =
@@ -20,24 +22,17 @@ const OK: &str = "200 OK";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 
 struct Exporter {
-    queue: Arc<CommandQueue>,
+    node: Handle,
 }
 
-impl Runtime {
-    /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over
-    /// HTTP at `addr` until the node stops. There is no authentication. `/ready` follows
-    /// [`Node::is_ready`](gossip_protocol::Node::is_ready).
-    pub(crate) fn serve_metrics(&mut self, addr: SocketAddr) -> io::Result<()> {
-        let listener = TcpListener::bind(addr)?;
-        let exporter = Exporter { queue: Arc::clone(&self.queue) };
-        let server = Server::spawn("metrics", listener, LIMITS, move |it| exporter.serve(it))?;
-        self.exporter = Some(server);
-        Ok(())
-    }
-
-    pub(crate) fn metrics_addr(&self) -> Option<SocketAddr> {
-        self.exporter.as_ref().map(Server::addr)
-    }
+/// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over HTTP at
+/// `addr`. There is no authentication. `/ready` follows [`Node::is_ready`].
+pub(crate) fn serve(addr: SocketAddr, node: Handle) -> io::Result<Server> {
+    let exporter = Exporter { node: node.clone() };
+    let respond = move |request| exporter.serve(request);
+    let server = Server::spawn("metrics", TcpListener::bind(addr)?, LIMITS, respond)?;
+    node.set_metrics_addr(server.addr());
+    Ok(server)
 }
 
 impl Exporter {
@@ -59,17 +54,17 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
-                let read = self.queue.call(|runtime| (runtime.number, runtime.node.statistics()));
-                read.map(|(node, statistics)| (OK, metrics::text(node, &statistics)))
+                let read = self.node.inspect(|node| (node.member_info().node, node.statistics()));
+                read.map(|(node, statistics)| (OK, text::text(node, &statistics)))
             }
-            "/caught-up" => self.queue.call(|runtime| match runtime.node.catch_up_wait() {
+            "/caught-up" => self.node.inspect(|node| match node.catch_up_wait() {
                 None => (OK, "ok\n".into()),
                 Some(wait) => {
                     (UNAVAILABLE, format!("the node is cut off or catching up: {wait}\n"))
                 }
             }),
             // `/health` requires only that the socket loop answers.
-            _ => self.queue.call(|runtime| runtime.node.is_ready()).map(|is_ready| match path {
+            _ => self.node.inspect(Node::is_ready).map(|is_ready| match path {
                 "/ready" if !is_ready => (UNAVAILABLE, "no neighbour is alive\n".into()),
                 _ => (OK, "ok\n".into()),
             }),

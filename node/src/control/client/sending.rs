@@ -1,0 +1,201 @@
+//! Sends messages through a node, and asks for their replicas.
+//!
+//! The node answers each request after at most a few seconds, with what it has accepted so far. The
+//! caller decides whether to keep waiting for the rest.
+
+use std::time::Duration;
+
+use gossip_protocol::{Confirmed, MessageId, Refused, RetainError, Topic};
+
+use super::error::Error;
+use super::{Client, STEP_TIMEOUT_MIN};
+use crate::confirm_request::ConfirmRequest;
+use crate::control::wire::{Call, EXCERPT_BYTES_MAX, Reply, SEND_TEXTS, StampWait, VERSION, names};
+use crate::error::StorageFailure;
+use crate::runtime::admission::SEND_TIMEOUT;
+use crate::send::Retain;
+
+/// The shortest timeout for a send. It is longer than the node itself waits for the send window and
+/// the disk.
+const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(SEND_TIMEOUT.as_secs() + 1);
+
+/// The ids of the first few texts, and why the next was refused, if it was. Send the rest again if there
+/// is no refusal, or it is [`Refused::Full`].
+pub type Accepted = (Vec<MessageId>, Option<Refused>);
+
+/// Why a send failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    /// The message was not sent. [`Refused::Full`] means that the caller stopped waiting.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The node cannot write to its data directory.
+    #[error(transparent)]
+    Storage(#[from] StorageFailure),
+    /// The connection failed. The message may have been sent.
+    #[error(transparent)]
+    Control(#[from] Error),
+    /// The retained message was not sent, because it has no topic or exceeds a limit.
+    #[error(transparent)]
+    Retain(#[from] RetainError),
+}
+
+/// What applies to all sends of a client.
+#[derive(Debug, Default)]
+pub(super) struct Settings {
+    topic: Topic,
+    retain: Option<Retain>,
+    stamp_timeout: Option<Duration>,
+}
+
+impl Client {
+    /// Sets the topic of all later sends.
+    pub fn set_topic(&mut self, topic: Topic) {
+        self.sends.topic = topic;
+    }
+
+    /// Makes all later sends set retained values. Those that [may lose](Retain::MayLose) wait for the
+    /// stamp until `timeout` after the first. The caller must limit the wait of those that must win.
+    pub fn set_retain(&mut self, retain: Retain, timeout: Option<Duration>) {
+        self.sends.retain = Some(retain);
+        self.sends.stamp_timeout = timeout;
+    }
+
+    /// Returns whether this connection has set a value without the cluster's highest stamp.
+    pub fn was_unordered(&mut self) -> Result<bool, Error> {
+        self.ask_named(names::WAS_UNORDERED, &())
+    }
+
+    /// Broadcasts any bytes as one message, and returns its id once the node has accepted it. A
+    /// payload above the node's limit is refused before it is transferred.
+    ///
+    /// This waits for as long as senders are held for a slow peer, and while the node is taking
+    /// four other large payloads. `keep_waiting` is called every one or two seconds meanwhile, and
+    /// cancels the send by returning `false`.
+    pub fn send(
+        &mut self,
+        payload: &[u8],
+        relays: u8,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<MessageId, SendError> {
+        // A short text takes one round trip instead of two.
+        let short = Some(payload).filter(|payload| payload.len() <= EXCERPT_BYTES_MAX);
+        let Some(text) = short.and_then(|payload| str::from_utf8(payload).ok()) else {
+            return self.upload(payload, relays, keep_waiting);
+        };
+
+        loop {
+            match self.send_texts(&[text], relays)? {
+                (ids, _) if !ids.is_empty() => return Ok(ids[0]),
+                (_, Some(Refused::Full)) if keep_waiting() => {}
+                (_, Some(refused)) => return Err(refused.into()),
+                (_, None) => return Err(self.connection.unexpected().into()),
+            }
+        }
+    }
+
+    fn upload(
+        &mut self,
+        payload: &[u8],
+        relays: u8,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<MessageId, SendError> {
+        let topic = self.sends.topic.clone();
+        let call = Call::Send { bytes: payload.len() as u64, relays, topic };
+        self.write_send(&call)?;
+
+        loop {
+            match self.read_reply()? {
+                Reply::Wait if keep_waiting() => self.write_send(&call)?,
+                Reply::Wait => return Err(Refused::Full.into()),
+                Reply::Proceed => self.connection.write_payload(payload)?,
+                // The node asks whether to keep waiting, and the reply is a bare `bool`.
+                Reply::Held => self.connection.write(&keep_waiting())?,
+                Reply::Sent(id) => return Ok(id),
+                reply => return Err(self.send_error(reply)),
+            }
+        }
+    }
+
+    /// Broadcasts short texts in order, with at most `relays` copies of each per link.
+    ///
+    /// A node takes up to 16,384 texts in one call, and syncs its data directory once for them.
+    /// Their ids need not be consecutive. The texts must fit
+    /// [`FRAME_BYTES_MAX`](crate::control::FRAME_BYTES_MAX) together.
+    pub fn send_texts(&mut self, texts: &[&str], relays: u8) -> Result<Accepted, SendError> {
+        self.offer_texts(texts, relays)?;
+        self.accepted_texts()
+    }
+
+    /// The first half of [`Client::send_texts`], for a caller that pipelines its requests.
+    pub fn offer_texts(&mut self, texts: &[&str], relays: u8) -> Result<(), Error> {
+        // This tuple encodes like `Call::SendTexts`, without copying the texts.
+        self.write_send(&(SEND_TEXTS, texts, relays, self.sends.topic.clone()))
+    }
+
+    /// The second half of [`Client::send_texts`].
+    pub fn accepted_texts(&mut self) -> Result<Accepted, SendError> {
+        match self.read_reply()? {
+            Reply::SentTexts { ids, refused } => Ok((ids, refused)),
+            reply => Err(self.send_error(reply)),
+        }
+    }
+
+    /// Asks whether the node accepts a payload of this length, without sending one. The node counts
+    /// a refusal as it would for the message.
+    pub fn check_length(&mut self, bytes: u64) -> Result<(), SendError> {
+        match self.exchange(&Call::Check { bytes })? {
+            Reply::Proceed => Ok(()),
+            reply => Err(self.send_error(reply)),
+        }
+    }
+
+    /// Returns how many of `ids`, from the first on, `wanted` other nodes hold. It waits for the first
+    /// for `timeout`, but at most a second.
+    pub fn confirmed(
+        &mut self,
+        ids: &[MessageId],
+        wanted: u64,
+        timeout: Duration,
+    ) -> Result<Confirmed, Error> {
+        self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        let request = ConfirmRequest::new(ids, wanted.try_into().unwrap_or(usize::MAX), timeout);
+
+        let confirmed: Confirmed = self.ask_named(names::CONFIRM, &request)?;
+        if confirmed.messages > ids.len() as u64 {
+            return Err(self.connection.unexpected());
+        }
+        Ok(confirmed)
+    }
+
+    fn write_send(&mut self, call: &impl serde::Serialize) -> Result<(), Error> {
+        self.connection.raise_timeout(SEND_TIMEOUT_MIN)?;
+
+        // The node applies this only to the next request.
+        match self.sends.retain {
+            Some(Retain::MustWin) => self.ask_named::<()>(names::RETAIN, &true)?,
+            Some(Retain::MayLose) => {
+                self.ask_named::<()>(
+                    names::RETAIN,
+                    &StampWait { timeout: self.sends.stamp_timeout },
+                )?;
+            }
+            None => {}
+        }
+        self.connection(VERSION)?.write(call)
+    }
+
+    fn send_error(&mut self, reply: Reply) -> SendError {
+        match reply {
+            Reply::Refused(refused) => refused.into(),
+            Reply::NotRetainable(error) => error.into(),
+            Reply::StorageFailed(mut failure) => {
+                if failure.was_relayed {
+                    failure.ids = self.ask_named(names::UNSAVED, &()).unwrap_or_default();
+                }
+                failure.into()
+            }
+            _ => self.connection.unexpected().into(),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Turns a connection into a subscription to messages, or into a stream of events.
+
+use std::io::BufReader;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_protocol::{Batch, Position, StartAt, Topic, codec};
+
+use super::connection::Connection;
+use super::error::{Error, classify};
+use super::{Client, STEP_TIMEOUT_MIN};
+use crate::control::channel::Channel;
+use crate::control::wire::{BATCH, Call, Excerpt, FollowOptions, Reply, Request, Response, names};
+use crate::control::{RESPONSE_BYTES_MAX, frame};
+
+/// The most positions of a cursor in one request.
+const POSITIONS_MAX: usize = 16_384;
+
+/// A subscription at a node; see [`Client::follow`].
+///
+/// The node closes the connection after an hour without a read. Resume with a
+/// [`Cursor`](gossip_protocol::Cursor) then, as after a restart of the node.
+#[derive(Debug)]
+pub struct Follower(Connection);
+
+/// A stream of events from a node, with large payloads cut.
+#[derive(Debug)]
+pub struct Events {
+    stream: BufReader<Channel>,
+    addr: SocketAddr,
+}
+
+impl Client {
+    /// Subscribes to one topic, or to all if `topic` is `None`.
+    pub fn follow(
+        mut self,
+        topic: Option<Topic>,
+        start: &StartAt,
+        options: FollowOptions,
+    ) -> Result<Follower, Error> {
+        let is_retained = *start == StartAt::Retained;
+        let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
+        self.ask_named::<()>(names::FOLLOW_OPTIONS, &options)?;
+
+        self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        let positions: Vec<Position> = match start {
+            StartAt::Cursor(cursor) => cursor.positions().collect(),
+            _ => Vec::new(),
+        };
+        let seeks = positions.chunks(POSITIONS_MAX).map(|part| Call::Seek(part.to_vec()));
+        let follow = Call::Follow { topic, from_now: *start == StartAt::Now };
+        for call in seeks.chain([follow]) {
+            if self.exchange(&call)? != Reply::Proceed {
+                return Err(self.connection.unexpected());
+            }
+        }
+        Ok(Follower(self.connection))
+    }
+
+    /// Subscribes to the node's future events.
+    pub fn subscribe(mut self) -> Result<Events, Error> {
+        if self.ask(&Request::Subscribe)? != Response::Done {
+            return Err(self.connection.unexpected());
+        }
+
+        // A paused node may be silent indefinitely.
+        let connection = self.connection;
+        connection.stream.socket.set_read_timeout(None).map_err(connection.failed())?;
+        Ok(Events { stream: BufReader::new(connection.stream), addr: connection.addr })
+    }
+}
+
+impl Follower {
+    /// Returns the next items. The batch is empty if nothing arrived within half a second.
+    pub fn read(&mut self) -> Result<Batch, Error> {
+        self.0.write(&Call::Read)?;
+
+        let mut connectivity = None;
+        let mut unknown = None;
+        loop {
+            match self.read_frame()? {
+                Reply::Batch(mut batch) => {
+                    batch.connectivity = connectivity;
+                    batch.unknown = unknown;
+                    return Ok(batch);
+                }
+                // These two are not part of a batch's encoding, so each comes in a frame before it.
+                Reply::Named(Some(fields)) => match (fields.decode(), fields.decode()) {
+                    (Some(Some(state)), _) if connectivity.is_none() => connectivity = Some(state),
+                    (Some(None), Some(values)) if unknown.is_none() => unknown = Some(values),
+                    _ => return Err(self.0.unexpected()),
+                },
+                Reply::Busy => return Err(Error::Busy(self.0.addr)),
+                _ => return Err(self.0.unexpected()),
+            }
+        }
+    }
+
+    fn read_frame(&mut self) -> Result<Reply, Error> {
+        let bytes = self.0.read_undecoded()?;
+        // A frame that begins with the variant number `BATCH` has its own decoder.
+        match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
+            Some(batch) => Ok(Reply::Batch(batch)),
+            None => codec::decode(&bytes).map_err(|_| self.0.unexpected()),
+        }
+    }
+}
+
+impl Events {
+    /// Blocks, without a timeout, for the next gap, [`Response::Event`], [`Response::Lost`] or
+    /// keep-alive [`Response::Done`]. After an error, the stream is unusable.
+    pub fn wait(&mut self) -> Result<Excerpt, Error> {
+        let reply = frame::read_up_to(&mut self.stream, RESPONSE_BYTES_MAX);
+        // The stream has no read timeout, so the duration is only a placeholder.
+        match reply.map_err(classify(self.addr, Duration::ZERO))? {
+            Reply::Excerpt(excerpt) => Ok(excerpt),
+            _ => Err(Error::Rubbish(self.addr)),
+        }
+    }
+}

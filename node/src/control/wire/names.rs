@@ -1,0 +1,45 @@
+//! The named requests. A result whose type has no default is wrapped in `Some`, because a missing
+//! field decodes as its default.
+
+/// Returns the node's counters and gauges.
+pub(crate) const STATISTICS: &str = "statistics";
+/// Returns the node's options.
+pub(crate) const OPTIONS: &str = "options";
+/// Takes an optional cursor, and returns what the node has done since.
+pub(crate) const ACTIVITY: &str = "activity";
+/// Returns whether the node is cut off or has caught up.
+pub(crate) const CONNECTIVITY: &str = "connectivity";
+/// Returns what the node is waiting for, if it has not caught up.
+pub(crate) const CATCH_UP_WAIT: &str = "catch-up-wait";
+/// Returns the node's long waits through a partition.
+pub(crate) const PARTITION_WAITS: &str = "partition-waits";
+
+/// Returns the highest stamp of the stored messages.
+pub(crate) const HIGHEST_STAMP: &str = "highest-stamp";
+/// Sets the [options](super::FollowOptions) of the subscription that this connection will begin.
+pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
+/// Takes ranges of ids, and returns how many have their replicas.
+pub(crate) const CONFIRM: &str = "confirm";
+/// Returns the ids that were relayed, if the previous response was a storage failure.
+pub(crate) const UNSAVED: &str = "unsaved";
+
+/// Makes the next request set retained values. It takes `true` if they must win, and otherwise a
+/// [`StampWait`](super::StampWait).
+pub(crate) const RETAIN: &str = "retain";
+/// Returns whether this connection has set a value without the cluster's stamp.
+pub(crate) const WAS_UNORDERED: &str = "was-unordered";
+/// Returns whether the node has learnt the cluster's highest stamp.
+pub(crate) const KNOWS_STAMPS: &str = "knows-stamps";
+/// Takes a prefix and the last topic of the previous page, and returns a page of values.
+pub(crate) const RETAINED: &str = "retained";
+/// Takes a topic and whether it is a prefix, and returns the values that the node lacks.
+pub(crate) const UNKNOWN_VALUES: &str = "unknown-values";
+
+/// Takes a cursor, and returns the next page of changes to the member table.
+pub(crate) const MEMBER_CHANGES: &str = "member-changes";
+/// Takes the tags to set and the keys to remove, and returns the node's tags.
+pub(crate) const UPDATE_TAGS: &str = "update-tags";
+/// Like [`UPDATE_TAGS`], and saves the change.
+pub(crate) const PERSIST_TAGS: &str = "persist-tags";
+/// Takes the number of a member to forget.
+pub(crate) const FORGET_MEMBER: &str = "forget-member";
