@@ -1,15 +1,12 @@
 //! Reads key files, and gets random bytes from the operating system.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, Read};
 use std::path::Path;
 
 use gossip_protocol::Keys;
-use zeroize::Zeroizing;
 
-/// The maximum size of a key file, which leaves room for comments.
-const FILE_BYTES_MAX: usize = 16 << 10;
+use crate::secret_file;
 
 /// Reads a key file: one key per line, as `gossip new-key` writes them. To have the node follow
 /// changes to the file, use [`Builder::from_key_file`](crate::Builder::from_key_file) instead.
@@ -22,25 +19,8 @@ pub fn read_keys(path: impl AsRef<Path>) -> io::Result<Keys> {
     read_opened(path.as_ref(), File::open(&path))
 }
 
-/// Like [`read_keys`], but fails for a pipe or a device, which could block for ever.
-pub(crate) fn reread_keys(path: &Path) -> io::Result<Keys> {
-    let open = || {
-        if is_special(path) {
-            return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file"));
-        }
-        // Open without blocking, because a pipe may have replaced the file since that check.
-        File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path)
-    };
-    read_opened(path, open())
-}
-
-/// Whether `path` exists and is not a regular file.
-pub(crate) fn is_special(path: &Path) -> bool {
-    path.metadata().is_ok_and(|found| !found.is_file())
-}
-
 /// Reads the keys from the result of opening `path`, and adds the path to any error.
-fn read_opened(path: &Path, file: io::Result<File>) -> io::Result<Keys> {
+pub(crate) fn read_opened(path: &Path, file: io::Result<File>) -> io::Result<Keys> {
     file.and_then(read_keys_from).map_err(|error| {
         let path = shown_key_path(path);
         io::Error::new(error.kind(), format!("cannot read the key in {path}: {error}"))
@@ -64,14 +44,7 @@ pub fn shown_key_path(path: &Path) -> String {
 ///
 /// The same as [`read_keys`], without the file's name.
 pub fn read_keys_from(file: impl Read) -> io::Result<Keys> {
-    let invalid = |why: String| io::Error::new(ErrorKind::InvalidData, why);
-    // Preallocate, because reallocation would leave copies of the keys in freed memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(2 * FILE_BYTES_MAX));
-    if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
-        return Err(invalid(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10)));
-    }
-    let text = std::str::from_utf8(&bytes).map_err(|_| invalid("it is not UTF-8 text".into()))?;
-    text.parse::<Keys>().map_err(|error| invalid(error.to_string()))
+    secret_file::parse(file, str::parse)
 }
 
 /// Returns random bytes from the operating system. `N` must be at most 256, because a longer

@@ -134,6 +134,8 @@ mod retained;
 #[doc(hidden)]
 pub mod runtime;
 #[doc(hidden)]
+pub mod secret_file;
+#[doc(hidden)]
 pub mod send;
 #[doc(hidden)]
 pub mod spool;

@@ -23,7 +23,7 @@ use query::Query;
 use reply::{JSON, NO_STORE, OK, Refusal, Reply, Status};
 use route::Route;
 use routes::ROUTES;
-use token::Token;
+use token::Tokens;
 
 mod batches;
 mod members;
@@ -53,7 +53,7 @@ const CANNOT_SERVE: &str = "cannot serve the HTTP API";
 pub(super) struct Port {
     addr: SocketAddr,
     listener: TcpListener,
-    token: Token,
+    tokens: Tokens,
 }
 
 /// The running API. Dropping it waits for the responses in progress, which may have message ids.
@@ -66,7 +66,7 @@ pub(super) struct Serving {
 struct Api {
     node: Handle,
     network: String,
-    token: Token,
+    tokens: Tokens,
     message_bytes_max: usize,
     limits: gossip_protocol::Limits,
     uploads: Budget,
@@ -78,17 +78,18 @@ struct Api {
 
 impl Port {
     pub(super) fn bind(addr: SocketAddr, token_file: &Path, keys: &Keys) -> Result<Self, Error> {
-        let token = Token::read(token_file, keys)?;
+        let tokens = Tokens::read(token_file, keys)?;
         let listener = TcpListener::bind(addr).map_err(|error| {
             let next =
                 concat!("choose another --api; `", tool!(list_tcp_ports), "` shows ports in use");
             Error::failed(CANNOT_SERVE, not_listening(addr, &error), next)
         })?;
-        Ok(Self { addr, listener, token })
+        Ok(Self { addr, listener, tokens })
     }
 
     pub(super) fn serve(self, global: &Global, node: &Handle) -> Result<Serving, Error> {
-        let Self { addr, listener, token } = self;
+        let Self { addr, listener, mut tokens } = self;
+        tokens.watch(node.clone()).map_err(|it| Error::no_thread(CANNOT_SERVE, &it))?;
         tracing::info!(%addr, "serving the HTTP API");
         if !addr.ip().to_canonical().is_loopback() {
             tracing::warn!(
@@ -102,7 +103,7 @@ impl Port {
         let api = Api {
             node: node.clone(),
             network: global.network.clone(),
-            token,
+            tokens,
             message_bytes_max: limits.message_bytes_max(),
             limits,
             uploads: Budget::new(UPLOAD_BYTES),
@@ -161,7 +162,7 @@ impl Api {
 
     fn answer(&self, request: &mut Request) -> Result<Reply, Refusal> {
         // A stranger must not keep one of the connections.
-        self.token.admit(request).inspect_err(|_| request.close_after_response())?;
+        self.tokens.admit(request).inspect_err(|_| request.close_after_response())?;
         let route = route(request)?;
         (route.handle)(self, &Query::parse(&request.query, route.parameters)?, request)
     }

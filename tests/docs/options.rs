@@ -6,9 +6,10 @@ use gossip::internals::Cli;
 use crate::generated;
 
 /// The sections that explain an option, relative to `docs/`.
-const GUIDES: [(&str, &str); 25] = [
+const GUIDES: [(&str, &str); 26] = [
     ("advertise", "operate/deployment.md#port-mapping"),
     ("api", "embed/http-api.md"),
+    ("api-token-file", "embed/http-api.md#tokens"),
     ("batch", "internals/protocol.md#batching"),
     ("cluster", "operate/security.md#cluster-labels"),
     ("commit-interval", "operate/data-directory.md#commit-interval"),

@@ -1,22 +1,16 @@
-//! A running node's encryption and keys, and the thread that reloads its key file.
+//! A running node's encryption and keys, and the reloading of its key file.
 
-use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::{Arc, Weak};
-use std::thread;
-use std::time::Duration;
+use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
 use gossip_protocol::{Key, Keys, Node, Now, Security};
 
-use super::command_queue::CommandQueue;
 use super::{Error, Runtime};
-use crate::key::{is_special, random, reread_keys};
+use crate::key::{random, read_opened};
+use crate::secret_file::{self, Watcher};
 
-/// How often the key file is read. Comparing its content, rather than watching its inode, also
-/// follows a symbolic link that is swapped.
-const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 /// The bytes of stack to erase after passing the seed of ephemeral keys to [`Node::secure`], which
 /// erases the deeper stack frames itself.
 const SEED_STACK_BYTES: usize = 8 << 10;
@@ -32,7 +26,7 @@ pub(super) struct SecurityState {
     /// See [`Runtime::watch_keys`].
     watchers: Vec<KeyWatcher>,
     /// The reloading thread ends when this is dropped.
-    reloading: Option<Sender<Infallible>>,
+    reloading: Option<Watcher>,
 }
 
 impl SecurityState {
@@ -105,53 +99,26 @@ impl Runtime {
 
     /// See [`Builder::watch_key_file`](crate::Builder::watch_key_file).
     pub(crate) fn watch_key_file(&mut self, path: &Path) -> Result<(), Error> {
-        if is_special(path) {
-            return Ok(());
-        }
-        let io = |error| Error::Io("watch the key file", error);
-        let path = std::path::absolute(path).map_err(io)?;
-        let keys = self.security_state.keys.clone();
         let queue = Arc::downgrade(&self.queue);
-        let (reloading, stopped) = bounded(0);
-        let reload = move || reload(&path, keys, &queue, &stopped);
-        thread::Builder::new().name("keys".into()).spawn(reload).map_err(io)?;
-        self.security_state.reloading = Some(reloading);
+        let apply = move |found| {
+            let change = |runtime: &mut Self| runtime.on_key_file_changed(found);
+            queue.upgrade().is_some_and(|queue| queue.submit(change).is_ok())
+        };
+
+        let keys = self.security_state.keys.clone();
+        let watched = secret_file::watch("keys", path, keys, read_opened, apply);
+        self.security_state.reloading =
+            watched.map_err(|error| Error::Io("watch the key file", error))?;
         Ok(())
     }
-}
 
-/// The thread that polls the key file. `keys` are those that the node has at first.
-fn reload(
-    path: &Path,
-    keys: Option<Keys>,
-    queue: &Weak<CommandQueue>,
-    stopped: &Receiver<Infallible>,
-) {
-    // Both hold keys or a read error: `applied` is what the node was last given, and `last_read` is
-    // what the previous poll found.
-    let mut applied = keys.map(Ok);
-    let mut last_read = None;
-    while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        let read = reread_keys(path).map_err(|error| error.to_string());
-        // A file that is being written may look valid with a key missing, so act only after two
-        // consecutive reads agree.
-        let is_stable = last_read.as_ref() == Some(&read);
-        last_read = Some(read.clone());
-        if !is_stable || applied.as_ref() == Some(&read) {
-            continue;
-        }
-
-        let Some(queue) = queue.upgrade() else { return };
-        let change = read.clone();
-        let submitted = queue.submit(|runtime| match change {
-            Ok(keys) => runtime.set_keys(keys),
+    fn on_key_file_changed(&mut self, found: Result<Keys, String>) {
+        match found {
+            Ok(keys) => self.set_keys(keys),
             Err(error) => {
                 tracing::error!("{error}; the keys from before stay in force");
-                runtime.node.report_key_error(error);
+                self.node.report_key_error(error);
             }
-        });
-        if submitted.is_ok() {
-            applied = Some(read);
         }
     }
 }

@@ -1,45 +1,79 @@
-//! The bearer token, which admits a request.
+//! The bearer tokens, which admit a request, and the reloading of their file.
+//!
+//! The file has one token per line, and `#` begins a line of comment. Several tokens let one replace
+//! another while clients run.
 
 use std::fs::File;
-use std::io::Read;
+use std::io;
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use gossip_node::http::Request;
-use gossip_node::shown_key_path;
-use gossip_protocol::Keys;
+use gossip_node::secret_file::{self, Watcher};
+use gossip_node::{Handle, shown_key_path};
+use gossip_protocol::{Key, Keys};
 
 use super::reply::{Refusal, Status};
+use crate::cli::Error;
 use crate::cli::error::reason;
-use crate::cli::{Error, key_file};
 
 const CHARS: RangeInclusive<usize> = 16..=1_024;
+const KEY_DIGITS: usize = 2 * size_of::<Key>();
 
-/// The token's hash, which compares in constant time.
-pub(super) struct Token(blake3::Hash);
+/// The tokens that are in force.
+pub(super) struct Tokens {
+    path: PathBuf,
+    current: Arc<RwLock<TokenList>>,
+    watcher: Option<Watcher>,
+}
 
-impl Token {
+/// What is kept of a token file, which is no secret.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct TokenList {
+    /// The hash of each token, which compares in constant time.
+    hashes: Vec<blake3::Hash>,
+    /// The fingerprint of everything in the tokens that has the form of a cluster key.
+    fingerprints: Vec<String>,
+}
+
+impl Tokens {
     pub(super) fn read(path: &Path, keys: &Keys) -> Result<Self, Error> {
-        let unusable = |why: &str| {
-            let what = format!("cannot use the API token in {}", shown_key_path(path));
-            Error::usage(what, why, "create a file of its own with `gossip new-key FILE`")
+        let fingerprints: Vec<String> = keys.iter().map(Key::fingerprint).collect();
+        let list = TokenList::read(path, File::open(path)).map_err(|error| reason(&error));
+        let list = list.and_then(|list| list.unless_key(&fingerprints)).map_err(|why| {
+            Error::usage(
+                cannot_use(path),
+                why,
+                "create a file of its own with `gossip new-key FILE`",
+            )
+        })?;
+        Ok(Self { path: path.into(), current: Arc::new(RwLock::new(list)), watcher: None })
+    }
+
+    /// Follows the file from now on. No token may be one of the keys that `node` has at the time.
+    pub(super) fn watch(&mut self, node: Handle) -> io::Result<()> {
+        let current = Arc::clone(&self.current);
+        let first = current.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let what = cannot_use(&self.path);
+
+        let apply = move |found: Result<TokenList, String>| {
+            let Ok(security) = node.security_status() else { return false };
+            match found.and_then(|list| list.unless_key(&security.fingerprints)) {
+                Ok(list) => {
+                    let count = list.hashes.len();
+                    *current.write().unwrap_or_else(PoisonError::into_inner) = list;
+                    tracing::info!(count, "changed the API tokens");
+                }
+                Err(why) => tracing::error!("{what}: {why}; the tokens from before stay in force"),
+            }
+            true
         };
 
-        let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|it| it.take(16 << 10).read_to_end(&mut bytes));
-        read.map_err(|error| unusable(&reason(&error)))?;
-        let text = String::from_utf8_lossy(&bytes);
-        let token = text.trim_start_matches('\u{feff}').trim();
-
-        if keys.iter().any(|key| token.to_lowercase().contains(&key_file::to_hex(key))) {
-            return Err(unusable("it is the cluster key, which would make every client a member"));
-        }
-        if !CHARS.contains(&token.len()) || !token.chars().all(|it| matches!(it, ' '..='~')) {
-            let (min, max) = CHARS.into_inner();
-            return Err(unusable(&format!("expected one line of {min} to {max} ASCII characters")));
-        }
-
-        Ok(Self(blake3::hash(token.as_bytes())))
+        self.watcher =
+            secret_file::watch("tokens", &self.path, Some(first), TokenList::read, apply)?;
+        Ok(())
     }
 
     pub(super) fn admit(&self, request: &Request) -> Result<(), Refusal> {
@@ -47,12 +81,97 @@ impl Token {
             return Err(Status::FORBIDDEN
                 .refuse("web pages cannot use the API", "the request has an Origin header"));
         }
+
         let given = request.headers("authorization").next().and_then(|it| it.split_once(' '));
         let why = match given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")) {
-            Some((_, token)) if blake3::hash(token.trim().as_bytes()) == self.0 => return Ok(()),
+            Some((_, token)) if self.contains(token.trim()) => return Ok(()),
             Some(_) => "the token is wrong",
             None => "the request has no bearer token",
         };
         Err(Status::UNAUTHORIZED.refuse("access denied", why))
+    }
+
+    fn contains(&self, token: &str) -> bool {
+        let hash = blake3::hash(token.as_bytes());
+        self.current.read().unwrap_or_else(PoisonError::into_inner).hashes.contains(&hash)
+    }
+}
+
+fn cannot_use(path: &Path) -> String {
+    format!("cannot use the API token in {}", shown_key_path(path))
+}
+
+impl TokenList {
+    fn read(_: &Path, file: io::Result<File>) -> io::Result<Self> {
+        secret_file::parse(file?, str::parse)
+    }
+
+    /// Fails if a token contains a key with one of these fingerprints.
+    fn unless_key(self, fingerprints: &[String]) -> Result<Self, String> {
+        if self.fingerprints.iter().any(|found| fingerprints.contains(found)) {
+            return Err("it is the cluster key, which would make every client a member".into());
+        }
+        Ok(self)
+    }
+}
+
+impl FromStr for TokenList {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
+        let mut list = Self::default();
+        for (token, number) in lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'))
+        {
+            if !CHARS.contains(&token.len()) || !token.chars().all(|it| matches!(it, ' '..='~')) {
+                let (min, max) = CHARS.into_inner();
+                return Err(format!(
+                    "line {number} is not a token of {min} to {max} ASCII characters"
+                ));
+            }
+            list.hashes.push(blake3::hash(token.as_bytes()));
+
+            // Nothing is hashed here: `Hash` only serves as a parser of hexadecimal digits.
+            let keys = token.as_bytes().windows(KEY_DIGITS).flat_map(blake3::Hash::from_hex);
+            list.fingerprints.extend(keys.map(|digits| Key(digits.into()).fingerprint()));
+        }
+
+        if list.hashes.is_empty() {
+            return Err("it has no token; a line that begins with # is a comment".into());
+        }
+        Ok(list)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::key_file::to_hex;
+
+    #[test]
+    fn comments_and_empty_lines_are_no_tokens() {
+        let text =
+            "\u{feff}# the shipper, since January\r\n first token, with # \r\n\n0123456789abcdef";
+        let tokens = ["first token, with #", "0123456789abcdef"];
+        let list: TokenList = text.parse().unwrap();
+        assert_eq!(list.hashes, tokens.map(|token| blake3::hash(token.as_bytes())));
+        assert!("# a comment is long enough\n".parse::<TokenList>().is_err());
+    }
+
+    #[test]
+    fn one_bad_line_refuses_the_file_without_being_quoted() {
+        for bad in ["short secret", "a secret with an ümlaut", &"secret".repeat(200)] {
+            let error = format!("0123456789abcdef\n{bad}").parse::<TokenList>().unwrap_err();
+            assert!(error.contains("line 2") && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_key_is_found_inside_any_token() {
+        let (key, other) = (Key([0xab; 32]), Key([1; 32]));
+        let text = format!("0123456789abcdef\nff{}ff", to_hex(&key).to_uppercase());
+        let list: TokenList = text.parse().unwrap();
+        assert!(list.clone().unless_key(&[other.fingerprint()]).is_ok());
+        assert!(list.unless_key(&[other.fingerprint(), key.fingerprint()]).is_err());
     }
 }

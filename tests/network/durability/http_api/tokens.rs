@@ -1,0 +1,55 @@
+//! Several tokens, and their change under a running node.
+
+use std::fs;
+
+use super::{ask_with, lab, serve};
+use crate::harness::{Lab, wait_for};
+
+const OLD: &str = "0123456789abcdef";
+const NEW: &str = "the token that replaces it";
+
+fn write_tokens(lab: &Lab, text: &str) {
+    fs::write(lab.directory().join("token"), text).unwrap();
+}
+
+fn status(lab: &Lab, token: &str) -> u16 {
+    ask_with(lab, "POST /v1/lines", &format!("Authorization: Bearer {token}"), "line").0
+}
+
+#[test]
+fn a_token_changes_without_a_refusal() {
+    let lab = lab();
+    let _node = serve(&lab, "");
+    assert_eq!([status(&lab, OLD), status(&lab, NEW)], [200, 401]);
+
+    write_tokens(&lab, &format!("{OLD}\n{NEW}\n"));
+    wait_for("the new token to work", || {
+        assert_eq!(status(&lab, OLD), 200);
+        status(&lab, NEW) == 200
+    });
+
+    write_tokens(&lab, NEW);
+    wait_for("the old token to be refused", || {
+        assert_eq!(status(&lab, NEW), 200);
+        status(&lab, OLD) == 401
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_unusable_file_leaves_the_tokens_in_force() {
+    let lab = lab();
+    let mut node = serve(&lab, "");
+    let key = fs::read_to_string(lab.directory().join("my.key")).unwrap();
+    assert_eq!(status(&lab, OLD), 200);
+
+    for text in [format!("{NEW}\nshort"), String::new(), format!("{NEW}\n{key}")] {
+        write_tokens(&lab, &text);
+        let error = node.log.until("an error", |line| line.contains("API token in"));
+        assert!(!error.contains(NEW) && !error.contains(key.trim()), "{error}");
+        assert_eq!([OLD, NEW, key.trim()].map(|token| status(&lab, token)), [200, 401, 401]);
+    }
+
+    write_tokens(&lab, NEW);
+    wait_for("the corrected file to be read", || status(&lab, NEW) == 200);
+}
