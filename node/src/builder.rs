@@ -110,6 +110,8 @@ pub struct Builder {
     has_control_port: bool,
     #[cfg(feature = "metrics")]
     metrics: Option<SocketAddr>,
+    #[cfg(feature = "metrics")]
+    further_series: fn(NodeId) -> String,
     #[cfg(feature = "storage")]
     data_dir: Option<PathBuf>,
 }
@@ -149,6 +151,8 @@ impl Builder {
             has_control_port: false,
             #[cfg(feature = "metrics")]
             metrics: None,
+            #[cfg(feature = "metrics")]
+            further_series: |_| String::new(),
             #[cfg(feature = "storage")]
             data_dir: None,
         }
@@ -369,6 +373,13 @@ impl Builder {
         Self { metrics: Some(addr), ..self }
     }
 
+    /// Appends the text that `series` returns for the node's number to `/metrics`. Not a stable API.
+    #[cfg(feature = "metrics")]
+    #[doc(hidden)]
+    pub fn further_series(self, series: fn(NodeId) -> String) -> Self {
+        Self { further_series: series, ..self }
+    }
+
     /// Keeps the node's number, peers, retained messages and read marks in a directory, which is
     /// created if it is missing.
     #[cfg(feature = "storage")]
@@ -518,7 +529,7 @@ impl Builder {
             #[cfg(feature = "metrics")]
             _metrics: match self.metrics {
                 Some(addr) => Some(
-                    crate::exporter::serve(addr, running.handle())
+                    crate::exporter::serve(addr, running.handle(), self.further_series)
                         .map_err(|error| SpawnError::Metrics(addr, error))?,
                 ),
                 None => None,

@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
-use gossip_protocol::Node;
+use gossip_protocol::{Node, NodeId};
 
 use crate::handle::Handle;
 use crate::http::{Limits, Request, Server};
@@ -23,12 +23,13 @@ const UNAVAILABLE: &str = "503 Service Unavailable";
 
 struct Exporter {
     node: Handle,
+    further_series: fn(NodeId) -> String,
 }
 
 /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over HTTP at
 /// `addr`. There is no authentication. `/ready` follows [`Node::is_ready`].
-pub(crate) fn serve(addr: SocketAddr, node: Handle) -> io::Result<Server> {
-    let exporter = Exporter { node: node.clone() };
+pub(crate) fn serve(addr: SocketAddr, node: Handle, further_series: fn(NodeId) -> String) -> io::Result<Server> {
+    let exporter = Exporter { node: node.clone(), further_series };
     let respond = move |request| exporter.serve(request);
     let server = Server::spawn("metrics", TcpListener::bind(addr)?, LIMITS, respond)?;
     node.set_metrics_addr(server.addr());
@@ -55,7 +56,7 @@ impl Exporter {
         let answer = match path {
             "/metrics" => {
                 let read = self.node.inspect(|node| (node.member_info().node, node.statistics()));
-                read.map(|(node, statistics)| (OK, text::text(node, &statistics)))
+                read.map(|(node, statistics)| (OK, text::text(node, &statistics) + &(self.further_series)(node)))
             }
             "/caught-up" => self.node.inspect(|node| match node.catch_up_wait() {
                 None => (OK, "ok\n".into()),

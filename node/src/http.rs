@@ -59,8 +59,8 @@ struct Policy {
     /// The timeout for the next request and for each write; `None` to close after one response.
     /// Hand-written probes expect that, and may also leave out the version.
     keep_alive: Option<Duration>,
-    /// The `Content-Type` header and the body of a refusal, given its reason.
-    refusal: (&'static str, fn(&str) -> String),
+    /// The `Content-Type` header and the body of a refusal, given its status and reason.
+    refusal: (&'static str, fn(&str, &str) -> String),
 }
 
 /// Stops accepting connections when dropped.
@@ -118,13 +118,14 @@ impl Server {
         let policy = Policy {
             timeout: Duration::from_secs(2),
             keep_alive: None,
-            refusal: ("Content-Type: text/plain", |why| format!("{why}\n")),
+            refusal: ("Content-Type: text/plain", |_, why| format!("{why}\n")),
         };
         Self::start(name, listener, limits, policy, Arc::new(handle))
     }
 
     /// Like [`Server::spawn`], but keeps connections open, and lets new ones wait at the limit.
-    /// `refusal` gives the JSON body for a request that is invalid or exceeds the limits.
+    /// `refusal` gives the JSON body for a request that is invalid or exceeds the limits, from the
+    /// status and the reason.
     ///
     /// # Errors
     ///
@@ -133,7 +134,7 @@ impl Server {
         name: &'static str,
         listener: TcpListener,
         limits: Limits,
-        refusal: fn(&str) -> String,
+        refusal: fn(&str, &str) -> String,
         handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<Self> {
         rustix::net::listen(&listener, BACKLOG)?;
@@ -245,7 +246,7 @@ impl Policy {
 
     fn refuse(self, connection: Connection, status: &str, why: &str) -> io::Result<()> {
         let content_type = self.refusal.0;
-        let body = self.refusal.1(why);
+        let body = self.refusal.1(status, why);
         let headers = [content_type, &content_length(&body), CLOSE];
         connection.client.write_head((head(status, headers) + &body).as_bytes())?;
         connection.linger();
@@ -292,6 +293,12 @@ impl Request {
     /// Returns the values of the headers with this lowercase name.
     pub fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
         self.headers.iter().filter(move |(other, _)| other == name).map(|(_, value)| &**value)
+    }
+
+    /// Whether the head of a response has been sent.
+    #[must_use]
+    pub fn has_responded(&self) -> bool {
+        self.has_responded
     }
 
     /// Makes this the last request of its connection.

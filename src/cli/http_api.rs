@@ -32,6 +32,7 @@ mod pieces;
 mod query;
 mod reading;
 mod reply;
+pub(super) mod responses;
 mod route;
 mod routes;
 mod sending;
@@ -118,7 +119,8 @@ impl Port {
             let _counted = counter.upgrade();
             api.serve(request)
         };
-        let refusal = |why: &str| {
+        let refusal = |status: &str, why: &str| {
+            responses::record_unrouted(status, why);
             let next = "send valid HTTP/1.1 within the limits, and reuse or close connections";
             reply::json(&Error::failed("cannot take the request", why, next).document())
         };
@@ -139,7 +141,9 @@ impl Drop for Serving {
 
 impl Api {
     fn serve(&self, mut request: Request) -> io::Result<()> {
-        match self.answer(&mut request) {
+        let answer = self.answer(&mut request);
+        responses::record(&request, &answer);
+        match answer {
             Ok(Reply::Json(body)) => request.respond(OK, &[JSON, NO_STORE], &body),
             Ok(Reply::Partial(body)) => {
                 request.respond(Status::UNCERTAIN.line, &[JSON, NO_STORE], &body)
@@ -168,14 +172,17 @@ impl Api {
     }
 }
 
-fn route(Request { method, path, .. }: &Request) -> Result<&'static Route, Refusal> {
+fn find_route(Request { method, path, .. }: &Request) -> Option<&'static Route> {
     let method = if method == "HEAD" { "GET" } else { method };
-    ROUTES.iter().find(|it| it.path == path && it.method == method).ok_or_else(|| {
-        match &*methods(path) {
-            "" => Status::NOT_FOUND.refuse("unknown route", format!("there is no {path}")),
-            allowed => Status::METHOD_NOT_ALLOWED
-                .refuse("unsupported method", format!("{path} takes {allowed}")),
-        }
+    ROUTES.iter().find(|it| it.path == path && it.method == method)
+}
+
+fn route(request: &Request) -> Result<&'static Route, Refusal> {
+    let path = &request.path;
+    find_route(request).ok_or_else(|| match &*methods(path) {
+        "" => Status::NOT_FOUND.refuse("unknown route", format!("there is no {path}")),
+        allowed => Status::METHOD_NOT_ALLOWED
+            .refuse("unsupported method", format!("{path} takes {allowed}")),
     })
 }
 

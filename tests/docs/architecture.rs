@@ -81,6 +81,7 @@ const NODE_LAYERS: [&[&str]; 5] = [
         "raw_batch",
         "requester",
         "retained",
+        "secret_file",
         "spool",
         "spool_files",
         "storage",

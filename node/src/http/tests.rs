@@ -72,7 +72,7 @@ fn persistent_server() -> Server {
         request.respond("200 OK", &[], &echo)
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    Server::spawn_persistent("test", listener, limits, |_| "<refused>".into(), echo).unwrap()
+    Server::spawn_persistent("test", listener, limits, |_, _| "<refused>".into(), echo).unwrap()
 }
 
 /// Sends all `parts`, and returns the bodies of the responses.
@@ -153,7 +153,7 @@ fn server_with(
 ) -> Server {
     let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 256 << 10 };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    Server::spawn_persistent("test", listener, limits, str::to_owned, handle).unwrap()
+    Server::spawn_persistent("test", listener, limits, |_, why| why.into(), handle).unwrap()
 }
 
 fn send(server: &Server, request: &str) -> TcpStream {

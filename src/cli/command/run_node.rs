@@ -322,6 +322,9 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
     builder = args.advertise.into_iter().fold(builder, Builder::advertise);
     builder = args.links.into_iter().fold(builder, Builder::links);
     builder = args.metrics.into_iter().fold(builder, Builder::metrics);
+    if args.api.is_some() {
+        builder = builder.further_series(http_api::responses::series);
+    }
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
     let spool = args.spool.options();
     builder =

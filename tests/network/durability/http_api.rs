@@ -11,6 +11,7 @@ use super::{NodeProcess, addr, command_line, lab, start, texts};
 use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
 mod lines;
+mod responses;
 mod tokens;
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
