@@ -88,6 +88,32 @@ fn series_are_up_to_date() {
     );
 }
 
+/// An alert on a series that was renamed would stay silent, and pass the tests of the rules.
+#[test]
+fn alerts_use_only_exported_series() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    lab.ok("new-key api.token");
+    let [listen, api, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
+    let line = format!(
+        "run-node --listen 127.0.0.1:{listen} --key-file my.key --metrics {port} --api {api} \
+         --api-token-file api.token"
+    );
+    let node = lab.command(&line).spawn().unwrap();
+    wait_for("the node to be healthy", || get(port, "/health").0 == 200);
+    let (_, exported) = get(port, "/metrics");
+    signal(node.id().try_into().unwrap(), Signal::INT);
+    finish(node);
+
+    let rules = include_str!("../../deploy/prometheus/alerts.yaml");
+    let words = rules.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let series: Vec<&str> = words.filter(|word| word.starts_with("gossip_")).collect();
+    assert!(!series.is_empty());
+    for name in series {
+        assert!(exported.contains(&format!("# TYPE {name} ")), "{name}");
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn readiness_needs_a_neighbour() {

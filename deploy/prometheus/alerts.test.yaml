@@ -1,0 +1,216 @@
+# Tests of alerts.yaml: promtool test rules deploy/prometheus/alerts.test.yaml
+#
+# A series has one value a minute: `0x9` is 0 for minutes 0 to 9, and `_` is a missing sample. Each
+# check lists all alerts that fire at its time.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+
+tests:
+  # Host a restarts at minute 10 and keeps its number. Host b follows at minute 13, and draws a new one.
+  - name: a healthy rollout is silent
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x9 0 1x14
+      - series: up{job="gossip",instance="b"}
+        values: 1x12 0 1x11
+      - series: gossip_datagrams_sent_total{job="gossip",instance="a",node="1"}
+        values: 0+60x9 stale 0+60x14
+      - series: gossip_gaps_total{job="gossip",instance="a",node="1"}
+        values: 0x9 stale 0x14
+      - series: gossip_gaps_total{job="gossip",instance="b",node="2"}
+        values: 0x12 stale
+      - series: gossip_gaps_total{job="gossip",instance="b",node="3"}
+        values: _x14 0x11
+      - series: gossip_live_members{job="gossip",instance="a",node="1"}
+        values: 2x9 stale 1 2 1 2x11
+      - series: gossip_failed_members{job="gossip",instance="a",node="1"}
+        values: 0x9 stale 0x14
+      - series: gossip_is_caught_up{job="gossip",instance="a",node="1"}
+        values: 1x9 stale 0x1 1x12
+      - series: gossip_senders_held{job="gossip",instance="a",node="1"}
+        values: 0x9 stale 0x2 1 0x10
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="200"}
+        values: 0+60x9 stale 0+60x14
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="503"}
+        values: _x11 1 4x13
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="GET /v1/members",status="401"}
+        values: _x11 1x14
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[25m])
+        eval_time: 25m
+        exp_samples: []
+
+  - name: a loss fires however the counter begins
+    interval: 1m
+    input_series:
+      - series: gossip_gaps_total{job="gossip",instance="grows",node="1"}
+        values: 0x9 1x10
+      - series: gossip_gaps_total{job="gossip",instance="new-number",node="2"}
+        values: 0x8 stale
+      - series: gossip_gaps_total{job="gossip",instance="new-number",node="3"}
+        values: _x10 1x10
+      - series: gossip_gaps_total{job="gossip",instance="restarted",node="4"}
+        values: 1x8 stale 1x10
+      - series: gossip_datagrams_sent_total{job="gossip",instance="restarted",node="4"}
+        values: 0+60x8 stale 0+60x10
+      - series: gossip_gaps_total{job="gossip",instance="long-ago",node="5"}
+        values: 1x20
+      - series: gossip_datagrams_sent_total{job="gossip",instance="long-ago",node="5"}
+        values: 0+60x20
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="GossipMessagesLost",instance="grows"}', value: 1 }
+          - { labels: '{alertname="GossipMessagesLost",instance="new-number"}', value: 1 }
+          - { labels: '{alertname="GossipMessagesLost",instance="restarted"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a dead host is no split
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x10
+      - series: up{job="gossip",instance="b"}
+        values: 1x4 0x5
+      - series: gossip_live_members{job="gossip",instance="a",node="1"}
+        values: 2x4 1x5
+      - series: gossip_failed_members{job="gossip",instance="a",node="1"}
+        values: 0x4 1x5
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="GossipHostDown",instance="b"}', value: 1 }
+
+  - name: a dead host that is no longer a target
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x10
+      - series: up{job="gossip",instance="b"}
+        values: 1x4 stale
+      - series: gossip_failed_members{job="gossip",instance="a",node="1"}
+        values: 0x4 1x4 0
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="GossipMemberFailed"}', value: 1 }
+
+  - name: a split outlasts the memory of failed members
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x15
+      - series: up{job="gossip",instance="b"}
+        values: 1x15
+      - series: gossip_live_members{job="gossip",instance="a",node="1"}
+        values: 2x4 1x10
+      - series: gossip_live_members{job="gossip",instance="b",node="2"}
+        values: 2x4 1x10
+      - series: gossip_failed_members{job="gossip",instance="a",node="1"}
+        values: 0x4 1x4 0x5
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="GossipClusterSplit",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipClusterSplit",instance="b"}', value: 1 }
+
+  - name: a node without a member table is no split
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x5
+      - series: gossip_live_members{job="gossip",instance="a",node="1"}
+        values: 0x5
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+
+  - name: lasting conditions fire
+    interval: 1m
+    input_series:
+      - series: gossip_is_caught_up{job="gossip",instance="a",node="1"}
+        values: 1x4 0x10
+      - series: gossip_storage_failing{job="gossip",instance="a",node="1"}
+        values: 0x4 1x10
+      - series: gossip_partition_waits{job="gossip",instance="a",node="1"}
+        values: 0x4 2x10
+      - series: gossip_key_file_failing{job="gossip",instance="a",node="1"}
+        values: 0x4 1x10
+      - series: gossip_senders_held{job="gossip",instance="a",node="1"}
+        values: 0x4 1 0 1 0 1 0 1
+      - series: gossip_senders_held_for_disk{job="gossip",instance="a",node="1"}
+        values: 0x4 1 0 1 0 1 0 1
+      - series: gossip_unsaved_age_seconds{job="gossip",instance="b",node="2"}
+        values: 1x4 9x10
+      - series: gossip_commit_interval_seconds{job="gossip",instance="b",node="2"}
+        values: 1x15
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="GossipNotCaughtUp",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipDiskFailing",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipPartitionWait",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipKeyFileFailing",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipSendersHeld"}', value: 1 }
+          - { labels: '{alertname="GossipDiskLagging",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipDiskLagging",instance="b"}', value: 1 }
+
+  - name: one refused post fires however the counter begins
+    interval: 1m
+    input_series:
+      - series: gossip_api_responses_total{job="gossip",instance="first",node="1",route="POST /v1/lines",status="401"}
+        values: _x10 1x10
+      - series: gossip_api_responses_total{job="gossip",instance="grows",node="2",route="other",status="404"}
+        values: 1x9 2x10
+      - series: gossip_api_responses_total{job="gossip",instance="restarted",node="3",route="POST /v1/messages",status="413"}
+        values: 1x8 stale 1x10
+      - series: gossip_datagrams_sent_total{job="gossip",instance="restarted",node="3"}
+        values: 0+60x8 stale 0+60x10
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="GossipPostsRefused",instance="first"}', value: 1 }
+          - { labels: '{alertname="GossipPostsRefused",instance="grows"}', value: 1 }
+          - { labels: '{alertname="GossipPostsRefused",instance="restarted"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: posts that keep failing fire
+    interval: 1m
+    input_series:
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="503"}
+        values: _x5 1+5x10
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="GossipPostsFailing",instance="a"}', value: 1 }

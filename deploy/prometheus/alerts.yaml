@@ -1,0 +1,110 @@
+# Prometheus alerts for gossip clusters; see docs/operate/metrics.md. List this file under `rule_files`.
+#
+# Scrape the --metrics port of every node, at least every 30 s, with one job per cluster. The name of
+# each job must begin with `gossip`.
+groups:
+  - name: gossip
+    rules:
+      # A host that was away counts its gap within seconds of its start, before the first scrape, so
+      # `increase` alone misses it. The second line is for a counter that is new, and the third for
+      # one that has the same value as before a restart.
+      - alert: GossipMessagesLost
+        expr: |
+          increase(gossip_gaps_total[5m]) > 0
+            or (gossip_gaps_total > 0 unless gossip_gaps_total offset 5m)
+            or (gossip_gaps_total > 0 and resets(gossip_datagrams_sent_total[5m]) > 0)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} or one of its followers has lost messages"
+
+      - alert: GossipHostDown
+        expr: up{job=~"gossip.*"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+
+      # Service discovery may remove a dead host, which then has no `up`. The other members list it
+      # as failed for five minutes.
+      - alert: GossipMemberFailed
+        expr: max by (job) (gossip_failed_members) > 0 unless on (job) up == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A member of {{ $labels.job }} has crashed or is unreachable"
+
+      # The gauge is 0 on a node without a member table.
+      - alert: GossipClusterSplit
+        expr: (gossip_live_members > 0) < on (job) group_left count by (job) (up == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees fewer members than are running"
+
+      - alert: GossipNotCaughtUp
+        expr: gossip_is_caught_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is cut off, or still fetching messages"
+
+      - alert: GossipDiskFailing
+        expr: gossip_storage_failing > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its data directory, and refuses messages"
+
+      # A node holds its senders and releases them in turn, so this takes a fraction of the time.
+      - alert: GossipDiskLagging
+        expr: |
+          avg_over_time(gossip_senders_held_for_disk[2m]) >= 0.25
+            or gossip_unsaved_age_seconds - gossip_commit_interval_seconds > 5
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slower than the stream"
+
+      - alert: GossipPartitionWait
+        expr: gossip_partition_waits > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} holds back messages while it waits for absent members"
+
+      - alert: GossipSendersHeld
+        expr: max by (job) (avg_over_time(gossip_senders_held[2m])) >= 0.25
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "The senders of {{ $labels.job }} wait for a slow node"
+
+      # Most log shippers drop a batch after one 4xx. A series begins with its first response, so the
+      # three lines are those of GossipMessagesLost.
+      - alert: GossipPostsRefused
+        expr: |
+          increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}[5m]) > 0
+            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}
+              unless gossip_api_responses_total offset 5m)
+            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}
+              and ignoring (route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} answered {{ $labels.route }} with {{ $labels.status }}"
+
+      # Clients repeat a post after a 5xx, and a stopping node gives a few.
+      - alert: GossipPostsFailing
+        expr: |
+          sum without (route, status) (
+            increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"5.."}[2m])
+          ) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to send what is posted"
+
+      - alert: GossipKeyFileFailing
+        expr: gossip_key_file_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its key file, and would not start again"
