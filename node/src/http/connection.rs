@@ -19,9 +19,10 @@ const READ_BYTES: usize = 16 << 10;
 const LINGER: Duration = Duration::from_secs(2);
 /// A longer body needs room in a [`Budget`].
 const SHORT_BODY_BYTES: usize = 64 << 10;
-/// While others wait for that room, a body that brings nothing for this long is dropped. On a shared
-/// link, TCP can be silent for several retransmission timeouts.
-pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// While others wait for that room, a body is dropped unless it brings [`STEP_BYTES`] in this time. On a
+/// shared link, TCP can be silent for several retransmission timeouts.
+pub(super) const STEP_TIME: Duration = Duration::from_secs(5);
+pub(super) const STEP_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -34,6 +35,18 @@ pub(super) struct Connection {
 pub(super) struct Head {
     pub(super) request: http::Request<()>,
     pub(super) body: RecvRequestResult,
+}
+
+/// The length that a body must reach next, and by when.
+struct Step {
+    bytes: usize,
+    due: Monotonic,
+}
+
+impl Step {
+    fn after(received: usize) -> Self {
+        Self { bytes: received + STEP_BYTES, due: clock::monotonic() + STEP_TIME }
+    }
 }
 
 impl Connection {
@@ -111,31 +124,33 @@ impl Connection {
 
         let expected_bytes = reader.remaining().map_or(bytes_max, |bytes| bytes as usize);
         let mut body = Body::default();
-        let mut progress_at = clock::monotonic();
+        let mut step = Step::after(0);
         while !reader.is_ended() {
             let received = body.as_ref().len();
             if received > SHORT_BODY_BYTES && !body.has_reservation() {
                 let left = deadline.since(clock::monotonic());
                 body.move_to(budget.reserve(expected_bytes, &*self.client)?)?;
-                progress_at = clock::monotonic();
-                deadline = progress_at + left;
+                step = Step::after(received);
+                deadline = clock::monotonic() + left;
             }
 
             match reader.read(&self.input, &mut part).map_err(invalid)? {
                 (0, _) if self.input.len() > READ_BYTES => return Err(invalid("invalid chunk")),
                 (0, _) => {
-                    let is_silent = progress_at + SILENCE_MAX <= clock::monotonic();
-                    if is_silent && body.has_reservation() && budget.has_waiting() {
-                        let why = "it has stalled, and others wait";
+                    let is_stalled = step.due <= clock::monotonic();
+                    if is_stalled && body.has_reservation() && budget.has_waiting() {
+                        let why = "it has stalled or trickles, and others wait";
                         return Err(io::Error::new(ErrorKind::TimedOut, why));
                     }
-                    self.fill(deadline.min(clock::monotonic() + SILENCE_MAX / 5))?;
+                    self.fill(deadline.min(clock::monotonic() + STEP_TIME / 5))?;
                 }
                 (_, length) if received + length > expected_bytes => return Ok(None),
                 (used, length) => {
                     self.input.drain(..used);
                     body.append(&part[..length]);
-                    progress_at = clock::monotonic();
+                    if received + length >= step.bytes {
+                        step = Step::after(received + length);
+                    }
                 }
             }
         }

@@ -6,6 +6,7 @@ use std::net::Shutdown;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
+use super::connection::{STEP_BYTES, STEP_TIME};
 use super::*;
 
 /// A server that replies with the path and the number of `Host` headers. For `/hold`, it
@@ -247,19 +248,41 @@ fn stalled_body_yields_only_to_a_waiting_one() {
     assert_eq!(results.recv_timeout(TIMEOUT).unwrap().1, Ok(()));
 }
 
-/// The budget has room for one of two bodies, and both trickle for longer than a body may be silent.
+/// Sends the start of two bodies, of which the budget has room for one. Both then bring `bytes` in each
+/// tenth of [`STEP_TIME`], for longer than that time. Returns their statuses, sorted.
+fn statuses_at_pace(bytes: usize) -> [String; 2] {
+    const STEPS: usize = 14;
+    let length = 80_000 + STEPS * bytes;
+    let budget = Budget::new(length);
+    let server = server_with(2, move |mut request| match request.body_within(&budget, length) {
+        Ok(_) => request.respond("200 OK", &[], ""),
+        Err(_) => request.respond("408 Request Timeout", &[], ""),
+    });
+
+    let start =
+        format!("POST / HTTP/1.1\r\nContent-Length: {length}\r\n\r\n{}", "x".repeat(80_000));
+    let upload = || {
+        let mut stream = send(&server, &start);
+        for _ in crossbeam_channel::tick(STEP_TIME / 10).iter().take(STEPS) {
+            // The server may have dropped the body.
+            let _ = stream.write_all(&vec![b'x'; bytes]);
+        }
+        status(&stream)
+    };
+    let mut statuses =
+        thread::scope(|scope| [(); 2].map(|()| scope.spawn(upload)).map(|it| it.join().unwrap()));
+    statuses.sort();
+    statuses
+}
+
 #[test]
 #[ignore = "slow"]
 fn slow_body_keeps_its_turn() {
-    let budget = Budget::new(80_000);
-    let server = server_with(2, move |mut request| {
-        assert_eq!(request.body_within(&budget, 80_000)?.unwrap().as_ref(), [b'x'; 80_000]);
-        request.respond("200 OK", &[], "")
-    });
-    let start = format!("POST / HTTP/1.1\r\nContent-Length: 80000\r\n\r\n{}", "x".repeat(79_930));
-    let mut streams = [(); 2].map(|()| send(&server, &start));
-    for _ in crossbeam_channel::tick(connection::SILENCE_MAX / 50).iter().take(70) {
-        streams.iter_mut().for_each(|stream| stream.write_all(b"x").unwrap());
-    }
-    assert_eq!(streams.each_ref().map(status), ["200"; 2]);
+    assert_eq!(statuses_at_pace(STEP_BYTES / 2), ["200"; 2]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn trickling_body_loses_its_turn() {
+    assert_eq!(statuses_at_pace(1), ["200", "408"]);
 }
