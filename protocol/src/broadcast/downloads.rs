@@ -202,6 +202,11 @@ impl Downloads {
         supplied.map(|(id, _)| *id)
     }
 
+    /// Returns the peers that have announced a message, whether or not they have all of it.
+    pub(super) fn sources(&self, id: MessageId) -> impl Iterator<Item = NodeId> {
+        self.by_id.get(&id).into_iter().flat_map(|it| &it.sources).map(|source| source.node)
+    }
+
     /// Returns when a download last got further than any earlier attempt.
     pub(super) fn progress_at(&self, id: MessageId) -> Option<Monotonic> {
         let download = self.by_id.get(&id)?;

@@ -14,6 +14,7 @@
 //! | Rule | File |
 //! |---|---|
 //! | A live peer's offer, or an answer to a search, supplies the message. Offers lapse | `search.rs` |
+//! | Behind a long queue, a relay also promises what its source is still receiving | `search.rs` |
 //! | A strategy that expects the message from another peer supplies it too | `anti_entropy.rs` |
 //! | Being supplied stops counting once the transfer has stalled | `ledger/gaps.rs` |
 //! | Silence does not count while an answer may be in a queue | `search.rs` |

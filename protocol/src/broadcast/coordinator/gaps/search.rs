@@ -43,6 +43,8 @@ const STALL_MIN: Duration = Duration::from_secs(300);
 /// A relay stands by an offer for this many RTTs after its lapse or its source's latest answer. The
 /// nodes behind it may have shorter timeouts.
 const CONFIRMING_RTTS: u32 = 2;
+/// A path has a long queue if its RTT exceeds twice the lowest by this much.
+const QUEUE_MIN: Duration = Duration::from_millis(100);
 /// An overdue value is confirmed after each heartbeat, and lapses no sooner than after this many.
 const OVERDUE_HEARTBEATS: u32 = 4;
 /// The most ranges in a frame, and their most bytes, so that it fits in one packet.
@@ -324,6 +326,26 @@ impl Broadcast {
         downloading.map(IdRange::one).into_iter().chain(offered).min_by_key(|ids| ids.first)
     }
 
+    /// Whether a neighbour has announced `id` while it was still receiving it, and its confirmation may
+    /// be in a long queue. Both the gap timer and the download must have advanced lately, because the
+    /// first also does when an earlier message is given up, and the second when it is repeated.
+    ///
+    /// Without a queue the search is quick, and each node that an announcement reaches would otherwise
+    /// prolong the wait for a message that nobody has.
+    fn awaits_confirmation(&self, fx: &Effects, id: MessageId, progress_at: Monotonic) -> bool {
+        let Some(downloads) = &self.downloads else { return false };
+        let Some(changed_at) = downloads.changed_at(id) else { return false };
+
+        let may_be_queued = |node| {
+            let rtt = fx.sessions.rtt(node);
+            let Some((latest, lowest)) = rtt.latest().zip(rtt.lowest()) else { return false };
+            latest > lowest * 2 + QUEUE_MIN
+                && fx.now <= progress_at.min(changed_at) + latest * CONFIRMING_RTTS
+                && self.links.alive().any(|link| link.node == node)
+        };
+        self.stalled_since(id).is_some() && downloads.sources(id).any(may_be_queued)
+    }
+
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
     fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
         let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
@@ -439,7 +461,10 @@ impl Broadcast {
             // A node that is still busy with earlier messages may hold an old offer of this one.
             let id = range.first_id();
             let progress_at = self.last_progress(id).filter(|_| !self.awaits_earlier(id));
-            let promised = self.first_offered(fx, range, progress_at, CONFIRMING_RTTS);
+            let promised =
+                self.first_offered(fx, range, progress_at, CONFIRMING_RTTS).or_else(|| {
+                    self.awaits_confirmation(fx, id, progress_at?).then(|| IdRange::one(id))
+                });
             coming.extend(promised.filter(|ids| self.can_promise(ids)));
             let offered = self.first_offered(fx, range, progress_at, 0);
             let more =
