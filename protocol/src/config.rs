@@ -600,8 +600,7 @@ table! {
     /// Silence after which a neighbour is suspected and probed. A long RTT is added to it.
     ///
     /// Shorter values detect failures sooner and probe live nodes more often. Keep it above
-    /// `summary_interval_max`, or idle neighbours are always suspected. If you raise it, keep the gap
-    /// timeout at 2.5 times this, or a partition causes gaps before it is noticed. Typically up to 1 min.
+    /// `summary_interval_max`, or idle neighbours are always suspected. The gap timeout follows it. Typically up to 1 min.
     ///
     /// Default: 2s.
     suspect_after = Duration::from_millis(2_000);

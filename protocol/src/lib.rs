@@ -208,55 +208,52 @@ mod time;
 pub use broadcast::store::RestoreError;
 pub use broadcast::strategy::{self, StrategyError};
 pub use config::{
-    BATCH_MAX, Encryption, Keys, NodeOptions, ParseKeysError, Security, SecurityError,
+    BATCH_MAX, ClusterOptions, ClusterOptionsError, Config, ConfigError, Encryption, Key, Keys,
+    Limits, MESSAGE_BYTES_MAX, NodeOptions, ParseKeysError, PartnerChoice, RELAYS_MAX, RoundPhase,
+    Security, SecurityError, SlowPeers, Spreading, StrategyChoice, Timing,
 };
-pub use config::{
-    ClusterOptions, ClusterOptionsError, Config, ConfigError, Key, Limits, MESSAGE_BYTES_MAX,
-    PartnerChoice, RELAYS_MAX, RoundPhase, SlowPeers, Spreading, StrategyChoice, Timing,
-    UDP_PAYLOAD_BYTES_MAX,
-};
-pub use ids::topic::{ParseTopicError, Topic};
-#[doc(hidden)]
-pub use report::delivery::Confirmed;
-pub use report::delivery::{Connectivity, DeliveryStatus, Gap, Item, Message, RetainError, Stamp};
-pub use report::security::SecurityStatus;
-// For deriving statistics from the reports of older nodes, which send none. Not a stable API.
-#[doc(hidden)]
-pub use report::statistics::Reports;
-pub use report::statistics::Statistics;
-#[doc(hidden)]
-pub use subscription::UnknownValues;
-pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
-// The node crate uses the encoding of datagrams for its control port and its storage.
-#[doc(hidden)]
-pub use datagram::codec;
-pub use datagram::faults::{
-    Decision, Effect, FaultCounts, FaultRule, Faults, LinkQueue, NodeRanges, REORDER_HOLD, decide,
-};
-pub use datagram::frame::ABOUT_MAX;
-pub use datagram::header::{MAGIC, TAG_BYTES, VERSION};
+pub use datagram::faults::{Effect, FaultRule, NodeRanges};
 pub use datagram::outbox::Outputs;
-pub use effects::Buffers;
+pub use ids::topic::{ParseTopicError, Topic};
 pub use ids::{
-    Incarnation, MessageId, NodeId, Origin, ParseIdError, Path, PeerAddr, Start, fresh_incarnation,
+    Incarnation, MessageId, NodeId, Origin, ParseIdError, PeerAddr, Start, fresh_incarnation,
     incarnation_at,
 };
 pub use node::Node;
-#[doc(hidden)]
-pub use node::clocks::CLOCK_TOLERANCE;
+pub use report::delivery::{Connectivity, DeliveryStatus, Gap, Item, Message, RetainError, Stamp};
+pub use report::statistics::Statistics;
 pub use report::survey::{
     Answer, Member, MemberInfo, MemberState, Query, QueryResult, Survey, SurveyBusyError, SurveyId,
 };
-pub use report::traffic::{TrafficCounters, Volume};
-pub use report::transport::{LinkStatus, TransportCounters, TransportStatus};
 pub use report::{
-    Aggregate, AggregationId, AggregationInfo, AggregationTask, Counters, Event, Holding, Mass,
-    MessageInfo, MessagePage, MessageQuery, Mixing, Notice, PartitionWait, PathInfo, PeerInfo,
-    PeerState, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Refused, Sent, Statistic, Status, What,
-    Which,
+    Counters, Event, Notice, PartitionWait, PeerInfo, PeerState, Refused, Statistic, Status,
 };
+pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
+pub use time::{Monotonic, Now, Wall};
+
+// The other crates of this project use the rest. None of it is a stable API.
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub use testing::fuzzing;
-pub use time::duration::{ParseDurationError, parse_duration};
-pub use time::{Monotonic, Now, Wall};
+#[doc(hidden)]
+pub use {
+    config::UDP_PAYLOAD_BYTES_MAX,
+    datagram::codec,
+    datagram::faults::{Decision, FaultCounts, Faults, LinkQueue, REORDER_HOLD, decide},
+    datagram::frame::ABOUT_MAX,
+    datagram::header::{MAGIC, TAG_BYTES, VERSION},
+    effects::Buffers,
+    ids::Path,
+    node::clocks::CLOCK_TOLERANCE,
+    report::delivery::Confirmed,
+    report::security::SecurityStatus,
+    report::traffic::{TrafficCounters, Volume},
+    report::transport::{LinkStatus, TransportCounters, TransportStatus},
+    report::{
+        Aggregate, AggregationId, AggregationInfo, AggregationTask, Holding, Mass, MessageInfo,
+        MessagePage, MessageQuery, Mixing, PathInfo, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Sent,
+        What, Which,
+    },
+    subscription::UnknownValues,
+    time::duration::{ParseDurationError, parse_duration},
+};

@@ -364,6 +364,8 @@ pub(crate) struct SlowPeerReport {
     pub(crate) held: Vec<NodeId>,
     /// Those of them whose disk is too far behind the commit interval.
     pub(crate) held_for_disk: Vec<NodeId>,
+    /// Those of them that are or were cut off, and would otherwise evict messages that only they have.
+    pub(crate) held_for_only_copies: Vec<NodeId>,
     /// The nodes that run with `--slow-peers skip`.
     pub(crate) skipping: Vec<NodeId>,
     /// The live nodes that did not report in time.

@@ -68,14 +68,14 @@ impl StateDir {
 }
 
 impl StateDir {
-    /// Returns the running nodes whose programs lack a strategy or one of its parameters, each with
+    /// Returns the running nodes whose programs lack a strategy, each with
     /// its reason. Nodes that do not answer are left out.
     pub(crate) fn strategy_refusals(
         &self,
         name: &str,
         strategy: StrategyChoice,
     ) -> Result<BTreeMap<NodeId, String>, Error> {
-        if strategy.is_built_in() && !strategy.has_added_parameter() {
+        if strategy.is_built_in() {
             return Ok(BTreeMap::new());
         }
         let record = self.load(name)?;

@@ -39,7 +39,7 @@ pub(crate) const KEYS: &[Key] = &[
         name: "slow-peers",
         needs_disk: false,
         meaning: "If a neighbour is about to fall out of retention, hold senders until it catches \
-                  up (wait) or let it miss messages (skip)",
+                  up (wait) or let it miss messages (skip). The same goes for a cut-off node",
         default: "wait",
         syntax: Syntax::Either {
             words: ["wait", "skip"],
@@ -93,8 +93,8 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "partition-wait",
         needs_disk: false,
-        meaning: "How long to wait for a missing message if several members became unreachable \
-                  together. Turn it off for a cache",
+        meaning: "How long to wait for a missing message while a member that may hold it \
+                  is unreachable. Turn it off for a cache",
         default: "60 gap timeouts",
         syntax: Syntax::TimeOrOff {
             max: NodeOptions::PARTITION_WAIT_MAX,

@@ -50,7 +50,7 @@ macro_rules! with_statistics {
         }
     ) => {
         $(#[$attribute])*
-        pub struct $type {
+        pub(crate) struct $type {
             $($(#[doc = $doc])* $vis $name: $field,)*
         }
 

@@ -166,22 +166,20 @@ fn sum<T>(items: &[T], value: impl Fn(&T) -> u64) -> u64 {
     items.iter().map(value).fold(0, u64::saturating_add)
 }
 
-/// The reports from which statistics are read. An earlier release lacks some of them.
-#[doc(hidden)]
+/// The reports from which statistics are read. Without any, only their names are known.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reports<'a> {
-    pub status: Option<&'a Status>,
-    pub transport: Option<&'a TransportStatus>,
-    pub traffic: Option<&'a TrafficCounters>,
-    pub delivery: Option<&'a DeliveryStatus>,
-    pub security: Option<&'a SecurityStatus>,
-    pub recorded: Option<&'a Recorded>,
+pub(crate) struct Reports<'a> {
+    pub(crate) status: Option<&'a Status>,
+    pub(crate) transport: Option<&'a TransportStatus>,
+    pub(crate) traffic: Option<&'a TrafficCounters>,
+    pub(crate) delivery: Option<&'a DeliveryStatus>,
+    pub(crate) security: Option<&'a SecurityStatus>,
+    pub(crate) recorded: Option<&'a Recorded>,
 }
 
 impl Reports<'_> {
     /// Returns the statistics that these reports contain.
-    #[must_use]
-    pub fn statistics(self) -> Statistics {
+    pub(crate) fn statistics(self) -> Statistics {
         Statistics(self.read().filter_map(|(statistic, value)| Some((statistic, value?))).collect())
     }
 
@@ -317,13 +315,5 @@ mod tests {
         assert_eq!(statistics.iter().len(), 1);
         assert_eq!([statistics.get("accepted"), statistics.get("delivered")], [Some(3), None]);
         assert_eq!(codec::decode(&codec::encode(&statistics)), Ok(statistics));
-    }
-
-    #[test]
-    fn missing_reports_are_unknown() {
-        let delivery = DeliveryStatus { gaps: 2, ..DeliveryStatus::default() };
-        let statistics = Reports { delivery: Some(&delivery), ..Reports::default() }.statistics();
-        let values = ["gaps", "late_messages", "key_exchanges"].map(|name| statistics.get(name));
-        assert_eq!(values, [Some(2), Some(0), None]);
     }
 }

@@ -17,6 +17,7 @@ pub(crate) fn json(
 ) -> SlowPeerReport {
     let mut report = SlowPeerReport {
         held_for_disk: nodes_with(statistics, "senders_held_for_disk"),
+        held_for_only_copies: nodes_with(statistics, "senders_held_for_only_copies"),
         ..SlowPeerReport::default()
     };
     let mut slow = BTreeMap::new();
@@ -65,8 +66,16 @@ pub(crate) fn text(report: &SlowPeerReport, nodes: &[Observed<TransportStatus>])
         let nodes = nodes_text(&report.held_for_disk);
         text += &format!("  slow disk     senders wait at {nodes}, behind the commit interval\n");
     }
+    if !report.held_for_only_copies.is_empty() {
+        let nodes = nodes_text(&report.held_for_only_copies);
+        text += &format!(
+            "  cut off       senders wait at {nodes}, until a neighbour has their messages\n"
+        );
+    }
 
-    let is_explained = |node: &NodeId| report.held_for_disk.contains(node);
+    let is_explained = |node: &NodeId| {
+        report.held_for_disk.contains(node) || report.held_for_only_copies.contains(node)
+    };
     let unexplained = report.held.iter().filter(|node| !is_explained(node)).count();
     if report.waiting_for.is_empty() && unexplained > 0 {
         let held = count(unexplained as u64, "node");
@@ -112,7 +121,7 @@ mod tests {
             nodes.map(|(node, state, answer)| Observed { node: NodeId(node), state, answer });
         let report = report(&nodes, &[], &[(NodeId(9), "far".into())].into());
         let slow = json!({ "node": 9, "name": "far", "addr": "10.0.0.9:7", "reported_by": [1, 2] });
-        let all = json!({ "waiting_for": [slow], "held": [1, 2], "held_for_disk": [], "skipping": [], "unknown_at": [3] });
+        let all = json!({ "waiting_for": [slow], "held": [1, 2], "held_for_disk": [], "held_for_only_copies": [], "skipping": [], "unknown_at": [3] });
         assert_eq!(json!(report), all);
         let text = text(&report, &nodes);
         assert!(text.contains("node 9 (far, 10.0.0.9:7)") && text.contains("unknown"), "{text}");

@@ -98,13 +98,6 @@ impl StrategyChoice {
         registry::is_built_in(self.strategy)
     }
 
-    /// Returns whether it sets a parameter that earlier releases lack. Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_added_parameter(&self) -> bool {
-        self.settings().any(|(parameter, value)| parameter.is_added && value != parameter.default)
-    }
-
     /// Returns the strategy's name, without parameters.
     #[must_use]
     pub fn name(&self) -> &'static str {

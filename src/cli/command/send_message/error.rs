@@ -23,6 +23,16 @@ pub(super) fn slow_disk(node: NodeId, what: &str) -> Error {
     )
 }
 
+/// The node held the message until `--timeout`, so as not to evict those that only it has.
+pub(super) fn only_copies(node: NodeId, what: &str) -> Error {
+    Error::failed(
+        format!("node {node} did not accept {what} within --timeout"),
+        "the node is cut off, and full of messages that no other node has; it was not sent",
+        "restore its network and send it again; if the other members are gone for good, run \
+         `gossip forget-member` for each, or restart the node with --slow-peers skip",
+    )
+}
+
 /// The node held a retained message until the timeout.
 pub(super) fn not_caught_up(node: NodeId, what: &str) -> Error {
     Error::failed(

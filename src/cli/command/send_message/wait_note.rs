@@ -25,6 +25,8 @@ enum Cause {
     CatchingUp,
     /// Its disk is too far behind the commit interval.
     Disk,
+    /// It is or was cut off, and only it has most of its messages.
+    OnlyCopies,
 }
 
 impl WaitNote {
@@ -48,6 +50,7 @@ impl WaitNote {
             Cause::Load => error::held(node, what),
             Cause::CatchingUp => error::not_caught_up(node, what),
             Cause::Disk => error::slow_disk(node, what),
+            Cause::OnlyCopies => error::only_copies(node, what),
         }
     }
 
@@ -61,6 +64,7 @@ impl WaitNote {
         self.cause = match () {
             () if is_catching_up => Cause::CatchingUp,
             () if is_set("senders_held_for_disk") => Cause::Disk,
+            () if is_set("senders_held_for_only_copies") => Cause::OnlyCopies,
             () => Cause::Load,
         };
 
@@ -70,6 +74,10 @@ impl WaitNote {
             format!("waiting for node {node} to catch up with its cluster")
         } else if self.cause == Cause::Disk {
             format!("waiting for the disk of node {node} to catch up with its commit interval")
+        } else if self.cause == Cause::OnlyCopies {
+            format!(
+                "waiting for a neighbour to fetch what node {node} accepted while it was cut off"
+            )
         } else if !slow.is_empty() {
             format!("waiting for {} to catch up (--slow-peers wait)", render::nodes_text(&slow))
         } else if status.senders_held {
