@@ -4,6 +4,7 @@
 //! nobody would come to fetch its messages.
 
 use super::Node;
+use crate::capabilities::Release;
 use crate::config::SlowPeers;
 use crate::membership::peers::{Peer, PeerStatus};
 
@@ -26,8 +27,11 @@ impl Node {
             return false;
         }
 
-        let is_lost =
-            |peer: &Peer| peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. });
+        // A peer that is too old was never a member.
+        let is_lost = |peer: &Peer| {
+            (peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. }))
+                && self.fx.sessions.release_of(peer.addr.node) != Some(Release::TooOld)
+        };
         let has_failed = self.member_table.as_ref().is_some_and(|table| table.has_failed_members());
         if has_failed || self.membership.peers.iter().any(is_lost) {
             self.isolation = Isolation::Lost;
@@ -49,18 +53,22 @@ impl Node {
             return false;
         }
 
+        let is_caught_up = !is_stranded && self.broadcast.catch_up.is_done();
         let copies = self.only_copies.get_or_insert_default();
-        let matters = may_hold && copies.update(&self.broadcast.store, is_stranded);
+        let matters = may_hold && copies.update(&self.broadcast.store, is_stranded, is_caught_up);
         // Without a neighbour or anybody to wait for, nothing would end the hold.
         let can_end = is_stranded || self.broadcast.links.alive().next().is_some();
         let is_held = matters && can_end && copies.fill(&self.fx.config.limits);
+
+        // A node that has just restarted is about to have a neighbour.
+        let is_news = is_held && is_stranded && self.fx.running_time() >= self.fx.discovery_time;
+        if is_news && !std::mem::replace(&mut copies.is_reported, true) {
+            self.report_once.on_senders_held();
+        }
         if !(matters && can_end) {
             self.only_copies = None;
         }
 
-        if is_held && is_stranded && !self.holds_for_only_copies() {
-            self.report_once.on_senders_held();
-        }
         self.fx.counters.senders_held_for_only_copies = is_held.into();
         is_held
     }

@@ -45,12 +45,12 @@ pub(super) type Reading<T> = (Statistic, fn(&T) -> u64);
 macro_rules! with_statistics {
     (
         $(#[$attribute:meta])*
-        pub struct $type:ident {
+        $type_vis:vis struct $type:ident {
             $($(#[doc = $doc:literal])* $vis:vis $name:ident: $field:ty $(as $kind:ident)?,)*
         }
     ) => {
         $(#[$attribute])*
-        pub(crate) struct $type {
+        $type_vis struct $type {
             $($(#[doc = $doc])* $vis $name: $field,)*
         }
 

@@ -40,7 +40,7 @@ with_statistics! {
     /// comment. End the name of a time in `_us`, which Prometheus gets as seconds.
     #[doc(hidden)]
     #[derive(Debug, Default)]
-    pub struct Recorded {
+    pub(crate) struct Recorded {
         released: Counters,
         /// Senders forgotten to stay within the limit on id ranges.
         pub senders_forgotten: u64 as Counter,

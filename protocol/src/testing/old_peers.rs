@@ -28,12 +28,14 @@ fn old_peer_holds_no_sender_and_links_again_after_its_upgrade() {
     assert_eq!(network.node(1).next_notice(), None);
     assert!(network.node(1).fx.counters.dropped_version > 0);
 
-    let now = network.now();
-    assert!(network.node(1).send_window(now) > 0);
-    network.send(1, "banana");
+    for _ in 0..200 {
+        let now = network.now();
+        network.node(1).send(now, b"banana", 1).unwrap();
+        network.run(SECOND / 100);
+    }
     assert_eq!(network.node(1).in_flight(), 0);
 
     network.start(2, 2, &[1]);
     network.run(SECOND * 10);
-    assert_eq!(network.stored_count(2), 1);
+    assert_eq!(network.stored_count(2), 64);
 }

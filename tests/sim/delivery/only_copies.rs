@@ -85,6 +85,34 @@ fn import_waits_for_the_first_link() {
 }
 
 #[test]
+fn restart_while_held_loses_nothing() {
+    let mut simulation = cluster(&[1, 2, 3]);
+    set_application(&mut simulation, 3, |it| it.save_interval = Some(secs(0)));
+    simulation.set_faults(partition(&[(3, 3)], &[(1, 2)]));
+    let before = import(&mut simulation);
+
+    simulation.crash(3);
+    simulation.start(3);
+    assert_eq!(import(&mut simulation), 0);
+
+    simulation.set_faults(Vec::new());
+    assert_eq!(accepted_after(&mut simulation, 60), SENT);
+    let (messages, gaps) = take_delivered(&mut simulation, 1);
+    assert_eq!((messages.len() as u32, gaps), (before + SENT, vec![]));
+}
+
+#[test]
+fn member_whose_record_has_expired_can_be_forgotten() {
+    let mut simulation = cluster(&[1, 2, 3]);
+    [1, 2].into_iter().for_each(|node| simulation.crash(node));
+    simulation.run_for(secs(400)).unwrap();
+    assert!(import(&mut simulation) < RETAINED);
+
+    simulation.forget_member(3, 1);
+    assert_eq!(accepted_after(&mut simulation, 60), SENT);
+}
+
+#[test]
 fn forgetting_all_lost_members_ends_the_hold() {
     let mut simulation = cluster(&[1, 2, 3]);
     [1, 2].into_iter().for_each(|node| simulation.crash(node));

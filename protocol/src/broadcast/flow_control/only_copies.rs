@@ -21,12 +21,14 @@ pub(crate) struct OnlyCopies {
     scanned_to: u64,
     /// The end of the store when the node was last cut off.
     outage_end: u64,
+    /// Whether the operator has been told of the hold.
+    pub(crate) is_reported: bool,
 }
 
 impl OnlyCopies {
     /// Takes in the new messages, and drops those that a peer has answered for. Returns whether the
     /// outage still matters.
-    pub(crate) fn update(&mut self, store: &Store, is_cut_off: bool) -> bool {
+    pub(crate) fn update(&mut self, store: &Store, is_cut_off: bool, is_caught_up: bool) -> bool {
         for (slot, record) in store.records_from(self.scanned_to).filter(|(_, it)| it.is_own()) {
             self.messages.push_back((slot, Usage::of(record)));
             self.usage = self.usage + Usage::of(record);
@@ -36,12 +38,12 @@ impl OnlyCopies {
             self.outage_end = store.messages.end;
         }
 
-        // A disk does not record who has a message, and peers that do have it never say so. A restored
-        // message is therefore left to ordinary flow control once there is a neighbour.
-        let is_only_copy = |slot: Slot| {
-            store.at(slot).is_some_and(is_unanswered)
-                && (is_cut_off || slot.0 >= store.restored_end)
-        };
+        // A disk does not record who has a message, and asking about all would take long. By the time
+        // that the node has caught up, its neighbours are fetching those that they lack, and ordinary
+        // flow control takes over.
+        let first_slot = if is_caught_up { store.restored_end } else { 0 };
+        let is_only_copy =
+            |slot: Slot| slot.0 >= first_slot && store.at(slot).is_some_and(is_unanswered);
         while let Some(&(slot, usage)) = self.messages.front()
             && !is_only_copy(slot)
         {

@@ -6,13 +6,12 @@
 //!
 //! | Way | [`Form`] | When |
 //! |---|---|---|
-//! | Whole | `Whole` or `Plain` | The message is short |
+//! | Whole | `Whole` | The message is short |
 //! | Bare | `Bare` | The peer has the payload, is far behind, or has a full path |
-//! | In parts | `Whole` or `Plain` | A sole supplier has a medium message, and a clean, wide path |
+//! | In parts | `Whole` | A sole supplier has a medium message, and a clean, wide path |
 //! | Pushed chunks | `Manifest` | A sole supplier has any other medium message, and the peer keeps up |
 //! | Fetched chunks | `Manifest` | Any other medium message, and every large one |
-//! | Whole on every link | `Whole` or `Plain` | The strategy pushes medium messages |
-//! | One long datagram | `Plain` | A medium message for a peer without chunks |
+//! | Whole on every link | `Whole` | The strategy pushes medium messages |
 
 use super::ANNOUNCED_ABOVE_BYTES;
 use crate::broadcast::transport::Channel;
