@@ -48,6 +48,15 @@ pub enum Error {
     /// The node was still cut off or catching up at the timeout. Nothing was sent.
     #[error("the node has not caught up with its cluster")]
     NotCaughtUp,
+    /// Too few members were alive for the replicas until the timeout. Nothing was sent.
+    #[doc(hidden)]
+    #[error("only {alive} of the {wanted} other nodes that must confirm are alive")]
+    TooFewMembers {
+        /// The other nodes that are alive.
+        alive: usize,
+        /// The replicas that were asked for.
+        wanted: usize,
+    },
     /// The client of a server hung up while its send waited.
     #[doc(hidden)]
     #[error("the client has hung up")]

@@ -59,6 +59,9 @@ pub struct SendRequest<P> {
     pub retain: Option<Retain>,
     /// How many other nodes must hold each message.
     pub replicas: usize,
+    /// Whether to send nothing while too few members are alive for that, and to fail with
+    /// [`Error::TooFewMembers`] at the timeout. A client that repeats its request then makes no copies.
+    pub awaits_members: bool,
     /// When to give up.
     pub timeout: Timeout,
 }
@@ -79,6 +82,8 @@ pub enum Timeout {
     Never,
     /// After this time.
     After(Duration),
+    /// After this time in which no message was accepted or confirmed.
+    Stalled(Duration),
     /// After one visit to the admission queue, because a client in another process asks again for
     /// the rest. A send that has made progress has no error.
     Polled {
@@ -108,13 +113,21 @@ pub struct Sent {
 impl<P> SendRequest<P> {
     /// Creates a request that waits only for the send window, and for as long as that takes.
     pub fn new(topic: Topic, payloads: P) -> Self {
-        Self { topic, payloads, relays: RELAYS, retain: None, replicas: 0, timeout: Timeout::Never }
+        Self {
+            topic,
+            payloads,
+            relays: RELAYS,
+            retain: None,
+            replicas: 0,
+            awaits_members: false,
+            timeout: Timeout::Never,
+        }
     }
 
     /// Returns the same request for other payloads.
     pub fn with<Q>(self, payloads: Q) -> SendRequest<Q> {
-        let Self { topic, relays, retain, replicas, timeout, .. } = self;
-        SendRequest { topic, payloads, relays, retain, replicas, timeout }
+        let Self { topic, relays, retain, replicas, awaits_members, timeout, .. } = self;
+        SendRequest { topic, payloads, relays, retain, replicas, awaits_members, timeout }
     }
 }
 
@@ -144,14 +157,19 @@ pub(crate) async fn send(
     request: SendRequest<impl IntoIterator<Item = Payloads>>,
     ids: Option<&mut Vec<MessageId>>,
 ) -> Sent {
-    let SendRequest { topic, payloads, relays, retain, replicas, timeout } = request;
-    let request = SendRequest { topic, payloads: (), relays, retain, replicas, timeout };
+    let SendRequest { topic, payloads, relays, retain, replicas, awaits_members, timeout } =
+        request;
+    let request =
+        SendRequest { topic, payloads: (), relays, retain, replicas, awaits_members, timeout };
 
     let now = clock::monotonic();
     let mut sending = Sending {
         caller,
         request,
-        deadline: if let Timeout::After(time) = timeout { Some(now + time) } else { None },
+        deadline: match timeout {
+            Timeout::After(time) | Timeout::Stalled(time) => Some(now + time),
+            Timeout::Never | Timeout::Polled { .. } => None,
+        },
         stream: (replicas > 0).then(|| streams.open()),
         collected_at: now,
         ids,
@@ -328,12 +346,14 @@ impl Sending<'_> {
             Some(left) => WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT)),
             None => WaitPolicy::RefuseIfHeld,
         };
+        let awaits_members = self.request.awaits_members && self.sent.count == 0;
         let is_taken = Arc::new(AtomicBool::new(false));
         let mut submission = Submission {
             payloads: part.clone(),
             topic: self.request.topic.clone(),
             relays: self.request.relays,
             retains: self.request.retain.is_some(),
+            replicas_min: if awaits_members { self.request.replicas } else { 0 },
             policy,
             is_taken: Arc::clone(&is_taken),
             requester: self.caller.requester().cloned(),
@@ -352,6 +372,10 @@ impl Sending<'_> {
         let Admitted { ids, refusal } = admitted;
         let result = match refusal {
             None | Some(Refusal::WindowClosed) => Ok(()),
+            Some(Refusal::TooFewMembers { alive }) => {
+                let wanted = self.request.replicas;
+                self.check_deadline().map_err(|_| Error::TooFewMembers { alive, wanted })
+            }
             Some(Refusal::ClientInDoubt) => self.check_client(),
             Some(Refusal::Refused(refused)) => Err(refused.into()),
             Some(Refusal::NotRetainable(error)) => Err(error.into()),
@@ -366,6 +390,10 @@ impl Sending<'_> {
 
     /// Records that the node has accepted the first payloads of `part` under these ids.
     fn on_accepted(&mut self, ids: &[MessageId], part: &Payloads) {
+        if ids.is_empty() {
+            return;
+        }
+        self.on_progress();
         self.sent.add(ids);
         if let Some(all) = &mut self.ids {
             all.extend_from_slice(ids);
@@ -407,7 +435,14 @@ impl Sending<'_> {
         let confirmed = answer?;
         unconfirmed.on_confirmed(self.collected_at, confirmed.messages as usize);
         self.sent.confirmed.append(confirmed);
+        self.on_progress();
         Ok(())
+    }
+
+    fn on_progress(&mut self) {
+        if let Timeout::Stalled(time) = self.request.timeout {
+            self.deadline = Some(clock::monotonic() + time);
+        }
     }
 
     fn time_left(&self) -> Option<Duration> {

@@ -69,7 +69,6 @@ struct Api {
     network: String,
     tokens: Tokens,
     message_bytes_max: usize,
-    limits: gossip_protocol::Limits,
     uploads: Budget,
     /// For cursors and tags, which must not wait behind sends that the cluster holds up.
     documents: Budget,
@@ -106,7 +105,6 @@ impl Port {
             network: global.network.clone(),
             tokens,
             message_bytes_max: limits.message_bytes_max(),
-            limits,
             uploads: Budget::new(UPLOAD_BYTES),
             documents: Budget::new(cursor_format::BYTES_MAX),
             payloads: Arc::new(PayloadPool::new(pool_bytes)),

@@ -21,6 +21,7 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
+use super::replicas;
 use crate::payloads::Payloads;
 use crate::requester::Requester;
 
@@ -55,6 +56,8 @@ pub(crate) struct Admitted {
 pub(crate) enum Refusal {
     /// The send window stayed closed for as long as the [`WaitPolicy`] allows.
     WindowClosed,
+    /// Only so many other nodes were alive; see [`Submission::replicas_min`].
+    TooFewMembers { alive: usize },
     /// The request has waited, and its client may have hung up meanwhile.
     ClientInDoubt,
     /// The next message is invalid, or the node is leaving.
@@ -83,6 +86,8 @@ pub(crate) struct Submission {
     pub(crate) relays: u8,
     /// Whether the messages are sent as retained values.
     pub(crate) retains: bool,
+    /// The request waits until this many other nodes are alive, and delays no other meanwhile.
+    pub(crate) replicas_min: usize,
     pub(crate) policy: WaitPolicy,
     /// Set when the loop takes the request. Until then, none of its messages can be accepted.
     pub(crate) is_taken: Arc<AtomicBool>,
@@ -99,6 +104,7 @@ impl Submission {
             topic: Topic::default(),
             relays: RELAYS,
             retains: false,
+            replicas_min: 0,
             policy,
             is_taken: Arc::default(),
             requester: None,
@@ -180,6 +186,17 @@ impl QueuedRequest {
             }
             _ => Some(Refusal::WindowClosed),
         }
+    }
+
+    /// Returns how many other nodes are alive, while the request has to wait for more.
+    fn too_few_members(&mut self, node: &Node) -> Option<usize> {
+        let wanted = self.submission.replicas_min;
+        let alive = (wanted > 0).then(|| replicas::too_few_members(node, wanted)).flatten();
+        if alive.is_none() {
+            // The check may copy the member table, so do not repeat it in each turn of the loop.
+            self.submission.replicas_min = 0;
+        }
+        alive
     }
 
     /// Counts this request as delayed in the node's statistics, at most once.
@@ -317,9 +334,17 @@ impl Admission {
             return Turn::Done(None);
         }
 
-        // Once a request has to wait, all later ones wait too, except those that have timed out.
         let request = &mut self.waiting[index];
         let may_wait = !request.has_timed_out(now);
+        if let Some(alive) = request.too_few_members(node) {
+            return if may_wait {
+                Turn::Waits
+            } else {
+                Turn::Done(Some(Refusal::TooFewMembers { alive }))
+            };
+        }
+
+        // Once a request has to wait, all later ones wait too, except those that have timed out.
         if self.is_blocked && may_wait {
             return Turn::Waits;
         }
@@ -495,6 +520,24 @@ mod tests {
         admit_and_reply(&mut admission, &mut node, at(51));
         assert_eq!((refusal(&timed), accepted(&no_timeout)), (Refusal::WindowClosed, None));
         assert_eq!(node.status().counters.accepted, 4);
+    }
+
+    #[test]
+    fn request_that_waits_for_members_delays_no_other() {
+        let config = Config::new(NodeId(1), gossip_protocol::testing::start(1), Key([1; 32]), 1);
+        let (mut node, mut admission) = (Node::new(&config, at(0)), admission());
+        let [too_many, enough] = [1, 0].map(|replicas_min| {
+            let (reply, answer) = bounded(1);
+            let submission =
+                Submission::of(&["pear"], WaitPolicy::Timeout(Duration::from_millis(50)));
+            admission.put(at(1).monotonic, Submission { replicas_min, ..submission }, reply);
+            answer
+        });
+
+        admit_and_reply(&mut admission, &mut node, at(1));
+        assert_eq!((accepted(&too_many), accepted(&enough)), (None, Some(1)));
+        admit_and_reply(&mut admission, &mut node, at(51));
+        assert_eq!(refusal(&too_many), Refusal::TooFewMembers { alive: 0 });
     }
 
     #[test]

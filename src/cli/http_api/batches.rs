@@ -1,4 +1,8 @@
 //! `POST /v1/lines`: the pipe of `send-message N -`, for a batch of lines in one request.
+//!
+//! Its clients are log shippers, which read only the status: they drop a batch after a 4xx, and repeat
+//! all of it after a 5xx. So the route refuses as little as it can, sends nothing that cannot be
+//! confirmed, and does not give up on a batch that is making progress.
 
 use std::iter;
 use std::sync::Arc;
@@ -8,7 +12,6 @@ use gossip_node::http::{Body, Request};
 use gossip_node::runtime::clock;
 use gossip_node::send::{SendRequest, Sent, Timeout};
 use gossip_node::{Error, Payloads, Refused};
-use gossip_protocol::{Limits, Topic};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -43,11 +46,13 @@ pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     // The body is read even for a refusal, which keeps the connection open.
     let body = body(request, &api.uploads, BODY_BYTES_MAX)?;
     check_encoding(request)?;
+    let total = count_lines(body.as_ref(), api.message_bytes_max)?;
+
     let batch = SendRequest {
-        timeout: Timeout::After(query.timeout.unwrap_or(DEFAULT_TIMEOUT)),
+        awaits_members: true,
+        timeout: query.timeout.map_or(Timeout::Stalled(DEFAULT_TIMEOUT), Timeout::After),
         ..query.send_request()
     };
-    let total = count_lines(body.as_ref(), &batch.topic, &api.limits)?;
 
     let began = clock::monotonic();
     let mut sent = api.node.submit(batch.with(parts(body)), Some(&request.client()), None);
@@ -77,32 +82,15 @@ fn check_encoding(request: &Request) -> Result<(), Refusal> {
 }
 
 /// Counts the messages in a body, unless one of them would be refused.
-fn count_lines(body: &[u8], topic: &Topic, limits: &Limits) -> Result<u64, Refusal> {
-    const FIX: &str = "nothing was sent; fix the line, and send the batch again";
-    let bytes_max = limits.message_bytes_max();
+fn count_lines(body: &[u8], bytes_max: usize) -> Result<u64, Refusal> {
     let mut messages = 0;
-    let mut stored_bytes = 0;
-
     for (number, range) in lines::split(body) {
-        let bytes = range.len();
-        let what = || format!("cannot send line {number}");
-        if bytes > bytes_max {
-            let why = format!("it is {bytes} bytes long, but the limit is {bytes_max}");
-            return Err(Status::TOO_LARGE.advising(FIX).refuse(what(), why));
-        }
-        if str::from_utf8(&body[range]).is_err() {
-            let why = "the text is not valid UTF-8";
-            return Err(Status::UNPROCESSABLE.advising(FIX).refuse(what(), why));
-        }
-
-        stored_bytes += Limits::record_bytes(topic.as_str().len() + bytes);
-        if messages == limits.messages_max / 2 || stored_bytes > limits.retained_bytes_max / 2 {
-            let why = format!(
-                "only its first {}, up to line {}, fit in half of the node's retention",
-                count(messages as u64, "line"),
-                number - 1
-            );
-            return Err(Status::TOO_LARGE.refuse("the batch is too large", why));
+        if range.len() > bytes_max {
+            let why = format!("it is {} bytes long, but the limit is {bytes_max}", range.len());
+            let next = "nothing was sent; fix the line, and send the batch again";
+            return Err(Status::TOO_LARGE
+                .advising(next)
+                .refuse(format!("cannot send line {number}"), why));
         }
         messages += 1;
     }
@@ -110,7 +98,7 @@ fn count_lines(body: &[u8], topic: &Topic, limits: &Limits) -> Result<u64, Refus
     if messages == 0 {
         return Err(Status::UNPROCESSABLE.refuse("nothing to send", "the body has no line"));
     }
-    Ok(messages as u64)
+    Ok(messages)
 }
 
 fn summary(sent: &Sent, query: &Query, took: Duration) -> api::LinesSent {
@@ -159,29 +147,4 @@ fn unfinished(mut sent: Sent, error: Error, total: u64) -> Result<Reply, Refusal
         first: sent.ends.map(|(first, _)| first.to_string()),
         last: sent.ends.map(|(_, last)| last.to_string()),
     })))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(limits: &Limits, body: &str) -> Result<u64, Status> {
-        count_lines(body.as_bytes(), &Topic::default(), limits).map_err(|refusal| refusal.0)
-    }
-
-    #[test]
-    fn default_retention_holds_the_largest_batch() {
-        let limits = Limits::default();
-        let line = "x".repeat(BODY_BYTES_MAX / 50_000 - 1) + "\n";
-        assert_eq!(check(&limits, &line.repeat(50_000)), Ok(50_000));
-        assert_eq!(check(&limits, &"x\n".repeat(50_001)), Err(Status::TOO_LARGE));
-    }
-
-    #[test]
-    fn batch_must_fit_half_the_retained_bytes() {
-        let limits = Limits { retained_bytes_max: 2_000_000, ..Default::default() };
-        let line = "x".repeat(1_000 - Limits::record_bytes(0)) + "\n\n";
-        assert_eq!(check(&limits, &line.repeat(1_000)), Ok(1_000));
-        assert_eq!(check(&limits, &line.repeat(1_001)), Err(Status::TOO_LARGE));
-    }
 }

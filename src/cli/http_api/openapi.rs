@@ -10,7 +10,7 @@ use crate::api;
 const FAILURES: [(&str, &str); 5] = [
     ("401", "The token is missing or wrong."),
     ("4XX", "The request is invalid or exceeds a limit. Nothing was sent."),
-    ("503", "The node is stopping, held up or not caught up. Nothing was sent."),
+    ("503", "The node is stopping, held up, not caught up or short of members. Nothing was sent."),
     ("504", "A message was sent or may have been. `message_ids` has its id, if that is known."),
     ("507", "The node cannot write to its data directory. Nothing was sent."),
 ];

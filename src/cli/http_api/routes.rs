@@ -45,11 +45,17 @@ pub(super) const ROUTES: &[Route] = &[
         method: "POST",
         path: "/v1/lines",
         name: "sendLines",
-        summary: "Sends each non-empty line of the body's UTF-8 text as a message, in order",
+        summary: "Sends each non-empty line of the body's bytes as a message, in order",
         parameters: &[
             SEND_TOPIC,
-            (REPLICAS, "Answer once this many other nodes hold each line."),
-            (TIMEOUT, "The time to accept and confirm all lines: 10s by default."),
+            (
+                REPLICAS,
+                "Send nothing until this many other nodes are alive, and answer once they hold each line.",
+            ),
+            (
+                TIMEOUT,
+                "The time to accept and confirm all lines. By default, only 10s without progress end a batch.",
+            ),
         ],
         takes: Some((BYTES, true)),
         returns: &[json::<api::LinesSent>()],
