@@ -181,7 +181,7 @@ tests:
     input_series:
       - series: gossip_api_responses_total{job="gossip",instance="first",node="1",route="POST /v1/lines",status="401"}
         values: _x10 1x10
-      - series: gossip_api_responses_total{job="gossip",instance="grows",node="2",route="other",status="404"}
+      - series: gossip_api_responses_total{job="gossip",instance="grows",node="2",route="POST /v1/lines",status="413"}
         values: 1x9 2x10
       - series: gossip_api_responses_total{job="gossip",instance="restarted",node="3",route="POST /v1/messages",status="413"}
         values: 1x8 stale 1x10

@@ -82,10 +82,10 @@ groups:
       # three lines are those of GossipMessagesLost.
       - alert: GossipPostsRefused
         expr: |
-          increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}[5m]) > 0
-            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}
+          increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}[5m]) > 0
+            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}
               unless gossip_api_responses_total offset 5m)
-            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"4.."}
+            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}
               and ignoring (route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
         labels: { severity: critical }
         annotations:
@@ -95,7 +95,7 @@ groups:
       - alert: GossipPostsFailing
         expr: |
           sum without (route, status) (
-            increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)|other", status=~"5.."}[2m])
+            increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"5.."}[2m])
           ) > 0
         for: 3m
         labels: { severity: warning }

@@ -177,7 +177,9 @@ pub(crate) async fn send(
     };
 
     let error = sending.run(payloads.into_iter()).await.err();
-    if let (true, Some((id, _))) = (sending.sent.is_unordered, sending.sent.ends) {
+    // A client of the control port makes many requests, so its connection warns once instead.
+    let is_polled = matches!(sending.request.timeout, Timeout::Polled { .. });
+    if let Some((id, _)) = sending.sent.ends.filter(|_| sending.sent.is_unordered && !is_polled) {
         tracing::warn!(%id, "{UNORDERED_WRITE}");
     }
     Sent { error, ..sending.sent }
@@ -332,7 +334,7 @@ impl Sending<'_> {
             self.collect_confirmations().await;
         }
         loop {
-            match self.stream.as_ref().map_or(part.len(), |stream| stream.room(part)) {
+            match self.stream.as_mut().map_or(part.len(), |stream| stream.room(part)) {
                 0 => self.wait_for_replicas().await?,
                 room => return Ok(room),
             }

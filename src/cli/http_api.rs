@@ -143,7 +143,7 @@ impl Api {
         responses::record(&request, &answer);
         match answer {
             Ok(Reply::Json(body)) => request.respond(OK, &[JSON, NO_STORE], &body),
-            Ok(Reply::Partial(body)) => {
+            Ok(Reply::Partial { body, .. }) => {
                 request.respond(Status::UNCERTAIN.line, &[JSON, NO_STORE], &body)
             }
             Ok(Reply::Written) => {

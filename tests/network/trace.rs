@@ -407,3 +407,17 @@ fn heading_truncates_long_text() {
     // The heading says how much of the text was left out.
     assert!(heading.contains("49800"), "{heading}");
 }
+
+/// The origin restarts behind a partition, so it no longer has its own message.
+#[test]
+fn restarted_origin_is_reported_as_restarted() {
+    let lab = Lab::new();
+    lab.start("circular -n 6 --overlay fixed");
+    lab.ok("send-message 1 apple");
+    lab.ok("wait-message 1.1");
+    for command in ["kill-node 1", "partition-network 1 2-6", "start-node 1"] {
+        lab.ok(command);
+    }
+
+    assert_eq!(lab.json("trace-message 1.1")["traces"][0]["nodes"][0]["why"], "restarted");
+}

@@ -26,6 +26,10 @@ impl Unconfirmed {
         &self.window
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Returns their ids, in order.
     #[must_use]
     pub fn ids(&self) -> &[MessageId] {

@@ -137,14 +137,15 @@ fn unfinished(mut sent: Sent, error: Error, total: u64) -> Result<Reply, Refusal
             sent.count,
             count(total, "line")
         ),
-        cause,
+        cause.clone(),
         "send the lines after the confirmed ones again, which may make duplicates; empty lines do not count",
     );
-    Ok(Reply::Partial(reply::json(&LinesUnfinished {
+    let body = reply::json(&LinesUnfinished {
         failure: failure.document(),
         count: sent.count,
         confirmed,
         first: sent.ends.map(|(first, _)| first.to_string()),
         last: sent.ends.map(|(_, last)| last.to_string()),
-    })))
+    });
+    Ok(Reply::Partial { body, cause })
 }

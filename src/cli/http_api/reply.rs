@@ -26,7 +26,10 @@ const STREAM_HEADERS: &[&str] =
 pub(super) enum Reply {
     Json(String),
     /// A failure after which some of the request was sent.
-    Partial(String),
+    Partial {
+        body: String,
+        cause: String,
+    },
     /// The route has written the whole response.
     Written,
 }

@@ -38,8 +38,10 @@ struct Tally {
 pub(super) fn record(request: &Request, answer: &Result<Reply, Refusal>) {
     let route = super::find_route(request).map(|route| (route.method, route.path));
     match answer {
-        Ok(Reply::Partial(_)) => {
-            add(route, Status::UNCERTAIN.line, || "only a part of the batch is confirmed".into());
+        Ok(Reply::Partial { cause, .. }) => {
+            add(route, Status::UNCERTAIN.line, || {
+                format!("only a part of the batch is confirmed: {cause}")
+            });
         }
         // A response that has begun keeps its status, even if it breaks off.
         Err(Refusal(status, error)) if !request.has_responded() => add(route, status.line, || {

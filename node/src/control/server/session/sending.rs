@@ -124,7 +124,9 @@ impl Session<'_> {
     /// Returns why a send ended early, as far as the replies for accepted messages can say that.
     /// [`Refused::Full`] tells the client to ask again.
     fn refusal(&mut self, sent: Sent) -> Result<Option<Refused>, Exit> {
-        self.retaining.was_unordered |= sent.is_unordered;
+        if sent.is_unordered && !std::mem::replace(&mut self.retaining.was_unordered, true) {
+            tracing::warn!("{}", crate::send::UNORDERED_WRITE);
+        }
         match sent.error {
             None => Ok(None),
             Some(Error::Refused(refused)) => Ok(Some(refused)),
