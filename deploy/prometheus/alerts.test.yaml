@@ -30,11 +30,11 @@ tests:
         values: 1x9 stale 0x1 1x12
       - series: gossip_senders_held{job="gossip",instance="a",node="1"}
         values: 0x9 stale 0x2 1 0x10
-      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="200"}
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="POST",route="/v1/lines",status="200"}
         values: 0+60x9 stale 0+60x14
-      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="503"}
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="POST",route="/v1/lines",status="503"}
         values: _x11 1 4x13
-      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="GET /v1/members",status="401"}
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="GET",route="/v1/members",status="401"}
         values: _x11 1x14
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[25m])
@@ -179,11 +179,11 @@ tests:
   - name: one refused post fires however the counter begins
     interval: 1m
     input_series:
-      - series: gossip_api_responses_total{job="gossip",instance="first",node="1",route="POST /v1/lines",status="401"}
+      - series: gossip_api_responses_total{job="gossip",instance="first",node="1",method="POST",route="/v1/lines",status="401"}
         values: _x10 1x10
-      - series: gossip_api_responses_total{job="gossip",instance="grows",node="2",route="POST /v1/lines",status="413"}
+      - series: gossip_api_responses_total{job="gossip",instance="grows",node="2",method="POST",route="/v1/lines",status="413"}
         values: 1x9 2x10
-      - series: gossip_api_responses_total{job="gossip",instance="restarted",node="3",route="POST /v1/messages",status="413"}
+      - series: gossip_api_responses_total{job="gossip",instance="restarted",node="3",method="POST",route="/v1/messages",status="413"}
         values: 1x8 stale 1x10
       - series: gossip_datagrams_sent_total{job="gossip",instance="restarted",node="3"}
         values: 0+60x8 stale 0+60x10
@@ -204,7 +204,7 @@ tests:
   - name: posts that keep failing fire
     interval: 1m
     input_series:
-      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",route="POST /v1/lines",status="503"}
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="POST",route="/v1/lines",status="503"}
         values: _x5 1+5x10
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})

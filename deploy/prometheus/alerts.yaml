@@ -82,20 +82,20 @@ groups:
       # three lines are those of GossipMessagesLost.
       - alert: GossipPostsRefused
         expr: |
-          increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}[5m]) > 0
-            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}
+          increase(gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}[5m]) > 0
+            or (gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}
               unless gossip_api_responses_total offset 5m)
-            or (gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"4.."}
-              and ignoring (route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
+            or (gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}
+              and ignoring (method, route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} answered {{ $labels.route }} with {{ $labels.status }}"
+          summary: "{{ $labels.instance }} answered a post to {{ $labels.route }} with {{ $labels.status }}"
 
       # Clients repeat a post after a 5xx, and a stopping node gives a few.
       - alert: GossipPostsFailing
         expr: |
-          sum without (route, status) (
-            increase(gossip_api_responses_total{route=~"POST /v1/(lines|messages)", status=~"5.."}[2m])
+          sum without (method, route, status) (
+            increase(gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"5.."}[2m])
           ) > 0
         for: 3m
         labels: { severity: warning }

@@ -4,8 +4,8 @@
 //! A send has three steps, which share the request's [`Timeout`]:
 //!
 //! 1. A retained value waits for the cluster's highest *stamp*, so that it beats all earlier values.
-//! 2. The payloads wait for the node's *send window*, in the loop's [admission
-//!    queue](crate::runtime::admission). Each visit there accepts some of them.
+//! 2. The payloads wait for the node's *send window*, in the loop's admission queue. Each
+//!    visit there accepts some of them.
 //! 3. The messages wait for their *replicas*: other nodes that hold them.
 //!
 //! In a long stream, steps 2 and 3 overlap. Only a [window](Unconfirmed) of messages may be without

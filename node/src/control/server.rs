@@ -1,4 +1,4 @@
-//! The control server, which authenticates connections and serves each in a [`session`].
+//! The control server, which authenticates connections and serves each in a session.
 //!
 //! One thread accepts, and each connection gets its own thread.
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
-use super::replicas;
+use super::head_count;
 use crate::payloads::Payloads;
 use crate::requester::Requester;
 
@@ -191,7 +191,7 @@ impl QueuedRequest {
     /// Returns how many other nodes are alive, while the request has to wait for more.
     fn too_few_members(&mut self, node: &Node) -> Option<usize> {
         let wanted = self.submission.replicas_min;
-        let alive = (wanted > 0).then(|| replicas::too_few_members(node, wanted)).flatten();
+        let alive = (wanted > 0).then(|| head_count::too_few_members(node, wanted)).flatten();
         if alive.is_none() {
             // The check may copy the member table, so do not repeat it in each turn of the loop.
             self.submission.replicas_min = 0;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use gossip_protocol::{Confirmed, Connectivity, MessageId, Monotonic, Node, Now, PeerState};
+use gossip_protocol::{Confirmed, MessageId, Monotonic, Node, Now};
 
 use super::caller::Caller;
 use super::clock;
@@ -16,23 +16,6 @@ use crate::confirm_request::ConfirmRequest;
 
 /// The longest wait of one request. The protocol must be asked again within two seconds.
 const STEP: Duration = Duration::from_secs(1);
-
-/// Returns how many other nodes are alive, if that is known to be fewer than `wanted`.
-pub(super) fn too_few_members(node: &Node, wanted: usize) -> Option<usize> {
-    let neighbours = node.peers().iter().filter(|peer| peer.state == PeerState::Alive).count();
-    if neighbours >= wanted {
-        return None;
-    }
-    if neighbours == 0 {
-        return Some(0);
-    }
-
-    // Without a table, or with members that keep none, any number may be behind the neighbours.
-    let table = node.member_table().ok()?;
-    let may_miss_members = !table.is_complete && node.connectivity() == Connectivity::CaughtUp;
-    let others = table.live().count().saturating_sub(1).max(neighbours);
-    (others < wanted && !may_miss_members).then_some(others)
-}
 
 /// Waits until at least the first message is confirmed, for the request's timeout or [`STEP`].
 pub(crate) async fn wait(

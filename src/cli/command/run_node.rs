@@ -100,7 +100,7 @@ pub(crate) struct Args {
     /// Serve the HTTP API: PORT on loopback, or IP:PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics, requires = "api_token_file")]
     api: Option<SocketAddr>,
-    /// File with one or more bearer tokens for --api; reloaded when it changes
+    /// File with the bearer tokens for --api; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     api_token_file: Option<PathBuf>,
     #[command(flatten)]

@@ -19,11 +19,16 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A process serves one API, and its metrics endpoint starts first.
 static RESPONSES: Mutex<BTreeMap<Kind, Tally>> = Mutex::new(BTreeMap::new());
 
+/// The method and path of a route.
+type RouteName = (&'static str, &'static str);
+
+/// Stands for every request without a known route.
+const OTHER: RouteName = ("other", "other");
+
 /// The labels of a series. They never come from a request, which bounds their number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Kind {
-    /// The method and path, unless the request has no known route.
-    route: Option<(&'static str, &'static str)>,
+    route: RouteName,
     status: u16,
 }
 
@@ -36,7 +41,7 @@ struct Tally {
 
 /// Records the response that `answer` stands for.
 pub(super) fn record(request: &Request, answer: &Result<Reply, Refusal>) {
-    let route = super::find_route(request).map(|route| (route.method, route.path));
+    let route = super::find_route(request).map_or(OTHER, |route| (route.method, route.path));
     match answer {
         Ok(Reply::Partial { cause, .. }) => {
             add(route, Status::UNCERTAIN.line, || {
@@ -54,7 +59,7 @@ pub(super) fn record(request: &Request, answer: &Result<Reply, Refusal>) {
 
 /// Records a refusal by the server itself, which knows no route.
 pub(super) fn record_unrouted(status_line: &str, why: &str) {
-    add(None, status_line, || why.into());
+    add(OTHER, status_line, || why.into());
 }
 
 /// The counts in the Prometheus text format.
@@ -63,17 +68,14 @@ pub(crate) fn series(node: NodeId) -> String {
         "# HELP {SERIES} Responses of the HTTP API, by route and status.\n# TYPE {SERIES} counter\n"
     );
     for (kind, tally) in RESPONSES.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-        let labels = format!(r#"node="{node}",route="{}",status="{}""#, kind.route(), kind.status);
+        let Kind { route: (method, path), status } = kind;
+        let labels = format!(r#"node="{node}",method="{method}",route="{path}",status="{status}""#);
         text += &format!("{SERIES}{{{labels}}} {}\n", tally.count);
     }
     text
 }
 
-fn add(
-    route: Option<(&'static str, &'static str)>,
-    status_line: &str,
-    cause: impl FnOnce() -> String,
-) {
+fn add(route: RouteName, status_line: &str, cause: impl FnOnce() -> String) {
     let status = status_line[..3].parse().expect("a status line begins with its code");
     let kind = Kind { route, status };
 
@@ -92,13 +94,8 @@ fn add(
         404 => "there is no such route".into(),
         _ => cause(),
     };
-    tracing::warn!(route = kind.route(), status, count, "an API request failed: {cause}");
-}
-
-impl Kind {
-    fn route(&self) -> String {
-        self.route.map_or("other".into(), |(method, path)| format!("{method} {path}"))
-    }
+    let (method, route) = route;
+    tracing::warn!(method, route, status, count, "an API request failed: {cause}");
 }
 
 impl Tally {

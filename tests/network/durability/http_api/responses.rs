@@ -7,13 +7,13 @@ use crate::harness::{Lab, Lines, TEST_TIMEOUT, wait_for};
 const METRICS: u16 = 8;
 const SECRET: &str = "never-to-be-logged";
 
-/// Each series of responses as `ROUTE STATUS COUNT`.
+/// Each series of responses as `METHOD ROUTE STATUS COUNT`.
 fn counted(lab: &Lab) -> Vec<String> {
     let request = minreq::get(format!("http://{}/metrics", addr(lab, METRICS)));
     let scraped = request.with_timeout(TEST_TIMEOUT.as_secs()).send().unwrap();
     let sample = |line: &str| {
-        let rest = line.strip_prefix(r#"gossip_api_responses_total{node="1",route=""#)?;
-        Some(rest.replace(r#"",status=""#, " ").replace(r#""}"#, ""))
+        let rest = line.strip_prefix(r#"gossip_api_responses_total{node="1",method=""#)?;
+        Some(rest.replace(r#"",route=""#, " ").replace(r#"",status=""#, " ").replace(r#""}"#, ""))
     };
     scraped.as_str().unwrap().lines().filter_map(sample).collect()
 }
@@ -35,13 +35,13 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
     }
 
     let expected = [
-        "other 404 3",
-        "other 431 3",
         "POST /v1/lines 200 3",
         "POST /v1/lines 400 3",
         "POST /v1/lines 401 3",
         "POST /v1/messages 504 3",
         "POST /v1/reads 422 3",
+        "other other 404 3",
+        "other other 431 3",
     ];
     assert_eq!(counted(&lab), expected);
 
