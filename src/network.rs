@@ -43,10 +43,10 @@ mod stop;
 pub(crate) mod test_support;
 pub(crate) mod trace;
 
-pub(crate) use gossip_node::control::Client;
 pub(crate) use connections::KeptConnections;
 pub(crate) use error::{Error, ProcessLimit, TooFewFiles, Transport};
 pub(crate) use faults::{FAULTS_MAX, Fault, History, Matter, Trouble};
+pub(crate) use gossip_node::control::Client;
 pub(crate) use host::limits::allow_files;
 pub(crate) use host::node_log::CappedLog;
 pub(crate) use host::process_id::Holder;

@@ -28,7 +28,11 @@ struct Exporter {
 
 /// Serves Prometheus metrics (`/metrics`) and probes (`/health`, `/ready`, `/caught-up`) over HTTP at
 /// `addr`. There is no authentication. `/ready` follows [`Node::is_ready`].
-pub(crate) fn serve(addr: SocketAddr, node: Handle, further_series: fn(NodeId) -> String) -> io::Result<Server> {
+pub(crate) fn serve(
+    addr: SocketAddr,
+    node: Handle,
+    further_series: fn(NodeId) -> String,
+) -> io::Result<Server> {
     let exporter = Exporter { node: node.clone(), further_series };
     let respond = move |request| exporter.serve(request);
     let server = Server::spawn("metrics", TcpListener::bind(addr)?, LIMITS, respond)?;
@@ -56,7 +60,9 @@ impl Exporter {
         let answer = match path {
             "/metrics" => {
                 let read = self.node.inspect(|node| (node.member_info().node, node.statistics()));
-                read.map(|(node, statistics)| (OK, text::text(node, &statistics) + &(self.further_series)(node)))
+                read.map(|(node, statistics)| {
+                    (OK, text::text(node, &statistics) + &(self.further_series)(node))
+                })
             }
             "/caught-up" => self.node.inspect(|node| match node.catch_up_wait() {
                 None => (OK, "ok\n".into()),

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::datagram::extension::{Extension, FEATURES};
+use crate::datagram::extension::Extension;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
@@ -23,19 +23,6 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const QUEUED_MAX: usize = 16;
 /// The maximum number of peers in the table. Beyond that, the least recently probed is dropped.
 const PEERS_MAX: usize = 512;
-
-/// What a peer's reply shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Release {
-    Compatible,
-    TooOld,
-}
-
-impl Release {
-    pub(crate) fn with(features: u64) -> Self {
-        if features & FEATURES == FEATURES { Self::Compatible } else { Self::TooOld }
-    }
-}
 
 /// The frames that wait until their receivers have answered.
 #[derive(Debug, Default)]

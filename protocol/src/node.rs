@@ -16,7 +16,7 @@ use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast, OnlyCopies, RUN_MAX, Run};
-use crate::capabilities::{self, Release};
+use crate::capabilities;
 use crate::config::{Config, MEDIUM_BYTES_MAX, NodeOptions, RELAYS_MAX, StrategyChoice};
 use crate::datagram::discovery;
 use crate::datagram::extension::Pause;
@@ -25,7 +25,7 @@ use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::parts::{self, joiner::Joined};
 use crate::datagram::purpose::Purpose;
-use crate::datagram::sessions::Datagram;
+use crate::datagram::sessions::{Datagram, Release};
 use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
 use crate::ids::link::{Link, LinkChange, LinkId, LinkState, Sender};

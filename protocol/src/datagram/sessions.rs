@@ -29,10 +29,10 @@ use std::time::Duration;
 use incoming::Incoming;
 use keyring::{KeySerial, Keyring};
 use loss::RecentLoss;
+pub(crate) use session::Release;
 use session::Session;
 use waiting::Waiting;
 
-use crate::capabilities::Release;
 use crate::config::{Config, Encryption, Key, Limits};
 use crate::datagram::frame::Frames;
 use crate::datagram::header::{self, Dropped, Header, SessionId};

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
-use crate::capabilities::Release;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
 use crate::datagram::extension::{Extension, FEATURES, Response};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
+use crate::datagram::sessions::Release;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::names::NAME_SURVEY;
@@ -197,7 +197,7 @@ impl Node {
 
     /// Records a peer's reply to a capability probe, and sends what was waiting for it.
     fn on_capabilities(&mut self, from: NodeId, features: u64) {
-        if Release::with(features) == Release::TooOld {
+        if features & FEATURES != FEATURES {
             return self.on_old_peer(from);
         }
 

@@ -4,8 +4,8 @@
 //! nobody would come to fetch its messages.
 
 use super::Node;
-use crate::capabilities::Release;
 use crate::config::SlowPeers;
+use crate::datagram::sessions::Release;
 use crate::membership::peers::{Peer, PeerStatus};
 
 /// What the node knows of other members, for the time when it has no live neighbour.

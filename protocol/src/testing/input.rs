@@ -158,7 +158,7 @@ impl<'a> Input<'a> {
     fn signal(&mut self) -> Signal {
         use Signal::{Announce, Answer, Ask, Call, Graft, Known, News, Prune};
         let all = [Call, News, Known, Answer, Announce, Ask, Graft, Prune];
-        all[usize::from(self.below(9))]
+        all[usize::from(self.below(8))]
     }
 
     /// An interval of ids, as compared in one step of anti-entropy.

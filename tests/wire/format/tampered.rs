@@ -163,6 +163,8 @@ fn large_request_is_answered_in_batches() {
         Fixture::with_config(|config| config.limits_mut().short_text_bytes_max = 30_000).joined();
     (0..5).for_each(|_| _ = fixture.node.send(at(0), &[b'x'; 30_000], 2).unwrap());
     fixture.flush();
+    // By then, a request shows that the copies were lost.
+    fixture.advance(1_000);
 
     // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());

@@ -7,12 +7,18 @@ use super::exchange::{Exchange, Step};
 use super::handshake::Secret;
 use super::keyring::{KeySerial, Keyring};
 use super::replay_window::{Receipt, ReplayWindow};
-use crate::capabilities::Release;
 use crate::config::{Config, Wiped};
 use crate::datagram::header::{self, Dropped, Header, KeyId, Nonces, Sealed, SessionId};
 use crate::ids::{Incarnation, Origin, same_addr};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
+
+/// What a peer's reply to a capability probe shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    Compatible,
+    TooOld,
+}
 
 /// For this long, a session that the peer has not yet confirmed is kept instead of being replaced
 /// by a new one. It is less than a nonce's lifetime.
