@@ -154,23 +154,24 @@ fn every_truncation_is_refused_or_harmless() {
     }
 }
 
-/// A batch ends with the message that takes it beyond 64 KiB, so it has at most three of the five
-/// messages.
+/// A batch ends with the message that takes it beyond 64 KiB, so it has at most 66 of these.
 #[test]
 fn large_request_is_answered_in_batches() {
-    // Under this limit, the five messages go whole.
-    let mut fixture =
-        Fixture::with_config(|config| config.limits_mut().short_text_bytes_max = 30_000).joined();
-    (0..5).for_each(|_| _ = fixture.node.send(at(0), &[b'x'; 30_000], 2).unwrap());
+    // Sent before the node has neighbours, so that only the request moves them.
+    let mut fixture = Fixture::with_config(|_| ());
+    let sizes = 1_000..1_100;
+    sizes.clone().for_each(|size| _ = fixture.node.send(at(0), &vec![b'x'; size], 2).unwrap());
     fixture.flush();
-    // By then, a request shows that the copies were lost.
-    fixture.advance(1_000);
+    let mut fixture = fixture.joined();
+    fixture.feed(10, CAPABILITIES);
 
     // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());
-    for _ in 0..10 {
+    for _ in 0..25 {
         let sent = [fixture.feed(10, &frames), fixture.advance(5)].concat();
-        batches.push(sent.iter().filter(|(_, bytes)| bytes.len() > 30_000).count());
+        let to_asker = sent.iter().filter(|(to, _)| *to == addr(10));
+        let runs = to_asker.flat_map(|(_, bytes)| bytes.split(|byte| *byte != b'x'));
+        batches.push(runs.map(<[u8]>::len).filter(|size| *size >= 1_000).collect::<Vec<_>>());
         // Echo node 9's timestamps, to reopen its congestion window.
         frames = HEARTBEAT.into();
         for (_, packed) in sent.iter().filter(|(to, _)| *to == addr(10)) {
@@ -186,6 +187,7 @@ fn large_request_is_answered_in_batches() {
             }
         }
     }
-    assert!(batches.iter().all(|count| *count <= 3), "{batches:?}");
-    assert_eq!(batches.iter().sum::<usize>(), 5, "{batches:?}");
+    assert!(batches.iter().all(|batch| batch.len() <= 66), "{batches:?}");
+    let answered = batches.concat();
+    assert!(sizes.into_iter().all(|size| answered.contains(&size)), "{batches:?}");
 }
