@@ -38,8 +38,8 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "slow-peers",
         needs_disk: false,
-        meaning: "If a neighbour is about to fall out of retention, hold senders until it catches \
-                  up (wait) or let it miss messages (skip). The same goes for a cut-off node",
+        meaning: "If a slow neighbour, or the rest of a cut-off node's cluster, is about to miss \
+                  messages, hold senders (wait) or go on (skip)",
         default: "wait",
         syntax: Syntax::Either {
             words: ["wait", "skip"],
