@@ -18,9 +18,7 @@ fn cluster(running: &[u32]) -> Simulation {
     let mut options = Options::new(&graph(Kind::Line, 3, 1), 1);
     options.neighbours.iter_mut().for_each(Vec::clear);
     options.latency = millis(15);
-    let mut limits = Limits::default();
-    limits.messages_max = RETAINED as usize;
-    options.limits = Arc::new(limits);
+    options.limits = Arc::new(Limits { messages_max: RETAINED as usize, ..Limits::default() });
 
     let mut simulation = Simulation::waiting(options);
     keep_tables(&mut simulation, true);
