@@ -220,6 +220,10 @@ impl MemberTable {
         self.records.get(node)?.details().name
     }
 
+    pub(crate) fn addr_of(&self, node: NodeId) -> Option<SocketAddr> {
+        self.records.get(node)?.addr
+    }
+
     pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
         Some(self.records.get(node)?.incarnation)
     }

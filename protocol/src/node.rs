@@ -403,7 +403,10 @@ impl Node {
                 self.on_old_peer(from);
             }
             Frame::Probe { on_behalf_of } => membership.on_probe(fx, from, *on_behalf_of),
-            Frame::Answer { on_behalf_of } => membership.on_answer(fx, from, *on_behalf_of),
+            Frame::Answer { on_behalf_of } => {
+                membership.on_answer(fx, from, *on_behalf_of);
+                broadcast.on_probe_answered(fx.now, from);
+            }
             Frame::ProbeFor { target } => membership.on_probe_for(fx, from, *target),
             Frame::Vouch { node } => {
                 membership.on_vouch(fx, *node);

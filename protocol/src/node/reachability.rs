@@ -3,7 +3,7 @@
 
 use super::Node;
 use crate::broadcast::{Presence, Reachability};
-use crate::ids::{NodeId, Origin};
+use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::member_table::{Departure, MemberTable};
 use crate::membership::Membership;
 use crate::membership::peers::PeerStatus;
@@ -76,6 +76,11 @@ impl Reachability for View<'_> {
 
     fn is_current(&self, origin: Origin) -> bool {
         self.table.incarnation_of(origin.node).is_none_or(|listed| listed == origin.incarnation)
+    }
+
+    fn address(&self, node: NodeId) -> Option<PeerAddr> {
+        let addr = self.table.addr_of(node).or_else(|| self.membership.addr_of(node))?;
+        Some(PeerAddr { node, addr })
     }
 
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)> {

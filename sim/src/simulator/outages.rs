@@ -14,8 +14,6 @@ use super::{Checks, Simulation, nanos};
 
 /// delivery.md: "60 gap timeouts, or 5 minutes by default".
 const PARTITION_TIMEOUTS: u32 = 60;
-/// protocol.md: "Verdicts can take up to 20 s".
-pub(super) const VERDICTS_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Outages {
@@ -180,11 +178,6 @@ impl Simulation {
         waits_for_partitions(member)
             && (self.has_ended(id.origin) || !self.path_works(member.id, id.origin.node))
             && out_of_reach.any(|(_, other)| left.get(other) != Some(&true))
-    }
-
-    /// Whether a member may be waiting to learn if a replica of an ended sender's message is unreachable.
-    pub(super) fn may_await_verdicts(&self, member: &Member, id: MessageId) -> bool {
-        waits_for_partitions(member) && self.has_ended(id.origin)
     }
 
     fn has_ended(&self, origin: Origin) -> bool {

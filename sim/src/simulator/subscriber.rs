@@ -20,7 +20,6 @@ use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
 use super::observed::GRACE;
-use super::outages::VERDICTS_MAX;
 use super::{Simulation, nanos};
 
 /// The tolerance when checking that stamps advance with elapsed time, in nanoseconds. A stamp clock
@@ -420,10 +419,7 @@ impl Subscriber {
                 delay.extended_at = at;
             }
 
-            let mut limit = usual + GRACE;
-            if simulation.may_await_verdicts(member, id) {
-                limit = limit.max(VERDICTS_MAX + self.timeout + GRACE);
-            }
+            let limit = usual + GRACE;
             if since(delay.extended_at) > limit {
                 delay.extended_at = delay.extended_at.max(simulation.turn_began_at(member, id));
             }

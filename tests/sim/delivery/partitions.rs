@@ -166,6 +166,40 @@ fn confirmed_message_outlasts_a_restart_of_its_sender_in_a_partition() {
     }
 }
 
+/// The replica is still heard, so its verdict comes after the gap timeout, and few nodes have a link to it.
+#[test]
+#[ignore = "slow"]
+fn confirmed_message_outlasts_a_restart_of_its_sender_in_a_one_way_partition() {
+    for seed in 1..=12 {
+        let mut simulation = cluster(Kind::Circular, 8, seed);
+        send_confirmed(&mut simulation);
+        simulation.set_faults(vec![cut(&[(1, 1), (3, 8)], &[(2, 2)])]);
+        simulation.crash(1);
+        simulation.start(1);
+        simulation.run_for(secs(60)).unwrap();
+        simulation.set_faults(Vec::new());
+        simulation.run_for(secs(40)).unwrap();
+
+        for node in 3..=8 {
+            let (messages, gaps) = take_delivered(&mut simulation, node);
+            assert_eq!((messages.len(), gaps), (2, vec![]), "node {node}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn restart_of_the_only_holder_postpones_the_gap_only_briefly() {
+    let mut simulation = cluster(Kind::Full, 5, 1);
+    simulation.set_faults(partition(&[(1, 1)], &[(2, 2)]));
+    send_both(&mut simulation);
+    simulation.crash(1);
+    simulation.set_faults(Vec::new());
+    simulation.start(1);
+
+    let took = time_to_gap(&mut simulation);
+    assert!(took < secs(10), "{took:?}");
+}
+
 #[test]
 fn gap_comes_once_all_possible_holders_are_back() {
     let mut simulation = after_double_crash(|_| ());

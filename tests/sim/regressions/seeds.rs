@@ -496,6 +496,13 @@ fn forgotten_messages_await_no_verdict() {
     run(1_008_791, &[&ALL, &BUSY[..12]].concat());
 }
 
+/// A gap waited 20 s for a verdict on a sender that was no neighbour, and had been reachable throughout.
+#[test]
+#[ignore = "slow"]
+fn reachable_sender_awaits_no_verdict() {
+    run(9_270_105_848, &[&ALL, &BUSY[..13]].concat());
+}
+
 /// A message that was refused for its size was taken for evicted, which ended the wait for earlier ones.
 #[test]
 #[ignore = "slow"]

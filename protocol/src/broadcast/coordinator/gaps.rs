@@ -20,7 +20,6 @@
 //! | Silence does not count while an answer may be in a queue | `search.rs` |
 //! | Nor does it while the node is suspended, or has no neighbour to ask | `search.rs` |
 //! | The gap waits while a member that may hold the message is unreachable, and then for one more search | `partition_wait.rs` |
-//! | It also waits for the verdicts that would show that | `partition_wait.rs` |
 //!
 //! **What makes it shorter**
 //!

@@ -68,8 +68,6 @@ pub(crate) struct QuietSender {
     pub(crate) first: u64,
     pub(crate) since: Monotonic,
     pub(crate) has_timed_out: bool,
-    /// Whether they may have been evicted so long ago that no node remembers them.
-    pub(crate) may_be_forgotten: bool,
 }
 
 impl Timer {
@@ -118,16 +116,12 @@ impl Ledger {
             let origin = timer.origin;
             let after_evicted = self.last_evicted(origin).checked_add(1)?;
             let ids = self.awaited(origin, after_evicted, self.quiet_up_to(timer)).next()?;
-            let earlier = IdRange::between(0, ids.first_id());
-            let knows_earlier =
-                earlier.is_some_and(|it| self.known().common_with(it).next().is_some());
 
             Some(QuietSender {
                 origin,
                 first: ids.first,
                 since: timer.quiet_since,
                 has_timed_out: ids.first <= timer.timed_out,
-                may_be_forgotten: !knows_earlier && self.horizon_of(origin).is_some(),
             })
         })
     }
@@ -331,19 +325,6 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// All have forgotten messages 1 and 2, whose gaps come one after the other.
-    #[test]
-    fn all_before_the_first_known_message_may_be_forgotten() {
-        let mut ledger = Ledger::default();
-        let first = IdRange::one(MessageId::new(1, 1, 1));
-        ledger.horizon_mut().cover(1, 1, 1);
-        ledger.expect(Monotonic(0), &[IdRange { more: 1, ..first }]);
-        ledger.give_up(first.origin, 1);
-
-        let quiet = Vec::from_iter(ledger.quiet_senders().map(|sender| sender.may_be_forgotten));
-        assert_eq!(quiet, [true]);
-    }
 
     /// Message 2 is supplied once, just after the timer of message 1 has started.
     #[test]

@@ -166,7 +166,7 @@ impl Ledger {
         self.horizon_of(origin).is_some() && self.entry(origin).is_none_or(|it| it.is_idle())
     }
 
-    pub(super) fn horizon_of(&self, origin: Origin) -> Option<u64> {
+    fn horizon_of(&self, origin: Origin) -> Option<u64> {
         let horizon = self.horizon()?;
         self.entry(origin).map_or_else(|| horizon.stamp_for(origin), |entry| entry.horizon)
     }

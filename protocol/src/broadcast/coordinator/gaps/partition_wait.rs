@@ -4,8 +4,12 @@
 //! the absent members are back or forgotten, plus one gap timeout for the search, within
 //! [`NodeOptions::partition_wait`](crate::NodeOptions).
 //!
-//! A reachable sender answers for its messages, so no other member matters then. A node that has no
-//! member table does not know who is absent, and postpones nothing.
+//! A reachable sender answers for its messages, so no other member matters then. The member table
+//! may be out of date, so a sender that is no neighbour has to show that by answering a probe. A
+//! sender that has ended cannot answer. Its last search begins when that probe would be due, which
+//! leaves time for the news that a replica is unreachable.
+//!
+//! A node that has no member table does not know who is absent, and postpones nothing.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -17,7 +21,7 @@ use crate::broadcast::ledger::{Ledger, QuietSender};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::set::IdRange;
-use crate::ids::{MessageId, NodeId, Origin};
+use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::report::PartitionWait;
 use crate::time::Monotonic;
 
@@ -27,14 +31,13 @@ pub(super) const TIMEOUTS_DEFAULT: u32 = 60;
 const UNREPORTED_TIMEOUTS: u32 = 2;
 /// The most absent members besides the sender that one wait remembers. One is enough to continue it.
 const ABSENT_MAX: usize = 32;
-/// A failure that only the roll call or a cut link reveals takes up to this many detection times.
-const SLOW_DETECTIONS: u32 = 4;
 
 /// What membership and the member table know about other members.
 pub(crate) trait Reachability {
     fn presence(&self, node: NodeId) -> Presence;
     /// Whether the table has no other start of this sender's node.
     fn is_current(&self, origin: Origin) -> bool;
+    fn address(&self, node: NodeId) -> Option<PeerAddr>;
     /// The members that are unreachable, and since when.
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)>;
 }
@@ -70,16 +73,26 @@ impl Broadcast {
             now: fx.now,
             gap_timeout: self.gap_timeout(fx),
             wait_max: self.partition_wait(fx),
-            detection: fx.config.timing.detection_time(),
         };
         let members = members.filter(|_| fx.config.spreading.repair && !times.wait_max.is_zero());
 
         let waits = &mut self.search.get_or_insert_default().partition_waits;
-        let newly_postponed = waits.update(times, &self.store.ledger, members);
+        let questions = waits.update(times, &self.store.ledger, members);
         fx.counters.partition_waits =
             waits.active.values().filter(|wait| wait.is_long).count() as u64;
 
-        self.ask_for_dates(fx, newly_postponed);
+        for sender in questions.probes {
+            fx.send_to(sender, &Frame::Probe { on_behalf_of: None });
+        }
+        self.ask_for_dates(fx, questions.newly_postponed);
+    }
+
+    /// Notes that a peer has answered a probe, so the path to it works in both directions.
+    pub(crate) fn on_probe_answered(&mut self, now: Monotonic, node: NodeId) {
+        let waits = self.search.as_mut().map(|search| &mut search.partition_waits);
+        if let Some(answered_at) = waits.and_then(|waits| waits.probed.get_mut(&node)) {
+            *answered_at = Some(now);
+        }
     }
 
     /// The date of an evicted message ends its wait, but may have been lost. A request for the message
@@ -124,7 +137,6 @@ struct Times {
     now: Monotonic,
     gap_timeout: Duration,
     wait_max: Duration,
-    detection: Duration,
 }
 
 /// The senders whose gaps are postponed.
@@ -134,6 +146,17 @@ pub(super) struct PartitionWaits {
     /// The waits of senders that count as supplied for now, as while this node has no neighbour. They
     /// still know who is absent, which the member table forgets after a few minutes.
     interrupted: BTreeMap<Origin, Wait>,
+    /// The quiet senders that are listed as alive, and when each last answered a probe.
+    probed: BTreeMap<NodeId, Option<Monotonic>>,
+}
+
+/// What a round has to send.
+#[derive(Default)]
+struct Questions {
+    /// The senders that have yet to show that they are reachable.
+    probes: Vec<PeerAddr>,
+    /// The first missing message of each sender whose gap has just become due, and is postponed.
+    newly_postponed: Vec<IdRange>,
 }
 
 impl PartitionWaits {
@@ -141,40 +164,52 @@ impl PartitionWaits {
         self.active.contains_key(&origin)
     }
 
-    /// Returns the first missing message of each sender whose gap has just become due, and is postponed.
     fn update(
         &mut self,
         times: Times,
         ledger: &Ledger,
         members: Option<&dyn Reachability>,
-    ) -> Vec<IdRange> {
+    ) -> Questions {
         let mut waits = std::mem::take(&mut self.active);
         waits.append(&mut self.interrupted);
-        let Some(members) = members else { return Vec::new() };
-        let mut newly_postponed = Vec::new();
+        let answers = std::mem::take(&mut self.probed);
+        let mut questions = Questions::default();
+        let Some(members) = members else { return questions };
         let unreachable = LazyCell::new(|| members.unreachable());
 
         for sender in ledger.quiet_senders() {
-            let presence = match members.presence(sender.origin.node) {
+            let node = sender.origin.node;
+            let presence = match members.presence(node) {
                 Presence::Linked | Presence::Listed if !members.is_current(sender.origin) => {
                     Presence::Ended
                 }
                 presence => presence,
             };
-            let silence = Silence { times, sender, presence };
+            let mut silence = Silence { times, sender, presence };
+
+            if presence == Presence::Listed && times.now >= silence.doubted_from() {
+                let answered_at = answers.get(&node).copied().flatten();
+                self.probed.insert(node, answered_at);
+                if answered_at < Some(sender.since)
+                    && let Some(address) = members.address(node)
+                {
+                    silence.presence = Presence::Unreachable(sender.since);
+                    questions.probes.push(address);
+                }
+            }
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
-            if matches!(presence, Presence::Linked | Presence::Listed) {
+            if matches!(silence.presence, Presence::Linked | Presence::Listed) {
                 wait.absent.clear();
             } else {
-                wait.add_absent(&silence, &unreachable);
                 wait.drop_returned(times, members);
+                wait.add_absent(&silence, &unreachable);
             }
 
             let has_just_timed_out = sender.has_timed_out && !wait.has_timed_out;
             if wait.goes_on(&silence) {
                 let first = MessageId { origin: sender.origin, sequence: sender.first };
-                newly_postponed.extend(has_just_timed_out.then(|| IdRange::one(first)));
+                questions.newly_postponed.extend(has_just_timed_out.then(|| IdRange::one(first)));
                 self.active.insert(sender.origin, wait);
             }
         }
@@ -185,7 +220,7 @@ impl PartitionWaits {
         });
         self.interrupted = waits;
 
-        newly_postponed
+        questions
     }
 }
 
@@ -206,9 +241,12 @@ struct Wait {
 impl Wait {
     /// A member is awaited from its loss, so a node that joins later waits no longer than the others.
     fn add_absent(&mut self, silence: &Silence, unreachable: &[(NodeId, Monotonic)]) {
-        let Silence { times, sender, .. } = *silence;
+        let Silence { times, sender, presence } = *silence;
         let others = unreachable.iter().copied().filter(|(node, _)| *node != sender.origin.node);
-        let own = unreachable.iter().copied().find(|(node, _)| *node == sender.origin.node);
+        let own = match presence {
+            Presence::Unreachable(since) => Some((sender.origin.node, since)),
+            _ => None,
+        };
 
         for (node, lost_at) in own.into_iter().chain(others) {
             let deadline = lost_at.min(sender.since) + times.wait_max;
@@ -237,13 +275,15 @@ impl Wait {
         if !self.absent.is_empty() || has_sender_returned {
             self.until = times.now + times.gap_timeout;
         }
+        if presence == Presence::Ended {
+            self.until = self.until.max(silence.doubted_from() + times.gap_timeout);
+        }
 
         let long_from = sender.since + times.gap_timeout.saturating_mul(UNREPORTED_TIMEOUTS);
         self.is_long = !self.absent.is_empty() && times.now >= long_from;
         self.has_timed_out = sender.has_timed_out;
 
-        let is_needed = times.now < self.until || silence.awaits_verdicts();
-        is_needed && times.now < sender.since + times.wait_max
+        times.now < self.until.min(sender.since + times.wait_max)
     }
 
     fn report(&self, sender: Origin, now: Monotonic) -> PartitionWait {
@@ -262,16 +302,8 @@ struct Silence {
 }
 
 impl Silence {
-    /// Whether it is too early to say that nobody is absent. A timeout below the detection time asks
-    /// for gaps that do not wait for verdicts.
-    fn awaits_verdicts(&self) -> bool {
-        let may_be_recent = match self.presence {
-            Presence::Linked | Presence::Unknown => false,
-            // A reachable sender is silent too about the messages that it has forgotten.
-            _ => !self.sender.may_be_forgotten,
-        };
-        let Times { now, gap_timeout, detection, .. } = self.times;
-        let verdicts_due = self.sender.since + detection * SLOW_DETECTIONS;
-        may_be_recent && gap_timeout >= detection && now < verdicts_due
+    /// Returns when the sender comes into doubt. Most missing messages arrive long before.
+    fn doubted_from(&self) -> Monotonic {
+        self.sender.since + self.times.gap_timeout / 2
     }
 }
