@@ -2,7 +2,7 @@
 --
 -- Put this file into Wireshark's folder for personal Lua plugins (`tshark -G folders` names it), or
 -- hand it to tshark: `tshark -X lua_script:scripts/gossip.lua -r FILE`. It was tried with Wireshark
--- 3.4, 4.0 and 4.4, whose Lua is 5.2 or 5.4. For root, 4.4 and later run only scripts in the global folder.
+-- 3.4, 4.0, 4.4 and 4.6, whose Lua is 5.2 or 5.4. For root, 4.4 and later run only scripts in the global folder.
 --
 -- Read it beside docs/internals/wire-format.md and protocol/src/datagram (header.rs, discovery.rs, frame.rs,
 -- extension.rs, transfer.rs). It has their order: how numbers are
@@ -12,6 +12,70 @@
 --
 -- A datagram that a node would refuse is flagged `gossip.malformed`, for the same reasons as in
 -- there, except for its tag and its session: the capture does not have the key.
+--
+-- FIELDS
+--
+-- Every name begins with `gossip.`. With this file among the plugins, `tshark -G fields` lists them all.
+--
+-- Datagrams
+--   form                 0 hello, 1 welcome, 2 opening, 3 session, 4 discover, 5 identity, 6 encrypted.
+--                        Discover and identity are the polls of seed nodes
+--   session              One session, as in `gossip.session == 9a:07:51:c2`
+--   receiver             Only handshakes carry it. Otherwise it is the node that sends from the destination
+--                        address. tshark looks only at earlier packets unless it has -2, which matters most
+--                        if an address passes to another node
+--   incarnation          In every form except session
+--   version              Version 1 has no form, session or counter, and always an incarnation. There,
+--                        `malformed` flags what a node of version 1 would drop
+--
+-- Copies of a message. Those of all forms are numbered and linked together
+--   message.id           Every copy, in any of the following frames
+--   rumor                A plain copy. `copy` is its number in the capture, from 1. `first_seen_in` and
+--                        `next_seen_in` are the packets of other copies. The path ends at the sender
+--   annotated            A copy with a topic or a clock lead. It has the fields of `rumor`, and:
+--     annotation.topic
+--     annotation.lead    In nanoseconds. "Sent at" is the time of the order stamp, and "Since sent" allows
+--                        for the lead if the frame carries it
+--     annotation.retain  1 for a retained value, 2 for a message that clears one
+--   copy                 A copy of a message in chunks. It has the fields of `rumor`, and manifest.length,
+--                        manifest.hash, annotation.topic and annotation.lead
+--   run                  Most copies of a stream between hosts. Each gets its id, text and links, and has
+--                        the path of the frame before the run
+--
+-- Parts, which carry a medium message, and in a long burst some shorter messages and chunks. They are joined
+-- in any order. The datagram that completes a frame shows it, with its bytes in the tab "Reassembled frame".
+-- The Info column of a burst describes its first datagram that completes a frame, if there is one.
+--   part.index, part.offset, part.bytes  The part's number from 0, its position in the frame, its content
+--   part.length            The length of the whole frame in bytes
+--   part.id                The message's id, if known. The first part usually holds it
+--   part.reassembled_from  In the packet that completes the frame: the packet of each part
+--   part.reassembled_in    In the other packets: the one that completes the frame. tshark needs -2
+--   part.duplicate_of      The packet that first had this part. A duplicate does not show the message again
+--   part.invalid           The part or the joined frame is invalid. `extension.skipped` has the reason
+--
+-- Chunks, which are neither joined nor checked against the payload's hash
+--   transfer             The id in every frame that offers, requests or carries chunks
+--   announce             id, manifest.length, manifest.hash
+--   fetch                id, range_count, range.first, range.count
+--   fetch_reply          id, accepted
+--   chunk                packet, ack_now, id, index, bytes
+--   ping                 packet
+--   ack                  largest; missing, a bitmap in hexadecimal; missing.packet, each number that it names
+--
+-- Encryption. `gossip.kind && !gossip.key_initiation && !gossip.key_response` finds frames in clear text
+--   key_initiation, key_response  The Noise messages, with ephemeral and tag. An initiation also has required
+--   key_id               The keys of a datagram. It changes with each rekeying
+--   encrypted            The encrypted frames, unless there are none
+--
+-- Other frames
+--   extension.type       The kind of an extension. Its fields are named after that kind, as in request.route
+--   extension.skipped    Why a node would skip this extension. That does not make the datagram malformed
+--   back_pressure, long_back_pressure, large_back_pressure  Requests to slow down
+--   member.node          The records of one member, in batches that fit one packet
+--   request, response    Surveys, such as those of `list-members`. An answer can span several datagrams, so
+--                        its pages are shown as bytes
+--   response.outcome.unsupported  The node that does not support the query
+--   custom_signal.signal  The number of a custom strategy's signal
 
 local MAGIC, VERSION, TAG_BYTES = string.char(0x67, 0xc5), 2, 16
 local RELAYS_MAX = 16

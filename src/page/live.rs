@@ -2,6 +2,19 @@
 //!
 //! One thread polls the nodes, appends to the [`Feed`] from which each page reads at its own pace,
 //! and carries out actions. An action runs the command that the page shows for it.
+//!
+//! The page draws only what the nodes report, so it differs from a simulation:
+//!
+//! - It shows the messages sent since the command started, by their senders' clocks. A node that
+//!   does not answer is marked as not reporting. Nodes report suspicion, but neither their timers
+//!   nor their lazy links.
+//! - Senders report their datagrams, including those that an injected fault drops. One that the
+//!   kernel drops is drawn as if it arrived, but only the receiver's report fills that node. A
+//!   process that crashes takes its last reports with it.
+//! - A delayed datagram waits in its sender. It is lost if the sender crashes, and no longer drawn
+//!   if the sender is paused. In the simulator it is already on the wire.
+//! - Nodes never wait for the page. Each describes at most about 5,000 frames a second, and
+//!   reports its last 32 messages at each poll.
 
 use std::io;
 use std::path::PathBuf;

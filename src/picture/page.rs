@@ -2,6 +2,10 @@
 //!
 //! The template, style sheet and scripts are in `page/`. This module combines them with the escaped
 //! data.
+//!
+//! The page and the drawing of an infection tree show cut links and killed or paused nodes as they
+//! were while the message spread, but the set of links is the current one. A restarted node appears
+//! as it was before the restart. A crash that no command caused is unknown.
 
 use std::collections::BTreeMap;
 

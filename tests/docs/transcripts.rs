@@ -50,6 +50,7 @@ struct Step {
 }
 
 /// The pages that a reader follows in order, so that the commands in their `sh` blocks run too.
+/// A `bash` block is a whole script, which `recipes.rs` runs.
 const TUTORIALS: [&str; 3] =
     ["docs/learn/tour.md", "docs/learn/exercises.md", "docs/study/custom-strategy.md"];
 
@@ -324,20 +325,14 @@ fn simulator_transcripts() {
 
 #[test]
 #[ignore = "slow"]
-fn workloads_transcripts() {
-    check_transcripts("docs/study/workloads.md", 1);
+fn strategies_transcripts() {
+    check_transcripts("docs/study/strategies.md", 6);
 }
 
 #[test]
 #[ignore = "slow"]
 fn experiments_transcripts() {
     check_transcripts("docs/study/experiments.md", 6);
-}
-
-#[test]
-#[ignore = "slow"]
-fn aggregation_transcripts() {
-    check_transcripts("docs/study/aggregation.md", 6);
 }
 
 #[test]

@@ -1,4 +1,7 @@
 //! Writes a run as a shell script that repeats it with real processes.
+//!
+//! Losses and random partners are drawn anew, a single datagram cannot be dropped, and each command
+//! takes some milliseconds. If a topology file has latencies, only those apply.
 
 use super::{Error, Run};
 use crate::simulator::experiment::script::{self, Operation};

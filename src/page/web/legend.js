@@ -1,4 +1,13 @@
 // The legend. It explains only what the picture has shown, and keeps facts apart from beliefs.
+//
+// A first copy is the one that gives its receiver the message, or would have if it had arrived. A copy is
+// "first or not" until its real receiver has reported. A signal is an acknowledgement, or a strategy's
+// announcement, request, graft or prune. Repair is a check for a missing acknowledgement, a request, or a
+// copy sent again, and a node "has it by repair" if there was one anywhere on its path.
+//
+// Timers appear at a selected node, at failed nodes and links, and with the filter for heartbeats. A link
+// is in doubt while one end has not confirmed it, or suspects the other. Eager and lazy links are those
+// of each node's latest message.
 
 import { clear, create, element, setChildren } from "./dom.js";
 import { make } from "./drawing.js";

@@ -1,4 +1,8 @@
 // One network with its heading and its counters. The playground can show two side by side.
+//
+// Coverage counts the nodes that are not down, and a crashed node loses its messages. The cost includes
+// pull requests and replies since the first message, but no other idle traffic. With two panes, an action
+// applies to both, except for a change of strategy and a dropped datagram.
 
 import { create, element, find, notify, setText } from "./dom.js";
 import { percent, plain } from "./drawing.js";

@@ -1,4 +1,5 @@
-// The guided stories, as data. A new story needs only an entry here.
+// The guided stories, as data. A new story needs an entry here, and its intended answer in
+// tests/study/page/stories.rs.
 //
 // Texts contain no results. `{have}` is the figure of that name in figures.js, measured in the first
 // pane at the step's moment, and `{b.have}` the same in the second pane. Moments are not times but

@@ -1,4 +1,7 @@
 // The time that the page shows, and the controls that move it.
+//
+// The time line skips the first two seconds, in which the nodes greet each other, and ends when only idle
+// traffic follows. Time then waits for the next action, unless the user steps forward or shows heartbeats.
 
 import { element, find, input, select, setAttribute, setText } from "./dom.js";
 import { isShown } from "./log.js";

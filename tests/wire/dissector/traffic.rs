@@ -119,11 +119,11 @@ fn captured_chunks_match_manifest() {
 /// The capture begins only after a message has spread, as when a user has to repeat it with sudo.
 #[test]
 #[ignore = "needs Linux and tshark"]
-fn late_capture_from_the_readme_has_copies() {
+fn late_capture_from_the_manual_has_copies() {
     namespace::inside(|| {
         let lab = Lab::new();
-        let readme = include_str!("../../../README.md");
-        let block = readme.split("```sh\n").find(|it| it.contains("\nscripts/capture ")).unwrap();
+        let page = include_str!("../../../docs/learn/wireshark.md");
+        let block = page.split("```sh\n").find(|it| it.contains("\nscripts/capture ")).unwrap();
         let (before, rest) = block.split_once("scripts/capture").unwrap();
         let shell = |script: &str| {
             let mut shell = lab.tool("sh");
@@ -135,7 +135,7 @@ fn late_capture_from_the_readme_has_copies() {
         let arguments = rest.lines().next().unwrap();
         shell(&format!("'{}/scripts/capture' {arguments}", env!("CARGO_MANIFEST_DIR")));
         lab.ok("stop-network");
-        // The README's loop ends only at its next send.
+        // The page's loop ends only at its next send.
         lab.until_empty();
 
         let tshark = Tshark::new(lab.directory(), &lab.directory().join("ring.pcapng"));
