@@ -380,7 +380,7 @@ impl Builder {
         Self { further_series: series, ..self }
     }
 
-    /// Keeps the node's number, peers, retained messages and read marks in a directory, which is
+    /// Keeps the node's number, peers, stored messages and read marks in a directory, which is
     /// created if it is missing.
     #[cfg(feature = "storage")]
     pub fn data_dir(self, path: impl Into<PathBuf>) -> Self {

@@ -31,7 +31,8 @@ use operations::Operations;
 pub(crate) use shared::Running;
 use shared::{Owner, Shared};
 
-/// A running node. Clones share it, and it shuts down when the last one is dropped.
+/// A running node. Clones share it, and it shuts down when the last one is dropped. A subscription
+/// alone does not keep it running.
 ///
 /// An id from any of the send methods means that the node has accepted the message, and has synced
 /// it to disk if it has a data directory and no commit interval. Pass an empty topic for a message
@@ -182,8 +183,12 @@ impl Handle {
 
     /// Queues a message, without waiting for its id. Use it for a stream of single messages.
     ///
-    /// Blocks while 1,024 messages or 1 MiB are queued. They are sent in order, but the other send
-    /// methods can overtake them. None is dropped: [`Handle::shutdown`] hands over or reports all.
+    /// Blocks while 1,024 messages or 1 MiB are queued, or a sixteenth of the retention if that is
+    /// less. They are sent in order, but the other send methods can overtake them until you
+    /// [flush](Handle::flush). When the network is the limit, the queue and those methods take turns.
+    ///
+    /// The queue is in memory, so a crash loses its messages. Otherwise none is dropped:
+    /// [`Handle::shutdown`] hands over or reports all, even if the disk has failed.
     ///
     /// # Errors
     ///
@@ -291,7 +296,7 @@ impl Handle {
         self.inspect(move |node| node.unknown_retained(&prefix).collect())
     }
 
-    /// Subscribes to a topic, beginning with the messages that the node retains.
+    /// Subscribes to a topic, beginning with the messages that the node stores.
     ///
     /// Until the node has [caught up](Handle::wait_caught_up), more history may follow.
     ///

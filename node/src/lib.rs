@@ -7,9 +7,7 @@
 //! use gossip_node::{Builder, Item};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let builder = Builder::from_key_file("cluster.key")?.join(["seed:7000"]);
-//! // A cache would rather have a gap than wait for minutes through a partition.
-//! let node = builder.partition_wait(std::time::Duration::ZERO).spawn()?;
+//! let node = Builder::from_key_file("cluster.key")?.join(["seed:7000"]).spawn()?;
 //! node.send("cache", b"user:42")?;
 //! for item in node.subscribe("cache")? {
 //!     match item {
@@ -22,7 +20,8 @@
 //! ```
 //!
 //! [`Builder`] has the options, and [`Handle`] the operations. The library installs no signal
-//! handler and prints nothing. `examples/` has complete programs.
+//! handler and prints nothing. `examples/` has complete programs, each of which starts several nodes
+//! in one process: `cargo run -p gossip-network-node --example cache_invalidation`.
 //!
 //! # Features
 //!
@@ -34,7 +33,7 @@
 //! | `encryption` | Encrypted datagrams, which a node requires unless it listens on loopback or has [another mode](Builder::encryption). It needs a C compiler |
 //! | `storage` | `Builder::data_dir`: identity and messages survive restarts and crashes |
 //! | `control` | `Builder::control_port`, through which the `gossip` program can inspect the node |
-//! | `metrics` | `Builder::metrics`: Prometheus metrics and health probes |
+//! | `metrics` | `Builder::metrics`: Prometheus metrics and health checks |
 //!
 //! # Sending
 //!
@@ -44,18 +43,23 @@
 //! this node has the message. [`Handle::send_confirmed`] also waits until other nodes do.
 //!
 //! For a stream of single messages, use [`Handle::enqueue`], which queues a message without waiting
-//! for its id.
+//! for its id. Sends that follow each other within 0.3 ms share datagrams for up to 2 ms, and a lone
+//! one leaves at once. [`Builder::batch`] delays every hop to save more datagrams.
+//!
+//! The crash of another node can hold a fast stream for about 4 s, so choose timeouts above 5 s.
 //!
 //! # Receiving
 //!
 //! A [`Subscription`] reads from the node's store. It includes the node's own
-//! messages, and begins with those that are retained, in the order of their [`Stamp`]s and marked as
+//! messages, and begins with those that are stored, in the order of their [`Stamp`]s and marked as
 //! [replayed](Message::replayed). After that, messages of different senders may come in a different
 //! order on each node. Stamps are the same everywhere, so "highest stamp wins" converges.
 //!
 //! A subscription that falls behind [spools](Builder::spool_bytes_max) to disk. A [`Gap`] names
-//! messages that were evicted before they were read or spooled, or that no peer could supply within
-//! the [gap timeout](Builder::gap_timeout). They may have had any topic.
+//! messages that were evicted before they were read or spooled, or that nobody supplied for one to two
+//! [gap timeouts](Builder::gap_timeout). They may have had any topic. A gap
+//! [waits](Builder::partition_wait) for up to five minutes while a member that may hold the message is
+//! unreachable. A cache would rather have its gap, and should turn that wait off.
 //!
 //! To continue after your program restarts, save a [`Cursor`] and pass it in [`StartAt::Cursor`].
 //! Delivery is then at least once, and ids tell duplicates apart.
@@ -105,6 +109,57 @@
 //!
 //! The node emits [`tracing`] events for peer changes, gaps, DNS failures and disk or send errors,
 //! never with payloads. Most come from the socket loop, so a subscriber must not block.
+//!
+//! # Testing your application
+//!
+//! A node on port 0 without seed nodes is caught up at once, so this test does not wait. On a fixed
+//! port, shorten the [discovery time](Builder::discovery_time) instead.
+//!
+//! ```
+//! # use gossip_node::{Builder, Key};
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Builder::new(Key([1; 32])).listen("127.0.0.1:0".parse()?).spawn()?;
+//! node.send_retained("config/colour", "blue")?;
+//! assert_eq!(node.retained("config/")?[0].payload, b"blue");
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! For a cluster in one process, let further nodes join the first one's [`Handle::local_addr`].
+//! [`Builder::clock_skew_secs`] shifts a node's clock, and a low [`Limits::messages_max`] provokes
+//! gaps. [`Handle::set_faults`] drops or delays what a node sends, so a partition needs a rule on
+//! both sides:
+//!
+//! ```no_run
+//! # fn cut(a: &gossip_node::Handle, b: &gossip_node::Handle) -> Result<(), gossip_node::Error> {
+//! use gossip_node::protocol::{Effect, FaultRule};
+//!
+//! // With ranges of node numbers in `to`, the rule would cut off only those nodes.
+//! let effect = Effect { loss: 1.0, ..Effect::default() };
+//! let cut = FaultRule { from: vec![], to: vec![], effect };
+//! a.set_faults(vec![cut.clone()])?;
+//! b.set_faults(vec![cut])?;
+//!
+//! // Heal the partition.
+//! a.set_faults(vec![])?;
+//! b.set_faults(vec![])?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Windows and dependency audits
+//!
+//! The crate builds only for Unix. If your program also builds for Windows, list the crate under
+//! `[target.'cfg(unix)'.dependencies]`, and put its uses under `#[cfg(unix)]`.
+//!
+//! `cargo deny` and `cargo audit` report RUSTSEC-2025-0141, which says that bincode is unmaintained.
+//! This crate pins its version, and one small module bounds every decode. To accept that, add this
+//! to your `deny.toml`:
+//!
+//! ```toml
+//! [advisories]
+//! ignore = [{ id = "RUSTSEC-2025-0141", reason = "gossip pins bincode, and bounds every decode" }]
+//! ```
 
 mod addresses;
 mod builder;

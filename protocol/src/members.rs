@@ -84,9 +84,14 @@ pub enum State {
 /// A member's events begin with `Joined`, followed by any number of `Updated`, and then by `Left`
 /// or `Failed`. After that it is `Forgotten`, or it joins again.
 ///
-/// A member departs before another takes its name or address. If it has not departed after 10 s,
-/// or has another port on the same host, both are reported as alive. The departure of one is then
-/// followed by `Updated` for the other.
+/// A member departs before another takes its name or address. If it has not departed after 10 s, or
+/// a minute on a node that has just started, both are reported as alive. So they are at once if both
+/// are in the first listing, or have different ports on one host. The departure of one is then
+/// followed by `Updated` for the other. If a new number has both the name and the address of an old
+/// one, the old number is forgotten at once.
+///
+/// A clean stop is reported as `Failed` if no table remembers it any more: after five minutes, or
+/// after a restart of the whole cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {

@@ -48,11 +48,18 @@ const UNKNOWN_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartAt {
-    /// With each sender's first message. Those that are no longer retained are a gap.
+    /// With each sender's first message. Those that are no longer stored are a gap.
     Beginning,
     /// With the messages sent from now on. Older ones are skipped even if they arrive later,
     /// provided that the age stated in their copies shows them to be older. That age may be too low
-    /// by a second per hop (two for a large message) plus the time in transit.
+    /// by a second per hop (two for a large message) plus the time in transit. A node that
+    /// restarts from a data directory with its clock set back can also lose the time for which it
+    /// had held the message.
+    ///
+    /// A message is not skipped if its send time lies between the start of the subscription and the
+    /// present. A gap is shown whole if its sender has also sent a new message, or if its age is
+    /// unknown. A new message can be skipped only if it was restored from a data directory by a
+    /// clock that jumped forward, and its sender's clock also disagrees with the follower's.
     Now,
     /// After the positions of an earlier subscription.
     Cursor(Cursor),
@@ -60,7 +67,7 @@ pub enum StartAt {
     ///
     /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that
     /// is replaced before it is read is skipped. A cleared value is a message with an empty
-    /// payload.
+    /// payload, which other subscriptions do not get.
     Retained,
 }
 

@@ -23,9 +23,16 @@ use crate::runtime::shutdown::ShutdownError;
 /// A running node whose operations are futures and streams, for any executor; see
 /// [`Builder::spawn_async`](crate::Builder::spawn_async). Clones share the node.
 ///
+/// The node stays on its own thread, whose loop also enforces the timeouts of futures. They
+/// therefore do not fire while that loop is stalled. A stream has a thread only while it is behind,
+/// and its task then reads the spool from disk, one batch at a time.
+///
+/// Methods that only read or set the node's state are not futures; see [`AsyncHandle::blocking`].
+///
 /// # Cancellation
 ///
-/// Dropping the future of a stream's `next` loses nothing.
+/// Dropping the future of a stream's `next` loses nothing. Dropping that of `enqueue` or `flush`
+/// leaves the call without effect.
 ///
 /// A send whose future is dropped may still be sent, once, within two seconds. Its id is then
 /// lost, and a retry may duplicate it. [`AsyncHandle::send_timeout`] gives up without that doubt.

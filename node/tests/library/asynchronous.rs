@@ -113,7 +113,7 @@ async fn burst_is_sent_and_confirmed_without_blocking() {
     }
 }
 
-/// The recipe of docs/embed/library.md.
+/// The partition of "Testing your application" in the crate docs.
 #[tokio::test]
 async fn subscription_reports_a_partition() -> Result<(), Error> {
     let [a, b] = pair().await;

@@ -1,5 +1,14 @@
 //! The node's interface for retained values: one message per topic that every node keeps until a
 //! later one replaces it.
+//!
+//! At the limits, a value that is no longer than the one it replaces is always accepted. Concurrent
+//! or partitioned senders can exceed the limits together, so a node holds four times what a sender
+//! allows.
+//!
+//! If all holders of a new value are lost before it arrives, the previous value is served again
+//! after about a gap timeout. A follower that starts meanwhile gets the previous value at once, with
+//! the warning that the topic is unknown. A value that some node has refused for its size stays
+//! unknown until it is set again. Unknown values do not keep a node from catching up.
 
 use super::Node;
 use crate::broadcast::Draft;

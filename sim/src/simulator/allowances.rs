@@ -29,7 +29,7 @@ macro_rules! allowances {
 }
 
 allowances! {
-    /// delivery.md, of gaps: "their holders had evicted them, had crashed or were cut off".
+    /// reading.md, of gaps: "The messages' holders had evicted them", "had crashed" or "were cut off".
     /// [`evictions`](super::evictions) checks that they had to evict them.
     /// Neither this nor the next covers a message that [a partition](super::outages) explains.
     NoHolder,
@@ -39,27 +39,27 @@ allowances! {
     /// protocol.md: "A node that has evicted or refused the message forwards neither, because it
     /// would not relay the message either."
     BlockedPath,
-    /// delivery.md, of evicted messages: "The follower was stopped or too slow".
+    /// reading.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// delivery.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB and 6,250
+    /// sending.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB and 6,250
     /// messages by default) to hold any one burst".
     EvictedOnArrival,
-    /// delivery.md: "and all that arrives while an earlier message is on its way."
+    /// sending.md: "and all that arrives while an earlier message is on its way."
     ///
     /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
     HeldBackFull,
-    /// delivery.md: "If nobody can supply it, the wait ends early, before the node would evict the
-    /// messages behind it."
+    /// reading.md: "The wait ends early if a peer has evicted the message, or before the node would
+    /// evict the messages behind it."
     EarlyGap,
-    /// delivery.md: "A gap waits while a member that may hold the message is unreachable".
+    /// reading.md: "A gap waits while a member that may hold the message is unreachable".
     PartitionWait,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
-    /// retained.md: "A node that cannot have the current value of a topic marks the topic as
-    /// unknown."
+    /// values-and-members.md: "A node that cannot have the current value of a topic marks the topic
+    /// as unknown".
     TooLarge,
-    /// delivery.md: "A message that arrives older than the node's retention age becomes a gap."
+    /// reading.md, of gaps: "They were older than `--retention-age` when they arrived".
     ///
     /// protocol.md, of the wall clock at a restart: "If that has jumped forward, the node's
     /// messages seem older, also to the peers that fetch them from it."
@@ -69,30 +69,29 @@ allowances! {
     ForgottenSender,
     /// protocol.md: "What it still awaited from them becomes a gap at once."
     ForgottenWhileAwaited,
-    /// retained.md: "A value that some node has refused for its size stays unknown until it is set
-    /// again."
+    /// values-and-members.md, of unknown values: "The value exceeds a node's limits | Give all nodes
+    /// the same limits, and set the value again".
     RefusedValue,
     /// protocol.md: "Holes have the same capacity. Beyond it, the oldest are closed."
     ClosedHole,
     /// protocol.md: "Beyond half the capacity, the node no longer *lists* them to its peers."
     UnlistedSender,
-    /// delivery.md: "A follower that may have missed senders which are no longer listed gets an
-    /// unnamed gap."
+    /// reading.md: "A follower that may have missed such senders gets an *unnamed gap*".
     UnnamedGap,
     /// protocol.md: "Only the retention age and the node's own newer messages evict it sooner."
     OnlyCopyEvicted,
     /// tests/README.md: "If a node without message events stores and evicts messages within one
     /// step, the checks see their number, and take their ids from the node."
     EvictedUnobserved,
-    /// following.md: "A message is not skipped if its send time lies between the start of the
-    /// command and the present."
+    /// `StartAt::Now`: "A message is not skipped if its send time lies between the start of the
+    /// subscription and the present."
     ///
-    /// following.md: "A gap is shown whole if its sender has also sent a new message".
+    /// `StartAt::Now`: "A gap is shown whole if its sender has also sent a new message".
     OldShownAsNew,
-    /// following.md: "A new message can be skipped only if it was restored from a data directory by
-    /// a clock that jumped forward, and its sender's clock also disagrees with the follower's."
+    /// `StartAt::Now`: "A new message can be skipped only if it was restored from a data directory
+    /// by a clock that jumped forward, and its sender's clock also disagrees with the follower's."
     NewSkippedAsOld,
-    /// delivery.md: "while a reachable node can supply the message, `--gap-timeout` does not run."
+    /// reading.md: "A slow transfer causes no gap, unless it stalls for five minutes."
     ///
     /// protocol.md: "The node has had no live neighbour for two RTTs | Up to 60 more gap
     /// timeouts".

@@ -12,7 +12,7 @@ use super::member::{Life, Member};
 use super::observed::GRACE;
 use super::{Checks, Simulation, nanos};
 
-/// delivery.md: "60 gap timeouts, or 5 minutes by default".
+/// `NodeOptions::partition_wait`: "`None`, the default, means 60 gap timeouts".
 const PARTITION_TIMEOUTS: u32 = 60;
 
 #[derive(Debug, Default)]

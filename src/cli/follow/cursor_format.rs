@@ -1,4 +1,21 @@
-//! The contents of a cursor file, as described in `docs/embed/following.md`.
+//! The contents of a cursor file, which are also the cursor of `POST /v1/reads`: one JSON document
+//! in UTF-8, of about 75 bytes per sender.
+//!
+//! ```json
+//! {"kind":"gossip-cursor","format":1,"topic":"fruit","positions":[{"id":"1.2","stamp_time":"18f4b85eea188050"}]}
+//! ```
+//!
+//! | Field | Meaning |
+//! |---|---|
+//! | `kind`, `format` | Always `gossip-cursor`, and the version |
+//! | `topic` | The value of `--topic` or `--topic-prefix`; null for all topics |
+//! | `is_prefix` | True with `--topic-prefix`, and otherwise absent |
+//! | `positions[].id` | The last message of one sender that was delivered, skipped or in a gap |
+//! | `positions[].stamp_time` | The first 16 digits of its stamp, which show whether a recreated network has reused the id. After a gap it is null, and reused ids would be skipped |
+//! | `since` | With `--from now`: the host's `boot_id`, and its `uptime_us` when the follower first began. On another host or after a reboot, only the positions count |
+//! | `caught_up` | From reads with `connectivity`: the state that was reported last |
+//!
+//! A cursor does not depend on the node or on the network's key.
 
 use std::collections::BTreeSet;
 

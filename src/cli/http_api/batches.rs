@@ -3,6 +3,13 @@
 //! Its clients are log shippers, which read only the status: they drop a batch after a 4xx, and repeat
 //! all of it after a 5xx. So the route refuses as little as it can, sends nothing that cannot be
 //! confirmed, and does not give up on a batch that is making progress.
+//!
+//! Unlike in a pipe, lines may be any bytes. A leading byte order mark is skipped, and other clients'
+//! messages may come between the lines. Lines are confirmed while later ones are sent, so a batch may
+//! exceed the retention. A client that hangs up ends its batch.
+//!
+//! These refusals send nothing: 413 for a body or line that is too long, 415 for a `Content-Encoding`,
+//! 422 for a body without a line, and 503 if the members were too few or the node took no line.
 
 use std::iter;
 use std::sync::Arc;

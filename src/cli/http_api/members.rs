@@ -1,4 +1,7 @@
 //! The routes for members and tags.
+//!
+//! The list is that of `list-members`, but comes from the node's own table without a survey. So
+//! `ready`, `peer_count` and the times are null.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -65,7 +65,7 @@ pub(super) const REPLICAS: Parameter = Parameter {
 };
 pub(super) const TIMEOUT: Parameter = Parameter {
     name: "timeout",
-    schema: || json!({ "type": "string", "description": "A duration with a unit, up to 5min." }),
+    schema: || json!({ "type": "string", "description": "Up to 5min, with a unit: 500ms or 1m30s." }),
     set: |query, text| {
         let time = timeout::parse(text).or_else(|why| go_duration(text).ok_or(why))?;
         let time = Some(time).filter(|time| *time <= TIMEOUT_MAX);

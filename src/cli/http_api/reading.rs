@@ -1,4 +1,11 @@
 //! The routes that read messages and retained values.
+//!
+//! Each read is a new subscription. A message that arrives between two reads is therefore marked as
+//! replayed, and no unnamed gap reports a sender that the node forgets between them. The cursor
+//! carries the connectivity from one read to the next.
+//!
+//! A listing of values waits for any that is unknown. It fails with 503 at the timeout, or at once if
+//! such a value exceeds the node's limits.
 
 use std::time::Duration;
 

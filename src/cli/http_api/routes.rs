@@ -15,7 +15,7 @@ const BYTES: Content =
     ("application/octet-stream", |_| json_schema!({ "type": "string", "format": "binary" }));
 
 const SEND_TOPIC: (Parameter, &str) = (TOPIC, "The topic by which followers filter.");
-const ONLY_TOPIC: (Parameter, &str) = (TOPIC, "Only this topic.");
+const ONLY_TOPIC: (Parameter, &str) = (TOPIC, "Only this topic. # and * are not wildcards.");
 const ONLY_PREFIX: (Parameter, &str) = (TOPIC_PREFIX, "Only the topics that begin with this.");
 const SEND_REPLICAS: (Parameter, &str) = (REPLICAS, "Answer once this many other nodes hold it.");
 const SEND_TIMEOUT: (Parameter, &str) =
@@ -29,7 +29,7 @@ pub(super) const ROUTES: &[Route] = &[
         method: "POST",
         path: "/v1/messages",
         name: "sendMessage",
-        summary: "Sends the body's bytes as a message",
+        summary: "Sends the body's bytes as a message: at least one, and whatever their Content-Encoding",
         parameters: &[
             SEND_TOPIC,
             (RETAIN, "Make it the retained value of the topic, which is then required."),
@@ -45,7 +45,7 @@ pub(super) const ROUTES: &[Route] = &[
         method: "POST",
         path: "/v1/lines",
         name: "sendLines",
-        summary: "Sends each non-empty line of the body's bytes as a message, in order",
+        summary: "Sends each non-empty line of the body's bytes as a message, in order. Lines end with LF or CRLF",
         parameters: &[
             SEND_TOPIC,
             (
@@ -90,7 +90,10 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[
             ONLY_TOPIC,
             ONLY_PREFIX,
-            (FROM, "Where to begin without a cursor: start or now."),
+            (
+                FROM,
+                "Where to begin without a cursor: start, or now, which returns a cursor at once.",
+            ),
             (TIMEOUT, "Answer without items after this time: 10s by default."),
             WITH_CONNECTIVITY,
         ],
@@ -125,7 +128,7 @@ pub(super) const ROUTES: &[Route] = &[
         method: "GET",
         path: "/v1/members",
         name: "getMembers",
-        summary: "Lists the members in the node's table, or streams their changes as JSON lines",
+        summary: "Lists the members in the node's table, which may lack some unless table_complete is true, or streams their changes as JSON lines",
         parameters: &[(FOLLOW, "Stream the live members, and then each change."), STREAM_TIMEOUT],
         takes: None,
         returns: &[json::<api::MemberList>(), lines::<api::MemberEvent>()],

@@ -1,4 +1,7 @@
 //! The routes that send messages, and set or clear retained values.
+//!
+//! A write that is still waiting is dropped when its client hangs up, so it cannot replace that
+//! client's next value. One that the node has accepted keeps spreading.
 
 use std::iter;
 

@@ -18,7 +18,7 @@ pub(super) const KNOWN: &[Known<'static>] = &[
         seed: 1_009_989,
         violation: "node 13 after 22.175104268s: read a gap of 62 messages, 1.23 to 1.84, but has \
                     not given up 1.71",
-        page: "docs/embed/delivery.md",
+        page: "docs/embed/sending.md",
         sentence: "to hold any one burst, and all that arrives while an earlier message is on its way.",
     },
 ];

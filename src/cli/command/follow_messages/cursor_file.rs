@@ -1,4 +1,11 @@
 //! Locks, reads and atomically replaces a cursor file.
+//!
+//! The position is saved after each run of a handler, or after each batch of up to 512 lines. If
+//! stdout is a file, that is synced first, and a failure ends the command without saving.
+//!
+//! The new contents are synced as `FILE.gossip-new`, which then replaces the file. It keeps the mode
+//! and, where permitted, the owner and group. A lock on `FILE.lock` keeps out a second follower, which
+//! exits with 1. An unusable file is left untouched, and the exit code is 2.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};

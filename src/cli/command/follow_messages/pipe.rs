@@ -3,6 +3,10 @@
 //! A reader may take many lines at once, and is taken to have handled them when it reads again. Its
 //! reads show only as a fall in the pipe's unread bytes. So once it is seen to have read further, the
 //! lines that it had taken at the previous look are *handled*.
+//!
+//! The last lines that the reader took, up to as many as the pipe holds, therefore come again after a
+//! restart. At `--count` or `--timeout`, all written lines count as handled. Only the first reader
+//! is visible: in `| grep x | while read`, the second pipe can still lose lines.
 
 use std::collections::VecDeque;
 use std::io::stdout;
