@@ -1,4 +1,4 @@
-# An experiment as an indexed Job: each pod runs one shard. See docs/operate/deployment.md.
+# An experiment as an indexed Job: each pod runs one shard. See deploy/README.md.
 #
 #   kubectl create configmap experiment --from-file=experiment.toml=links.toml
 #   kubectl apply -f deploy/kubernetes/experiment-job.yaml

@@ -1,4 +1,6 @@
-# Prometheus alerts for gossip clusters; see docs/operate/metrics.md. List this file under `rule_files`.
+# Prometheus alerts for gossip clusters. List this file under `rule_files`.
+# Setting up: docs/operate/deployment.md#turn-on-the-alerts
+# Runbook:    docs/operate/troubleshooting.md#alerts
 #
 # Scrape the --metrics port of every node, at least every 30 s, with one job per cluster. The name of
 # each job must begin with `gossip`.

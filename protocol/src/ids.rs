@@ -51,6 +51,9 @@ pub fn incarnation_at(start: Wall) -> Incarnation {
 /// Normally the result is [`incarnation_at`] plus a random offset of up to 4 ms. If the clock is
 /// implausible (before 2020 or after 2246) or behind `stored`, the result is instead a random step
 /// of up to 2³⁰ above `stored` or the clock, whichever is higher.
+///
+/// Two starts with the clock behind the same `stored` therefore collide with a probability of 2⁻³⁰.
+/// Otherwise their clocks must read within 4 ms of each other, and it is then at most 2⁻¹².
 #[must_use]
 pub fn fresh_incarnation(start: Wall, stored: Incarnation, nonce: &[u8; 16]) -> Incarnation {
     let micros = incarnation_at(start);

@@ -7,6 +7,15 @@
 //! evicted could not learn it otherwise. It also measures each neighbour's wall clock as NTP does,
 //! to report a clock that is wrong. Nodes of a cluster always take part. Other nodes usually share
 //! one host's clock, so they begin only when their stamps run ahead of it or a peer asks.
+//!
+//! A node with one neighbour cannot tell whose clock is wrong, so it reports its own. If it was given
+//! several neighbours and can compare with only one, it only logs the difference.
+//!
+//! A node learns the stamp clock within two round trips of its first link. Until then, it has only
+//! its wall clock and what it has saved, which a restored backup or a lost commit interval sets
+//! back. If that is behind the stamps, what it sends is ordered before earlier messages, and
+//! retention takes it for old. While stamps lead, the later of two writes wins to within 0.1 s plus
+//! 0.1 % of the time since their nodes last heard each other.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

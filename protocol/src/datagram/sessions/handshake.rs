@@ -11,6 +11,12 @@
 //! A node also sends hellos to its own number, to detect another node that uses it. Those nonces
 //! omit the address, so that the node recognises its own hello from any source.
 //!
+//! Of two nodes with one number, the younger exits, or draws another number if it was given none.
+//! It does so only after a fresh answer, so a replay cannot stop a node. Both may join if their
+//! neighbours do not know each other, or if one was paused for over 2 s. They compare uptimes once
+//! either is rejected. If their starts are closer than the delay of that query, either or
+//! both may exit.
+//!
 //! With repair off, a nonce also encodes its *tick*, the time within the epoch at which it was
 //! created, so that every handshake measures the RTT (see `waiting`). With repair on, the tick is
 //! left out. Repeated hellos would otherwise get different welcomes, and a node of an earlier

@@ -8,6 +8,19 @@
 //! datagram, on the stack, which is erased in the same way.
 //!
 //! A `Wiped` is a 32-byte `Key` that is zeroed on drop, so `.0.0` is its bytes.
+//!
+//! | Secret | Erased |
+//! |---|---|
+//! | Encryption keys | Three minutes after their handshake, or 30 s after their last use once replaced |
+//! | An ephemeral key | When its handshake completes, or after 30 s without a response |
+//! | Chaining keys and the X25519 result | Before the call that computes them returns |
+//! | The seed of ephemeral keys | Replaced by its hash for each key, so it cannot reproduce earlier ones |
+//! | Key lists and session keys | On drop. Copies made by moves remain, as do plain `Key` values and control tokens, but none decrypts recorded traffic |
+//!
+//! Ages are checked with each heartbeat timer, so erasure can be 1.25 s late by default, and time
+//! for which the host is suspended may not count. An unoptimised build, or another compiler or
+//! processor, may use more stack than is erased. `testing::encryption::erasure` searches the heap
+//! and the stack for these secrets.
 
 use blake2::{Blake2s256, Digest};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
