@@ -1,4 +1,7 @@
 //! Estimates of the memory that a simulated run needs, and that results need.
+//!
+//! A run may use the least of the available memory and swap, what a container's control group
+//! leaves, and `ulimit -v`. That amount also decides how many runs go side by side.
 
 use std::time::Duration;
 

@@ -3,6 +3,11 @@
 //! Traffic that messages cause is a cost per message. [Idle traffic](TrafficCounters::idle) grows
 //! with the length of a run instead, so it is measured separately, as a rate over an
 //! [`IdleWindow`](crate::simulator::experiment::IdleWindow).
+//!
+//! A copy that never left its node is not counted. A payload in chunks counts once its last chunk
+//! is sent; unfinished transfers and retransmitted chunks count only as datagrams and bytes. The
+//! repair of such a message only announces it, so it is a copy without a payload. No more repairs
+//! than payloads are reported, and further ones count as ordinary copies.
 
 use std::time::Duration;
 

@@ -5,6 +5,9 @@
 //! packet, unless one was dropped.
 //!
 //! Times of type `u64` are virtual nanoseconds since the start of the simulation.
+//!
+//! The model has no competing traffic and no socket buffers, so sending never blocks. A capture
+//! shows datagrams unfragmented, and does not mark those that a downlink drops.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

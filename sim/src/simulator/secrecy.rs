@@ -1,6 +1,8 @@
 //! Checks the invariants of encryption: no nonce is reused, and a node that requires encryption
 //! neither sends nor accepts clear text. Also records the contents of encrypted datagrams, so that
 //! the other invariants can be checked on them.
+//!
+//! Ephemeral keys derive from the random seed, so runs with encryption are reproducible too.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

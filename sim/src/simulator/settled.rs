@@ -1,4 +1,8 @@
 //! Starts a network as if it had long been idle, without simulating that time.
+//!
+//! The state is computed by the same rule at every size, and includes up to `sample_max` spare
+//! addresses per node. Faults without a time come after it. Replacing a neighbour, or restarting,
+//! takes real handshakes unless partners come from all nodes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn every_column_is_a_metric_and_is_documented() {
-        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/study/experiments.md");
+        let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/study-files.md");
         let docs = std::fs::read_to_string(docs).unwrap();
         for column in columns().chain(COST_SO_FAR.columns) {
             assert!(metric(column.metric).is_some(), "{column:?}");

@@ -14,6 +14,10 @@
 //! - `roots`: `shared` uses one tree. `per-source` sends a node's first message on the shared tree
 //!   and later ones on its own copy of it. `separate` builds each node's tree from a flood, which
 //!   finds the fastest paths, and has [rules of its own](separate).
+//!
+//! As in the paper, `optimisation` prunes the old link at once, so messages in flight may have to
+//! wait for a graft. With `per-source`, concurrent first messages make the second ones wait for
+//! grafts, and a node that had sent before the strategy was chosen floods once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Draws the crashes and restarts of [`Churn`]. Times count from the start of its lead-in.
+//!
+//! At the rate r and the downtime d, a fraction r·d / (1 + r·d) of the nodes is down in the long
+//! run. The lead-in starts from that state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

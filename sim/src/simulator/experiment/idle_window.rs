@@ -1,4 +1,9 @@
 //! The period in which a run's idle traffic is measured.
+//!
+//! With the default timings, the network settles for 1.5 s, or for 5.5 s if nodes crashed, paused
+//! or were partitioned. It is then observed for one heartbeat interval of 1.25 s. On lossy or slow
+//! links the rate drifts as the network ages, by up to half in 20 s. A study reports no idle rates
+//! if other timings would make this take over a minute.
 
 use std::time::Duration;
 

@@ -1,6 +1,10 @@
 //! The measurements of an experiment.
 //!
 //! Times of type `u64` are virtual nanoseconds since the start of the simulation.
+//!
+//! Latency percentiles are taken over all deliveries. Messages that are due at the time limit or
+//! later are not sent, and the metrics count the others. Only the total traffic includes the
+//! warm-up, so it equals the packets of a capture.
 
 use std::time::Duration;
 

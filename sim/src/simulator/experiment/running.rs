@@ -4,6 +4,14 @@
 //! messages and churn, and the measurement.
 //!
 //! Times of type `u64` are virtual nanoseconds since the start of the simulation.
+//!
+//! The idle time is at least what the workload asks for. Delay, jitter and link properties apply
+//! during it, and other faults begin at its end, from which all times count. Two things lengthen
+//! it:
+//!
+//! - A strategy with a periodic timer runs idle for two RTTs, and for at least one round or two
+//!   heartbeats. Aligned rounds round that up to whole rounds.
+//! - Member tables get at least 10 s to fill. Slow links may need more.
 
 use std::time::Duration;
 

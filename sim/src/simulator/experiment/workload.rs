@@ -1,4 +1,10 @@
 //! Further settings of an [`Experiment`]: message size, node settings, hosts, regions and churn.
+//!
+//! Each message is sent at its scheduled time, whereas a process first waits for its send window.
+//!
+//! A non-relaying node acknowledges the messages of others, but its strategy does not see their
+//! first copies. It declines requests for them, and its anti-entropy lists them as evicted. It
+//! counts towards coverage.
 
 use std::time::Duration;
 

@@ -10,6 +10,15 @@
 //!
 //! A *link property* is a latency, jitter, loss or bandwidth. A *banner* is metadata that some data
 //! sets put in their comments.
+//!
+//! Where a row could be read in two ways, the user decides:
+//!
+//! - A header of numbers, such as `0,1`, looks like a link, and so does a first row with the
+//!   numbers of nodes and links. Both need the option `header`.
+//! - If node names start with `#` or `%`, a comment between the links is an error.
+//! - A misread list tends to fall apart. So if there is no header, and either no component has most
+//!   of the nodes or no node is both a source and a target, keeping the largest component also
+//!   needs the options `separator` and `columns`.
 
 use std::borrow::Cow;
 

@@ -3,6 +3,11 @@
 //! An attribute called `latency` is applied as it is met. Which other attribute holds the latencies,
 //! such as `delay` or `avg_rtt`, depends on all the names in the file. So a first pass collects the
 //! names, and if one of them is the latency's *source*, the file is read again.
+//!
+//! A file is refused if several attributes fit equally well, if bare latencies are mostly below 1
+//! or have their unit in an attribute of its own, or if the name suggests both round trips and
+//! one-way times, as `half_rtt` does. Self-loops and links outside the component that is kept do
+//! not count.
 
 use indexmap::IndexMap;
 

@@ -1,4 +1,8 @@
 //! Finds likely typing mistakes in node ids.
+//!
+//! These are names that differ only in spelling, such as `Bern` and `bern`, and a word that occurs
+//! once among numbers. They are accepted if the file declares its nodes, or the user confirms their
+//! number.
 
 use std::collections::HashMap;
 

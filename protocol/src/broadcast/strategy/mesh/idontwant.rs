@@ -1,5 +1,8 @@
 //! IDONTWANT (gossipsub 1.2): a node that receives a large message notifies its mesh neighbours at
 //! once, so that they can skip their copies. Such a notification *declines* the message.
+//!
+//! A copy that already waits for the congestion window is not withdrawn, but loses its payload if
+//! the neighbour's own copy arrives first.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

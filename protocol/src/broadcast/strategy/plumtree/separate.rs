@@ -9,6 +9,10 @@
 //!    or far behind. Grafts in quick succession back off. This also breaks a cycle of parents.
 //! 3. **An announcement stands for all of its sender's messages up to its id,** so a stream needs only
 //!    one now and then.
+//!
+//! By the third rule, a node fetches earlier messages even with repair off, and a trace shows
+//! announcements only for some messages. A sender floods for its first RTT, and again once its tree
+//! has been displaced by more recent ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -6,6 +6,9 @@
 //! The checks see only the *sample*, the first rows of the file. `is_complete` means that the
 //! sample is the whole file. LGL, TGF (Trivial Graph Format), METIS and SIF are graph formats; each
 //! is described at its check.
+//!
+//! A square of at least 3 × 3 numbers counts as a matrix whatever its diagonal, unless its first
+//! two columns are integers that form a plausible graph.
 
 use std::collections::{BTreeMap, BTreeSet};
 

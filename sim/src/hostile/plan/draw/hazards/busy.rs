@@ -1,6 +1,11 @@
 //! The hazards of a cluster in use: nodes that join through seeds, a full retention, and load.
 //!
 //! The amount of traffic falls with the number of nodes, so that every scenario stays cheap.
+//!
+//! Only networks of up to 16 nodes get a full retention, bursts or steady traffic. A burst has up
+//! to 5,000 messages of 10 to 3,000 bytes, usually over uplinks of 1 to 5 Mbit/s, with up to 300 ms
+//! more RTT. Steady traffic has the same sizes, and continues until all earlier messages have
+//! reached every subscriber.
 
 use std::ops::Range;
 use std::sync::Arc;
