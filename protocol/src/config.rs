@@ -1,6 +1,7 @@
 //! Node configuration: identity, limits and timing, with their defaults and validation.
 //!
-//! The tables of `docs/reference/limits.md` are generated from the field docs of [`Limits`] and [`Timing`].
+//! The fields of [`Limits`] and [`Timing`] state each option's trade-off. `gossip help limits` and
+//! `docs/reference/limits.md` summarise them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,6 +6,19 @@
 //! heartbeat also gets a *summary*: a digest of the message ids that this node knows.
 //!
 //! A *rumor* is one copy of a message.
+//!
+//! The state machines do not know each other, so this module passes on their notifications:
+//!
+//! | From | To | Notification |
+//! |---|---|---|
+//! | membership | broadcast | A link was added, changed state or was dropped; a peer restarted, became unreachable or was forgotten |
+//! | membership | broadcast | A peer needs a summary; a timer fired, so messages in flight are checked too; the link of a frame's sender |
+//! | membership | member table | A link changed; a neighbour died or left; a peer was sent a heartbeat or shuffle |
+//! | member table | membership | A dead peer was forgotten |
+//! | broadcast | membership | A peer is out of sync, so heartbeats should come sooner |
+//! | membership, member table | broadcast | Whether the node is cut off, and whether it has a neighbour's members |
+//! | broadcast | member table | Whether the node has caught up |
+//! | broadcast | aggregation | The neighbours, and a random partner |
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -12,6 +12,12 @@
 //! it also gets one when its highest stamp first passes that of the forgotten messages.
 //!
 //! A message's *date* says when it was sent, which decides whether it precedes [`StartAt::Now`].
+//!
+//! Say the forgotten messages end at 10:00. A resumed cursor that ends at 09:00 gets its unnamed
+//! gap with the first message after 10:00, and may get it again after another resume. A cursor
+//! beyond 10:00 gets none. A subscription from the start gets one for senders that were forgotten
+//! before it began. If a node was away until all its neighbours had stopped listing a sender, and
+//! missed no listed one, its subscriptions get no gap for that sender.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

@@ -8,6 +8,22 @@
 //!
 //! Answers are split into pages that fit any path (`responder`). Only the surveying node
 //! retransmits.
+//!
+//! A survey is *complete* if every member that it found has answered, and none is cut off from its
+//! seeds or peers. A sole seed without neighbours counts as cut off for the discovery time. Nodes
+//! that left cleanly are omitted. Dead ones make it incomplete, because a crash cannot be told from
+//! a partition. Once both sides of a partition have forgotten each other, after 5 minutes, each
+//! side of two or more nodes reports itself as complete.
+//!
+//! The neighbours of a dead node remember its name and its last neighbour list. If every node on
+//! those lists is itself listed or has left, no member is hidden behind the dead ones. A coverage
+//! can then be checked with them counted as not reached, even if they had the message. A node
+//! without a live neighbour never concludes that. The check misses a node that is linked only to
+//! dead members if it joined after their last lists, or left and then returned under the same
+//! number.
+//!
+//! Each answer includes the member's clock. As in NTP, its offset is estimated from the midpoint of
+//! the round trip, with an error of at most half the RTT.
 
 use std::time::Duration;
 

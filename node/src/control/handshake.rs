@@ -13,6 +13,29 @@
 //! The client's nonce ends in a short hash, the *mark*, by which the node selects its token. The tag
 //! also covers both addresses of the connection, so a replayed opening earns no protection. Neither
 //! does a forwarded one, which is served nevertheless.
+//!
+//! # Bytes
+//!
+//! The 32-byte token is derived from the network key with BLAKE3's `derive_key` and the context
+//! `gossip-network 2026 control token v1`. `H(name, ...)` is keyed BLAKE3, whose key is derived
+//! from the token with the context `gossip-network 2026 control NAME v1`. Its input is the client's
+//! nonce and then the other arguments. `B` is the same, with the client's address and the node's
+//! before the nonce. An address is 16 bytes of IPv6 or IPv4-mapped IPv6 and a 2-byte port, and a
+//! version has 4 bytes. All numbers are little-endian.
+//!
+//! | Value | Bytes |
+//! |---|---|
+//! | The client's nonce | 10 random bytes, and the first 6 of `H(mark)`, computed with zeros in their place |
+//! | The tag | The first 16 bytes of `B(opening)` |
+//! | The node's nonce and proof | 16 random bytes, and `H(node, nonce)` |
+//! | The client's proof | `H(client, node's nonce, version)` |
+//! | A record | A 4-byte length from 1 to 65,536, the data, and the first 16 bytes of the keyed hash of the data and the record's 8-byte number, from 0 |
+//! | The keys of records | `H(client key, node's nonce)` from the client, and `H(node key, node's nonce)` from the node |
+//!
+//! A node answers a first hello with *other version* and closes the connection if its version is
+//! not 0, or if only the tag fits. It does the same for a second hello of a version that it does
+//! not serve. An invalid record ends the connection. A client whose first hello gets *not allowed*
+//! gives up, and never sends the token.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};

@@ -15,6 +15,11 @@
 //! stores. The store and the disk each hold a contiguous range of indexes. *Pruning* deletes from
 //! the disk the messages that the store has evicted. A *read mark* records that a message has been
 //! shown to a user. A *sender* is a local client that waits for its messages to be saved.
+//!
+//! A transaction also moves the messages that stay after their turn for eviction to another table,
+//! so it can write more than a batch. Say a node with a full store fetches an old backlog. Eviction
+//! passes over the node's newer messages, and the next transaction moves them all. They take up to
+//! 13/16 of the retention (52 MiB by default), and retained values come on top.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;

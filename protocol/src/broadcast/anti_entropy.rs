@@ -18,6 +18,10 @@
 //! The peer is a neighbour, or a *shuffle partner*: a non-neighbour that membership contacts to
 //! exchange addresses. A listing names each id as *held* if its message can be fetched from the
 //! listing node, and otherwise as *gone*.
+//!
+//! Some differences never go away: if A evicted 8.1 before B joined, their summaries always differ
+//! by that id. Ids are also listed again when a sender that was no longer listed gets a stored
+//! message.
 
 use std::collections::{BTreeMap, VecDeque, vec_deque};
 use std::time::Duration;

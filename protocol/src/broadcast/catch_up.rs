@@ -13,6 +13,18 @@
 //!    reached mark is enough.
 //!
 //! This type knows nothing of frames, ids or the store.
+//!
+//! If voucher A holds 8.1 to 8.100, B has caught up once it has those, even if 8.101 has been sent
+//! since. In the line A-B-C, B's lead makes C wait however long B's fetch takes. If all three
+//! restart and only A has a disk, B reports that it is fetching 8.1, so C waits for 8.1 and passes
+//! that on.
+//!
+//! Leads and hearsay carry their age. They lapse after the discovery time, or after three
+//! heartbeats if that is longer. A report names up to 24 items. A node that lacks all 24 assumes
+//! that there are more, and treats the report as a lead until its patience ends.
+//!
+//! One voucher is enough, so a group that is found just as its wait ends can still catch up by
+//! itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

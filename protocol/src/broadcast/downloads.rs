@@ -12,6 +12,22 @@
 //! manifest comes alone in an *announcement*, or with a *copy* if the peer has the whole message,
 //! which makes that peer a *complete* source. A download first *waits* for memory and the
 //! [`ReceiveWindow`], and is then *active*. It counts against the quota of one peer, its *owner*.
+//!
+//! A source is replaced once its rate has stopped rising, if a complete one is twice as fast or not
+//! yet measured. The chunks that have arrived are kept. Every peer that has sent a copy, a probe or
+//! a listing of the message is a candidate. After a hash mismatch, the node discards the chunks and
+//! fetches from another peer.
+//!
+//! A node remembers the last 1,024 messages that it has abandoned. It announces one again only if a
+//! peer has all of it, or more chunks have arrived than before, so a message that no node can
+//! complete dies out. Beyond the limit on downloads, a node notes only which ids each peer offers.
+//!
+//! All neighbours of the origin fetch a large message at once. If its uplink is narrow, the first
+//! complete copy therefore takes as many times longer as it has neighbours. Meanwhile it does not
+//! offer the message to other nodes, which would all turn to it.
+//!
+//! A node fetches about 128 medium messages of over 4,096 bytes per RTT from one peer, which is
+//! 1,600 a second at 80 ms.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

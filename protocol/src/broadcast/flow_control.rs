@@ -8,6 +8,24 @@
 //!
 //! The *backlog* is the stored messages from the oldest one that a neighbour has not acknowledged.
 //! That neighbour *lags* if the backlog exceeds a quarter of a retention limit.
+//!
+//! If a neighbour lags by less than a quarter apart from large messages, only those are held, so
+//! files for a slow host do not block short messages. All are held once the lag reaches three
+//! quarters of `retained_bytes_max`. A node that skips slow peers still obeys the waves of others.
+//!
+//! Senders do not wait for a neighbour that has never been alive or was declared dead. Nor do they
+//! for one whose link is cut, or is suspected while other nodes reach it.
+//!
+//! A fast host can lag too, because it fetches each sender's oldest messages first:
+//!
+//! - If only a host with a narrow uplink still has the old messages, the fetch goes at that host's
+//!   rate, and senders can wait for it.
+//! - Say a joining node needs 30 s for a history of 64 MiB, while its sender streams 1 MB/s. After
+//!   17 s it lags by a quarter of the retention, so the stream waits until the history has arrived.
+//!   Skipping slow peers avoids the wait, and a shorter retention age leaves less to fetch.
+//!
+//! `limit_in_flight_evicted` can also count a message that is still stored: a protected one may go
+//! before a neighbour has fetched it.
 
 use std::time::Duration;
 

@@ -16,6 +16,9 @@
 //! 2. **Ids outlive messages.** A sender with a stored message is listed and remembered.
 //!
 //! The ledger knows nothing of payloads, peers or frames.
+//!
+//! A *hole* is missing ids between known ones: a node with 8.1 and 8.5 has the hole 8.2 to 8.4. The
+//! node accepts those messages, even after their gap, until a full ledger closes the hole.
 
 use gaps::Gaps;
 use room::Room;

@@ -7,6 +7,10 @@
 //! Say that 8.3 to 8.9 are on offer, with 1.5 MiB each, and the sixteenth is 4 MiB. The node fetches
 //! 8.3, the front, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The front is always allowed,
 //! however large. Nobody offers 8.1 and 8.2, so they close it only for the [`offer_wait`].
+//!
+//! Senders take turns, and share the sixteenth equally. A small retention therefore slows a fetch
+//! over a long path. Pushed messages and requests for their lost chunks do not wait for the window,
+//! and a download that has begun goes on if it has to change its source.
 
 use std::time::Duration;
 

@@ -6,6 +6,10 @@
 //! that its lead over the wall clock decays.
 //!
 //! A stamp is a time in nanoseconds.
+//!
+//! If A's clock is an hour ahead, B's stamps are too once B hears from A. That lead decays by 84 s
+//! a day. Neighbours exchange their clocks on each new link, once a minute, and at once when a peer
+//! has moved the stamp clock by more than a second; see `node::clocks`.
 
 use std::time::Duration;
 

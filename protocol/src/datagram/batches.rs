@@ -4,6 +4,14 @@
 //! batch only if that is nearly due. Any other frame is sent at once and flushes the batch; see
 //! [`Batching`]. Timestamps and chunks are therefore never delayed, so RTTs and congestion control
 //! measure the path and not the batch time.
+//!
+//! A batch also leaves when its first frame has waited for the batch time, when it fills a
+//! datagram, and when the node leaves. *Nearly due* means within an eighth of `suspect_after`.
+//!
+//! The wait for the first probe grows by two batch times. Its retries get no such allowance,
+//! because neither a probe nor its answer is held. A sender whose window is nearly used still
+//! probes after 10 ms, which ends the batch, so batching does not cap throughput. A peer that does
+//! not batch may probe early, and so shorten the batches.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

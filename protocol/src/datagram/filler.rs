@@ -4,6 +4,9 @@
 //! in a burst to another host, each is filled: with padding if little is missing, and otherwise with
 //! the first [part](super::parts) of the frame that does not fit. Outside a burst, a frame is cut
 //! only if it exceeds a datagram.
+//!
+//! Eight or more datagrams that leave together on a path without loss count as a burst, with or
+//! without offload. A copy or chunk is cut where it would leave over 250 bytes unused.
 
 use crate::datagram::extension::PADDING;
 use crate::datagram::frame::Frame;

@@ -8,6 +8,20 @@
 //! with a later part of one frame, and end with the first part of another.
 //!
 //! Parts are neither acknowledged nor retransmitted. A frame that lacks one is lost as a whole.
+//!
+//! Broadcast therefore sends a medium message in chunks instead if:
+//!
+//! - The path is lossy; see `sessions::loss`.
+//! - The path is narrow or unmeasured: the payload exceeds the congestion window, which starts at
+//!   4,800 bytes, or the pacer's burst.
+//! - A backlog has waited for 100 ms. With chunks, the peer can turn to another source.
+//! - Nothing would repair the loss, as with repair off.
+//!
+//! A frame that has lost a part is repaired like a short message. It is three to five RTTs late,
+//! whereas a lost chunk costs one or two. A brief outage takes the relays' announcements too, so
+//! the receiver may never ask for the frame. The sender therefore probes as soon as an answer is
+//! overdue by the RTT, and the origin's neighbours acknowledge a frame in parts at once. Pushed
+//! chunks do not shorten the probe timeout until one of them is lost.
 
 use crate::datagram::codec;
 use crate::datagram::frame::{EXTENSION, Frame, RUMOR};

@@ -22,6 +22,14 @@
 //! may have expired. Sessions are invisible to membership and broadcast.
 //!
 //! Encryption adds a key exchange inside each session (`exchange`), and frames wait for that too.
+//!
+//! A datagram that was overtaken is no sign of life. If a copy races the original from another
+//! address, the node says hello there, which only the real peer can answer, and still accepts the
+//! original. Both ends also try the address at which they first met, and return to it within a
+//! round trip if it works.
+//!
+//! A session takes about 300 bytes. Without the network key, an invalid header costs a node no
+//! hash, and an invalid tag at most three per key.
 
 use std::net::SocketAddr;
 use std::time::Duration;

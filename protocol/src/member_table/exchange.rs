@@ -14,6 +14,12 @@
 //! suspended. A *verdict* is another node's claim that a member has departed, which the member
 //! *overrides* if it is alive. The table has a *border* if some member has a neighbour that keeps
 //! no table.
+//!
+//! While two tables agree, only every second heartbeat carries the fingerprint.
+//!
+//! A paused virtual machine cannot find that it is stale if all other nodes were down at once
+//! meanwhile. Its stale members then last until the next roll call. A node that has resumed also
+//! drops the dead peers that its new table lacks, once their records would have expired.
 
 use std::net::SocketAddr;
 use std::time::Duration;

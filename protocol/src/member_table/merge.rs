@@ -8,6 +8,11 @@
 //! A record is *shown* once readers (the applications that use the table) see it. A *run* is one
 //! start of a member's process. Of two records of a member, the one with the higher *rank* wins.
 //! *Table time* is the time since the cluster began.
+//!
+//! The grace period is half of `suspect_after` if a neighbour has just declared the member dead,
+//! and otherwise three times `suspect_after`, each plus some RTTs. After a partition, verdicts are
+//! held back for as long as overrides keep arriving. "Forgotten" has a grace period too, unless the
+//! member has just left or been replaced.
 
 use std::cmp::Ordering;
 use std::time::Duration;

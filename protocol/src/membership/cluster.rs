@@ -10,6 +10,11 @@
 //!
 //! A *fixed* peer is a configured neighbour whose link is never pruned, and is restored when the
 //! peer restarts. A *component* is a connected part of the overlay.
+//!
+//! A node accepts at most twice its target degree. It drops a link that it picked if it has two
+//! more than its target and the other end has one to spare, unless that link joined two components.
+//! If the sample has no candidate, it picks among its neighbours' neighbours. A fixed peer that is
+//! down is probed every 3 s by default.
 
 use std::net::SocketAddr;
 use std::time::Duration;

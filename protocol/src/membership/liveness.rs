@@ -21,6 +21,8 @@
 //! A peer is *lost* if it is dead or its link is cut. A *stand-in* is a neighbour that replaces a
 //! lost one; see `overlay`. Flow control *awaits* a link if it waits for the peer's
 //! acknowledgements before it accepts more messages.
+//!
+//! A dead peer that others can hear becomes cut, and a cut peer that nobody hears becomes dead.
 
 use std::ops::Range;
 

@@ -9,6 +9,11 @@
 //!
 //! Distance is the lowest RTT, which load and jitter cannot raise. Before a node adds a link, the
 //! samples must also agree with each other.
+//!
+//! A peer is *much nearer* than another if twice its RTT plus 20 ms is below the other's. A node
+//! links to a shuffle partner that is much nearer than its second-nearest neighbour. Neither end
+//! drops a link that is much nearer than the third-nearest. If a route becomes longer, its link can
+//! go on counting as near.
 
 use std::time::Duration;
 

@@ -11,6 +11,9 @@
 //! node has no live neighbour.
 //!
 //! A shuffle partner that is not a neighbour stays in the peer table for a while, as a *contact*.
+//!
+//! A node without an initial sample starts with its neighbours' neighbours. It remembers up to 16
+//! lost nodes.
 
 use super::Membership;
 use super::peer_list::PeerList;

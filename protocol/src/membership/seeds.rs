@@ -7,6 +7,14 @@
 //! A seed may be a load balancer, which passes all polls from one port to the same node. Nodes
 //! could then pair off for good. So if a seed's answer names another address than the polled one,
 //! the node also sends it *fresh polls*, each from a new port, which may reach any node behind it.
+//!
+//! A node with neighbours polls about every 5 s, and when it loses a link to a seed. It skips the
+//! seeds that are its neighbours, and gives one that answered last time at least two RTTs. If the
+//! seed is in another component, the node links to it or to the nodes that it names. A merge takes
+//! up to the 10 s in which a component changes its name, plus the time until such a seed is polled.
+//!
+//! After the first few, fresh polls are 5 s apart. Once one node has answered them while another
+//! still answers the usual poll, the node uses the addresses that they name.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,25 @@
 //! Tells broadcast's catch-up what membership and the member table know, and reports its result.
+//!
+//! A node waits to be found for the following time, from its first link or else from its start:
+//!
+//! | A node with | Waits |
+//! |---|---|
+//! | Seed nodes | The discovery time, and once more for every four silent ones, up to four times in all |
+//! | Only fixed peers | Half the discovery time |
+//! | Neither | The discovery time, because other nodes may name it. On port 0, it does not wait |
+//! | Neighbours that were launched with it, and no seed nodes | Not at all |
+//!
+//! A member to which the node cannot link, because only one of them encrypts, counts as a lead. It
+//! also keeps a node that has no neighbour, and has not caught up, from being ready. The node
+//! forgets it after twice the sum of `first_contact_timeout` and the discovery time without a sign
+//! of it.
+//!
+//! - If all other members leave cleanly, a node stays caught up, even if they return out of its
+//!   reach. A member that is listed as failed prevents that, until it is forgotten.
+//! - A node that was alone compares with its first neighbour, and is not caught up meanwhile.
+//! - With repair off, a live neighbour is enough.
+//! - A host's sleep is detected on Linux. The pause of a virtual machine that stops all its clocks
+//!   is not.
 
 use super::{Node, SummaryCause};
 use crate::broadcast::catch_up::{CatchUp, Reach, Times};

@@ -1,4 +1,8 @@
 //! Decides which of a subscription's gaps are *losses*, and which are history from before its time.
+//!
+//! If a resumed cursor has no position for a sender, a gap counts only if its messages are newer
+//! than the cursor's newest stamp, by the sender's clock. The count can therefore be wrong after a
+//! follower resumes from a retained value. The follower itself always gets its gaps.
 
 use super::STEPS_MAX;
 use crate::broadcast::ledger::Moment;

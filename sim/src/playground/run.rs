@@ -1,5 +1,8 @@
 //! A run: a scenario, a seed and timed actions. Shared URLs store a run as JSON, so later versions
 //! must still be able to parse that JSON.
+//!
+//! Unlike other studies, a scripted run starts with the nodes' greetings, and the page skips that
+//! time. Links and experiment files name a dropped datagram by its number, which counts them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

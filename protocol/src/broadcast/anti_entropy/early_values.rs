@@ -3,6 +3,10 @@
 //! The window keeps a message from being evicted before it is read. A value outlasts eviction, but
 //! only until it is replaced. From then on it needs room among the held-back messages, so the values
 //! that are fetched early may take only a part of that room.
+//!
+//! Say A returns with 12 MB of files, followed by a value. B requests the value as soon as A's
+//! heads name it, and serves it while the files still arrive. A follower of all messages reads it
+//! in order, after the files.
 
 use std::collections::BTreeMap;
 

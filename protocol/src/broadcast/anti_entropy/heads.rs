@@ -9,6 +9,11 @@
 //! After a change, each heartbeat carries a fingerprint of the heads until the neighbour acknowledges
 //! it. If its own differs, the neighbour first asks for the heads that have changed since the version
 //! that it last dealt with, a page at a time. A difference that lasts therefore costs nothing.
+//!
+//! Take the line A-B-C, where A replaces `red` with a value that B is slow to fetch. After a gap
+//! timeout, B reports it as overdue to C with each heartbeat. Both treat the topic as unknown, but
+//! keep `red`. If A crashes, the reports stop, and they serve `red` again after a gap timeout, or
+//! after four idle heartbeats if that is longer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! Applies the options for gaps and expiry, and restores saved messages.
+//!
+//! A gap timeout of 5 s or more is raised to at least 2.5 times `suspect_after`, unless the
+//! partition wait is off. The strategy's pauses are added to it: none for `flood` and `push`, and
+//! 20 rounds for `mongering` and `push-pull`. If the timeout changes during a wait, as with the
+//! first RTT sample, the new one applies.
 
 use std::time::Duration;
 

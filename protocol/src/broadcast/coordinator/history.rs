@@ -2,6 +2,11 @@
 //!
 //! In each catch-up, subscriptions wait for what the node fetches, to yield it in stamp order. A node
 //! is a new sender after a restart, so its newer messages could otherwise overtake its older ones.
+//!
+//! After an outage, subscriptions also wait for the first comparison, except those to retained
+//! values. So that nothing is evicted unread, the wait ends when the fetched messages fill half the
+//! retention (an eighth if the store was not empty), or after half the retention age. It ends
+//! sooner if the store would lack room for one more burst, or for a message of the largest size.
 
 use std::time::Duration;
 

@@ -9,6 +9,15 @@
 //! the peer is still fetching it. `downloads` then fetches the payload in *chunks*.
 //!
 //! The *relay path* (`relay`) is the code that stores and forwards copies.
+//!
+//! A node announces a message as soon as it starts fetching: under `flood` on all links, and under
+//! `tree` and `mesh` on the eager ones. The other strategies choose their recipients on delivery,
+//! so they relay only complete messages.
+//!
+//! In a stream, announcing early would gain nothing. A medium message is then announced only when
+//! it is complete, so that copies share datagrams and one request fetches consecutive messages.
+//! Downloads count as a stream if more than eight are unfinished, plus eight for each 20 ms of the
+//! source's RTT.
 
 use std::time::Duration;
 

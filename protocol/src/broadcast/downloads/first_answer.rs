@@ -4,6 +4,9 @@
 //! it to C's site too, so C waits a moment for a near neighbour B. If B gets it only after C has asked
 //! A, C still turns to B. It does the same if A is the origin and its answer is overdue, because the
 //! request then waits in a backlog.
+//!
+//! The wait for a near neighbour is an eighth of the relay's RTT, up to 20 ms. An origin serves its
+//! neighbours in different orders, so that they can share its backlog.
 
 use std::time::Duration;
 

@@ -6,6 +6,10 @@
 //! therefore circulates forever, and simultaneous requests merge.
 //!
 //! The cause and the age of the lag decide the kind of [`Pause`].
+//!
+//! Waves take about 10 kbit/s per neighbour from each node's uplink. Those from all its neighbours
+//! could fill a slow peer's link, and keep it from catching up. So if slow C forwards A's wave to
+//! B, B skips its own next wave to C, and C gets each about once.
 
 use std::time::Duration;
 

@@ -18,6 +18,21 @@
 //! To *renew* the window is to start counting its messages from zero again. A *short* message has a
 //! payload of at most `short_text_bytes_max`, and `is_short` says whether the next message to be
 //! sent is one.
+//!
+//! The window is closed while any of these conditions holds:
+//!
+//! | Condition | Clears when |
+//! |---|---|
+//! | `in_flight_max` messages, or a sixteenth of a retention limit, are in flight to a neighbour that keeps up. If none does, the least loaded one counts, and only the sixteenths apply | The neighbour acknowledges some or stops counting, or the messages are evicted |
+//! | The slow-start window is used up | Half of it has been used and at most a quarter is in flight. It then doubles, unless that took over a second and four RTTs, or over an eighth of the retention arrived meanwhile |
+//! | A neighbour lags | It acknowledges the oldest message or is no longer waited for, or that message is evicted |
+//! | Any node has requested back-pressure | The last wave has expired |
+//! | Large messages of a quarter of `retained_bytes_max` are arriving. This holds only large messages | Some are complete or abandoned |
+//! | The disk is over 5 s behind its commit interval | A commit ends, and the rest is within that bound |
+//! | A message was evicted before a neighbour was known to have it. This halves the window at this node only | 100 ms have passed |
+//!
+//! The bytes of large messages do not count against short ones. A sender whose window is nearly
+//! used probes after 10 ms, in case a slow node delays the returning copies.
 
 use std::ops::Range;
 use std::time::Duration;

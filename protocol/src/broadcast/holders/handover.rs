@@ -13,6 +13,10 @@
 //! The messages to hand over are called *covered*. A *lost* peer is a former neighbour that was
 //! declared dead. A *receipt* is the frame with which a peer says that it is stopping, or that it
 //! keeps or refuses messages.
+//!
+//! A neighbour that is stopping keeps nothing. Messages that arrive during the handover are left to
+//! their sender, unless that is stopping too. A node stops at once if it has no neighbour and was
+//! given no peer and no other seed node, or if repair is off, because nothing is acknowledged then.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

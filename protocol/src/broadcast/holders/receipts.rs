@@ -6,6 +6,20 @@
 //!
 //! If the neighbours are not enough, a survey finds other holders. It can ask about only one
 //! message, so those holders are then probed for all the other watched ones.
+//!
+//! The nodes on the paths of received copies count as holders too. An equal summary does not,
+//! because it includes refused and evicted ids. A neighbour that goes no longer counts. With a new
+//! neighbour the count starts again, because it may be a holder that has restarted.
+//!
+//! A probe makes a peer request what it lacks. It therefore leaves out copies that wait for the
+//! congestion window, and at first goes only to the neighbours that got a copy, if those are
+//! enough.
+//!
+//! The survey begins at once if the neighbours are too few. Otherwise it begins after some rounds
+//! of probes without progress, unless the message is still in flight to all of them. One runs at a
+//! time, and it ends as soon as enough holders are known. With repair off there are no probes, and
+//! it begins after the time of one round. Each message then takes a survey, as it does without a
+//! direct path to the holders.
 
 use std::time::Duration;
 

@@ -9,6 +9,11 @@
 //! that are quiet twice in a row are given up. If none is quiet, the timer starts again at once.
 //!
 //! The caller may *postpone* a sender's gaps. Its timer goes on, so they follow as soon as that ends.
+//!
+//! A peer *offers* a message by naming its id. It may evict the message afterwards, so an offer
+//! supplies it for only half a timeout without progress, and the node then searches. The search
+//! also goes to that peer if it is no neighbour. If the node awaits more senders than fit in one
+//! search, an offer stands until its request is refused or abandoned, which can delay a gap.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

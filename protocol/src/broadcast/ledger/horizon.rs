@@ -1,5 +1,9 @@
 //! The horizon: a fixed-size summary of the senders that a node has forgotten. A message *behind*
 //! the horizon may have been delivered before, so it is refused.
+//!
+//! The horizon is the highest stamp of those senders and the ranges of their incarnations. Say B
+//! has forgotten A, and its horizon is at 10:00. B refuses A's message of 09:59, unless that is a
+//! new retained value. It delivers one of 10:01, possibly after a gap for A's earlier ids.
 
 use crate::ids::numbers::Numbers;
 use crate::ids::{Incarnation, Origin};

@@ -7,6 +7,13 @@
 //! mentioning a sender, without any agreement between them.
 //!
 //! Holes have the same capacity. Beyond it, the oldest are *closed*: their ids count as gone.
+//!
+//! Neither forgetting nor closing changes the summary, so nodes that received the same messages
+//! still agree. A node acts on a listing of senders that it may have forgotten only if that comes
+//! from a neighbour.
+//!
+//! Senders do not leave in the order of their stamps, because those known only by name have none.
+//! An old sender whose message was just refused would also be forgotten, and fetched again at once.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,22 @@
 //! A message that stays unacknowledged for the *probe timeout* causes a *probe*, which asks the
 //! neighbour whether it has the message. The *acknowledgement time* can be much longer than the
 //! link's RTT, because a flood acknowledges with a copy that returns by another path, the *detour*.
+//!
+//! The timeout of either estimate is its mean plus the larger of four times its variation and
+//! `ack_timeout_min`. Without recent loss, a node probes after twice the acknowledgement timeout,
+//! because detours differ in length. While it holds senders for a slow peer, it waits at most 4
+//! RTTs or `ack_timeout_max`, whichever is longer. After a loss, it probes after the RTT timeout
+//! instead. A gap in a session's datagram numbers shows a loss, as do a lost chunk and a probe for
+//! a message that never arrived. Once a path has reordered datagrams, a gap counts only after
+//! further ones (RFC 8985, section 6.2).
+//!
+//! A probe's timestamp is echoed (RFC 7323), so a repeated probe gives a valid sample. A returning
+//! copy has no timestamp, and is not sampled if repair was involved (Karn's algorithm). Nor is a
+//! reply that waited while this node was paused.
+//!
+//! A probe can overtake its copy, so a message is not retransmitted within two round trips of its
+//! first transmission. A spurious timeout thus rarely costs a copy, and estimates can be kept
+//! through idle periods.
 
 use std::collections::VecDeque;
 use std::ops::Range;

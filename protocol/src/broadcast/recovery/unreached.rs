@@ -5,6 +5,9 @@
 //! have arrived, each neighbour that is not known to have a message is therefore probed for it.
 //! Such a probe is an *offer*. From then on the message is in flight and counts for flow control.
 //! In this file, the *backlog* is the stored messages that have not been offered yet.
+//!
+//! A neighbour to which the strategy sent no copy is *unreached*. An offer counts as repair, also in
+//! the results of a study.
 
 use super::probes::Probes;
 use crate::broadcast::flow_control::FlowControl;

@@ -4,6 +4,11 @@
 //! it has held the message to the age that it arrived with. Time in transit is not counted, so the
 //! result is a lower bound, unless a holder's wall clock jumped forward before it restored the
 //! message from disk.
+//!
+//! The download of a large message counts too, so one that outlasts the retention age ends in a
+//! gap. If a wall clock went back across a restart, the restored messages seem younger. Messages
+//! expire in the order of their arrival, so one that was fetched late can stay for up to one more
+//! retention age.
 
 use std::borrow::Cow;
 use std::time::Duration;

@@ -7,6 +7,14 @@
 //! - The first is about to expire.
 //!
 //! Both leave subscriptions time to read the messages, if the wait for the missing one ends now.
+//!
+//! A message is *near eviction* if an eighth of the retention has arrived since, and the store
+//! would be seven eighths full without its older messages. It is *about to expire* if at most a
+//! quarter of its retention age is left, and at most 5 s. If several senders wait, each has an
+//! equal part of the sixteenth.
+//!
+//! To know in time whether anybody can supply the missing message, the node begins to ask when half
+//! of that part, or of the age, is used.
 
 use std::time::Duration;
 

@@ -7,6 +7,11 @@
 //! **History never displaces the only copy.** A node spares a message that it has accepted itself,
 //! if no peer has stored it. Its own messages, spared or not, together have the same limits,
 //! so only its own newer ones can displace such a message.
+//!
+//! A spared message stays, also on disk, until the node has caught up and each live neighbour has
+//! stored or refused it. If none can take it, it waits for a new neighbour. A node that fills its
+//! store while it is cut off, and then fetches the history of the others, can thus hold twice its
+//! limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,6 +15,10 @@
 //! The number of topics and the bytes of all values are limited. A sender refuses to exceed these
 //! limits, but concurrent senders can exceed them together, so a receiver allows [`OVERDRAFT`] times
 //! as much. Beyond that, the values with the lowest stamps become unknown.
+//!
+//! If 8.1 and 8.9 are values and the messages between them were evicted, a new node has a hole
+//! there. It compares its id ranges with each new shuffle partner, so thousands of such holes add
+//! idle traffic. Values that are set in one burst form a single range.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -12,6 +12,42 @@
 //! A *round* is the period over which loss is measured. The *load* is the queueing delay as a
 //! multiple of its target. During a *check*, the window stays at its smallest to measure the path's
 //! RTT, and the sender is *competing* while another flow keeps the queue full; see `delay`.
+//!
+//! | Signal | Response |
+//! |---|---|
+//! | Little queueing | The window doubles per RTT. After the first reduction it grows by a quarter per RTT, and by one packet near the delay target |
+//! | Delay above the target | The window shrinks in proportion, by at most half per RTT. If that has not helped, the next step is at least a quarter |
+//! | More loss than usual | The window shrinks by 20 to 50 % |
+//! | The first reordering, just after a loss | Slow start resumes. From then on, an overtaken packet has an RTT timeout to arrive |
+//!
+//! Packets are paced at two windows per RTT. A burst has ten packets until a queue is seen and two
+//! after that, or those of 4 ms plus the host wait if that is more. All paths have the same rules,
+//! but only loss makes a window or a burst smaller than the path's largest datagram, which is
+//! 32 KiB on loopback.
+//!
+//! # Known weaknesses
+//!
+//! - **Brief outages.** Through outages of tens of milliseconds, a light stream of medium messages
+//!   keeps about the p90 of TCP. Its p99 is up to twice TCP's, because a lost copy takes a probe
+//!   and a request. After an outage of 300 ms, it takes up to a second to catch up.
+//!   `scripts/test paths::stepping` simulates this beside a model of TCP.
+//! - **A narrow, lossy link whose rate varies.** If its queue grows faster than the RTT is
+//!   measured, all neighbours take the delay for loss, and their probes add to the queue. At half
+//!   the rate of a simulated 570 kbit/s radio link, one run in ten has a p90 above 600 ms, where
+//!   the median run has 170 ms (`scripts/test narrow_radio`).
+//! - **A mobile uplink that stalls.** The sender takes the late echoes for its own queue, and slows
+//!   down although the downlink is free. On a recorded LTE link that does so, the p90 over a minute
+//!   is about five times that of TCP.
+//! - **Varying delay.** A stream takes about ten RTTs to reach its rate. An RTT that varies by more
+//!   than about half, or varies on a lossy path, can still slow it.
+//! - **Beside a bulk TCP flow.** A transfer can take one CUBIC cycle, 5 to 10 s, to start competing
+//!   for a FIFO queue, and gets a small part of the link until then. From a path RTT of about
+//!   50 ms, its share can stay below a quarter. If the queue is on the sender's own interface, TCP
+//!   keeps less than half of its rate instead. A fair queue, such as `fq_codel`, keeps the flows
+//!   apart.
+//! - **Several transfers through one queue.** Transfers to different peers can mistake each other
+//!   for TCP and fill the queue, above all if the RTT is short. Beside TCP, each takes its own
+//!   share.
 
 use std::time::Duration;
 

@@ -16,6 +16,12 @@
 //! came first. So, as in BBR's ProbeRTT (Cardwell et al. 2016), the sender periodically *checks*
 //! the RTT at the smallest window. A TCP flow's queue differs from one check to the next, whereas a
 //! route's delay does not.
+//!
+//! The target is half the lowest RTT, within the bounds below, plus jitter and the usual host wait.
+//! A single RTT far below the baseline is ignored. While the sender competes, its window doubles
+//! per RTT at first and then grows by one packet. It skips a check if the window has room. It stops
+//! competing if the baseline is the same as at the previous check, so queues are short again one or
+//! two checks after the TCP flow has ended.
 
 use std::ops::Range;
 use std::time::Duration;

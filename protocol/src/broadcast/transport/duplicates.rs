@@ -3,6 +3,17 @@
 //! It does so while the path to the peer is *full*, and only for senders whose payloads have proved
 //! *redundant* there. Say B and C both relay A's stream to D, and D's copies cross B's. Once B's
 //! copies wait for the window, B only announces. If D then requests several in a row, B resumes.
+//!
+//! A path is full if four RTT samples in a row exceed the lowest of the last 30 s by the delay
+//! target. Waiting for four would let duplicates fill a narrow link's queue, so one sample above
+//! half the target is enough in three cases: the congestion window is closed, payloads have just
+//! resumed, or over 12 kB are in flight and the delay is mostly host wait. The price is that jitter
+//! of about 10 ms can pass for a full path. A lost copy then costs a request, which raises the tail
+//! latency.
+//!
+//! If D is itself only announcing, it tells B with a *prune* that B's payloads are redundant. B's
+//! announcement of a message can reach D before C's payload does. So D requests that message only
+//! once a later one has arrived, or if none of A's has arrived for a request timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -7,6 +7,10 @@
 //!
 //! A *ping* is a packet without chunks. A *probe* asks a silent peer for an answer, with a ping or
 //! with a timestamp. A packet or batch is *skipped* if a later one was acknowledged first.
+//!
+//! With repair off, or if every node is a partner, nothing acknowledges short copies, and they
+//! bypass congestion control. One packet of short messages may always pass the chunks that wait,
+//! and one chunk the short messages.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! Detects *lasting loss*: heavy loss that goes on after congestion control had time to respond.
 //!
 //! The driver may be able to end it, by sending datagrams one by one instead of in bursts.
+//! If it does so, the congestion window returns to slow start.
 
 use std::time::Duration;
 

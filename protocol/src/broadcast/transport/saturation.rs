@@ -4,6 +4,14 @@
 //! 2016). That rate is one window per RTT, so on a full path the RTT is proportional to the window.
 //! Each large change of the window tests this. For example, 40 packets take 120 ms. If 30 then take
 //! 90 ms, the delay was this sender's queue. If they still take 120 ms, it is the path's own.
+//!
+//! Such delay *lifts* the baseline from which queueing is measured. Another flow's queue ignores
+//! this sender's window too, so the lift has two safeguards:
+//!
+//! - It is at most 40 ms or half the baseline, whichever is more, and at most twice the baseline.
+//!   An 80 ms path can be lifted to 120 ms, and a 10 ms path to 30 ms.
+//! - It ends when the RTT follows the window again, or when the window shrinks. A loss does not end
+//!   it if the window was not full, and keeps at least 16 packets.
 
 use std::time::Duration;
 

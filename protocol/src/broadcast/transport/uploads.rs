@@ -3,6 +3,10 @@
 //! A large message's payload is split into *chunks*. An *upload* is the peer's request for chunks
 //! of one message. This node may serve it while it is still fetching that message itself. A *pushed*
 //! upload begins without a request.
+//!
+//! A push takes one trip instead of three. The origin does not push to a neighbour that lags by
+//! more than a congestion window or by over 192 messages, or that is fetching a large message from
+//! it. That neighbour fetches instead, so it can choose another source.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -12,6 +12,12 @@
 //!
 //! The session's counter is the AEAD nonce. No nonce is reused with a key, because the counter
 //! never decreases and keys never leave their session.
+//!
+//! A node initiates only when it has frames for the peer, or has refused clear ones. The end with
+//! the lower node number rekeys an eighth earlier, so the other rarely has to. After a node has
+//! sent or first answered an initiation, it sends none for one retransmission timeout, of 200 ms to
+//! 5 s. Rekeying does not interrupt a link, and costs two or three datagrams, or twice that if both
+//! ends initiate.
 
 use std::time::Duration;
 

@@ -21,6 +21,10 @@
 //! created, so that every handshake measures the RTT (see `waiting`). With repair on, the tick is
 //! left out. Repeated hellos would otherwise get different welcomes, and a node of an earlier
 //! release creates a new session for each.
+//!
+//! A nonce has 16 bytes. The key of its hash is the network key that the node started
+//! with, or a hash of it once that key is removed. The tick is mixed into the first two bytes, so
+//! the other 112 bits then authenticate the nonce.
 
 use std::time::Duration;
 

@@ -3,6 +3,11 @@
 //! A *network key* is a secret that all nodes share, and a node has several during a key rotation.
 //! *Binding* mixes the cluster's label into a key, so that nodes with different labels cannot
 //! authenticate each other even if they have the same key.
+//!
+//! When a key is removed, the node at once says hello to each peer that it has heard in one of that
+//! key's sessions within the last 4 s. It remembers their ids while their nonces are valid, so that
+//! a replay cannot create them again. Frames that are sent during the new handshake may be lost,
+//! and repair recovers the messages among them.
 
 use zeroize::{Zeroize, Zeroizing};
 

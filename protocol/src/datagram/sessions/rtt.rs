@@ -2,6 +2,8 @@
 //!
 //! Handshakes, echoed timestamps and acknowledged chunks supply the samples. The estimates are kept
 //! with the sessions, because that table covers every peer, neighbour or not, and is bounded.
+//!
+//! A peer without samples is presumed to be as far away as the others.
 
 use std::time::Duration;
 

@@ -6,6 +6,9 @@
 //! returns seconds later would amount to a repair. The time for a handshake is derived from the
 //! RTT, which the handshake itself measures, so a distant peer is not mistaken for one that was
 //! down.
+//!
+//! An outage that is shorter than a handshake therefore goes unnoticed. A medium or large message
+//! that waits for the congestion window survives an outage shorter than `suspect_after`.
 
 use std::time::Duration;
 

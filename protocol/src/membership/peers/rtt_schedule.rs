@@ -1,6 +1,11 @@
 //! When heartbeats measure a neighbour's RTT, and how the RTT extends membership's timeouts.
 //!
 //! A measurement is a timestamp that accompanies a heartbeat, and that the peer echoes.
+//!
+//! Heartbeats carry one until the RTT is known. If that RTT, or the mean over all peers, exceeds
+//! `probe_interval`, the cause may be a passing queue, so it is measured again: an RTT of 1 s after
+//! eight heartbeats. To another host, an unanswered timestamp is repeated no faster than idle
+//! heartbeats. Timeouts allow for an RTT of up to 10 s.
 
 use std::time::Duration;
 
