@@ -126,6 +126,9 @@ pub(crate) struct Failure {
     /// The exit code: 1 for a failure, 2 for invalid arguments or an invalid file.
     pub(crate) exit_code: u8,
     /// The messages that may have spread despite the error. Sending them again makes duplicates.
+    /// After a pipe with `--replicas`, these are the accepted but unconfirmed lines. The list can then
+    /// take about 250 kB with the default retention, and 1 MiB with any. On Linux, the command enlarges
+    /// a pipe on stderr to fit. Elsewhere, or if stderr is a socket, read it while the command runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) message_ids: Vec<String>,
 }

@@ -64,7 +64,7 @@ use help::{completions, hints, man_pages};
 
 use crate::network::StateDir;
 
-const ABOUT: &str = "Start, watch, break and measure gossip networks on real UDP sockets";
+const ABOUT: &str = "Broadcast messages over UDP, and run, inspect and simulate gossip networks";
 
 /// The parsed command line.
 #[derive(Debug, Parser)]
@@ -93,7 +93,7 @@ struct GlobalOptions {
     #[arg(short, global = true)]
     quiet: bool,
 
-    /// Log node queries and their timing to stderr
+    /// Log the state directory and each request to a node on stderr
     #[arg(short, global = true)]
     verbose: bool,
     /// When to use colours; auto uses them on terminals
@@ -114,7 +114,7 @@ struct Global {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a network of nodes, one process each
+    /// Start a network on this machine, with one process per node
     #[command(after_help = start_network::EXAMPLES)]
     #[command(override_usage = start_network::USAGE)]
     StartNetwork(start_network::Args),
@@ -127,19 +127,60 @@ enum Command {
     /// Show how a message spread and what it cost
     #[command(after_help = trace_message::EXAMPLES)]
     TraceMessage(trace_message::Args),
-    /// Stop a network and all its nodes
+    /// Stop all of a network's nodes on this machine
     #[command(after_help = stop_network::EXAMPLES)]
     StopNetwork,
-    /// Explore a simulated network in the browser
-    #[command(after_help = open_playground::EXAMPLES)]
-    #[command(override_usage = open_playground::USAGE)]
-    OpenPlayground(open_playground::Args),
-    /// Watch and change a running network in the browser
-    #[command(after_help = open_network::EXAMPLES)]
-    OpenNetwork(page_server::PageOptions),
+    /// Run this host's node of a cluster, in the foreground
+    #[command(after_help = run_node::EXAMPLES)]
+    RunNode(run_node::Args),
+    /// Generate the key file that a cluster's nodes share
+    #[command(after_help = new_key::EXAMPLES)]
+    NewKey(new_key::Args),
+    /// Check that a node on this host is ready
+    #[command(after_help = command::check_node::EXAMPLES)]
+    CheckNode(command::check_node::Args),
+    /// Use these commands with a node that another program embeds
+    #[command(after_help = attach_node::EXAMPLES)]
+    AttachNode(attach_node::Args),
+    /// List the members of a network on all hosts
+    #[command(after_help = list_members::EXAMPLES)]
+    ListMembers(list_members::Args),
+    /// Stream changes to the members, or run a command for each
+    #[command(after_help = follow_members::EXAMPLES)]
+    FollowMembers(follow_members::Args),
+    /// Change the tags that a node shows to the other members
+    #[command(after_help = set_tags::EXAMPLES)]
+    SetTags(set_tags::Args),
+    /// Make all nodes forget a member that has failed or left
+    #[command(after_help = forget_member::EXAMPLES)]
+    ForgetMember(forget_member::Args),
+    /// Stream a node's messages in order, or run a command for each
+    #[command(after_help = follow_messages::EXAMPLES)]
+    FollowMessages(follow_messages::Args),
+    /// List a node's retained values: the current value of each topic
+    #[command(after_help = get_retained::EXAMPLES)]
+    GetRetained(get_retained::Args),
+    /// Wait until a message has reached all nodes, or a fraction of them
+    #[command(after_help = wait_message::EXAMPLES)]
+    WaitMessage(wait_message::Args),
     /// Summarise the health of each network
     #[command(after_help = status::EXAMPLES)]
     Status(cluster_view::SurveyOptions),
+    /// Show a network's settings and nodes
+    #[command(after_help = show_network::EXAMPLES)]
+    ShowNetwork(show_network::Args),
+    /// List a node's neighbours
+    #[command(after_help = list_peers::EXAMPLES)]
+    ListPeers(list_peers::Args),
+    /// Stream events from all nodes
+    #[command(after_help = watch_network::EXAMPLES)]
+    WatchNetwork(event_stream::Filter),
+    /// Draw the links that a network is using
+    #[command(after_help = plot_network::EXAMPLES)]
+    PlotNetwork(plot_network::Args),
+    /// Watch and change a running network in the browser
+    #[command(after_help = open_network::EXAMPLES)]
+    OpenNetwork(page_server::PageOptions),
     /// List your networks on this machine
     #[command(after_help = list_networks::EXAMPLES)]
     ListNetworks,
@@ -152,39 +193,13 @@ enum Command {
     /// Change the broadcast strategy of all nodes
     #[command(after_help = set_strategy::EXAMPLES)]
     SetStrategy(set_strategy::Args),
-    /// List a node's retained values
-    #[command(after_help = get_retained::EXAMPLES)]
-    GetRetained(get_retained::Args),
-    /// Stream a node's messages in order, or run a command for each
-    #[command(after_help = follow_messages::EXAMPLES)]
-    FollowMessages(follow_messages::Args),
-    /// Wait until a message has reached the nodes
-    #[command(after_help = wait_message::EXAMPLES)]
-    WaitMessage(wait_message::Args),
-    /// Show a network's settings and nodes
-    #[command(after_help = show_network::EXAMPLES)]
-    ShowNetwork(show_network::Args),
-    /// List a node's neighbours
-    #[command(after_help = list_peers::EXAMPLES)]
-    ListPeers(list_peers::Args),
-    /// Stream events from all nodes
-    #[command(after_help = watch_network::EXAMPLES)]
-    WatchNetwork(event_stream::Filter),
-    /// Draw a network's current overlay
-    #[command(after_help = plot_network::EXAMPLES)]
-    PlotNetwork(plot_network::Args),
-    /// List the members of a network on all hosts
-    #[command(after_help = list_members::EXAMPLES)]
-    ListMembers(list_members::Args),
-    /// Stream changes to the members, or run a command for each
-    #[command(after_help = follow_members::EXAMPLES)]
-    FollowMembers(follow_members::Args),
-    /// Change the tags that a node shows to the other members
-    #[command(after_help = set_tags::EXAMPLES)]
-    SetTags(set_tags::Args),
-    /// Remove a dead member from all nodes
-    #[command(after_help = forget_member::EXAMPLES)]
-    ForgetMember(forget_member::Args),
+    /// Set a node's input value for aggregation
+    #[command(after_help = set_value::EXAMPLES)]
+    SetValue(set_value::Args),
+    /// Compute an average, sum or other aggregate of the nodes' values
+    #[command(after_help = aggregate_network::EXAMPLES)]
+    #[command(mut_args(aggregate_network::only_simulated))]
+    AggregateNetwork(aggregate_network::Args),
     /// Add a node to a running network
     #[command(after_help = add_node::EXAMPLES)]
     AddNode(add_node::Args),
@@ -215,6 +230,10 @@ enum Command {
     /// Remove one or all faults and partitions
     #[command(after_help = heal_network::EXAMPLES)]
     HealNetwork(heal_network::Args),
+    /// Explore a simulated network in the browser
+    #[command(after_help = open_playground::EXAMPLES)]
+    #[command(override_usage = open_playground::USAGE)]
+    OpenPlayground(open_playground::Args),
     /// Simulate a network and measure how messages spread
     #[command(after_help = simulate::EXAMPLES)]
     #[command(override_usage = simulate::USAGE)]
@@ -229,25 +248,6 @@ enum Command {
     /// Merge the results of an experiment's shards
     #[command(after_help = merge_results::EXAMPLES)]
     MergeResults(merge_results::Args),
-    /// Set a node's input value for aggregation
-    #[command(after_help = set_value::EXAMPLES)]
-    SetValue(set_value::Args),
-    /// Compute an aggregate over all node values
-    #[command(after_help = aggregate_network::EXAMPLES)]
-    #[command(mut_args(aggregate_network::only_simulated))]
-    AggregateNetwork(aggregate_network::Args),
-    /// Run a single node in the foreground
-    #[command(after_help = run_node::EXAMPLES)]
-    RunNode(run_node::Args),
-    /// Let these commands inspect a node that another program embeds
-    #[command(after_help = attach_node::EXAMPLES)]
-    AttachNode(attach_node::Args),
-    /// Check that a node on this host is ready
-    #[command(after_help = command::check_node::EXAMPLES)]
-    CheckNode(command::check_node::Args),
-    /// Generate a key file for a network
-    #[command(after_help = new_key::EXAMPLES)]
-    NewKey(new_key::Args),
     /// Generate a shell completion script
     #[command(after_help = completions::EXAMPLES)]
     Completions(completions::Args),

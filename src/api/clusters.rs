@@ -29,7 +29,7 @@ pub(crate) struct ClusterView {
     pub(crate) members: Vec<Member>,
     /// The members that did not answer, except local nodes whose process has exited.
     pub(crate) unanswered: Vec<NodeId>,
-    /// The members that have seeds or peers, but no live neighbour.
+    /// The members that have seed nodes or peers, but no live neighbour.
     pub(crate) cut_off: Vec<NodeId>,
     /// Whether the survey failed or reached its limit on members, memory or time.
     pub(crate) truncated: bool,

@@ -49,7 +49,7 @@ pub(crate) struct LinesSent {
     pub(crate) warning: Option<&'static str>,
 }
 
-/// The messages that a node retains.
+/// The messages that a node stores.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct MessageList {
     /// The node's number.
@@ -101,7 +101,7 @@ pub(crate) struct RetainedList {
     pub(crate) retained_values: Vec<RetainedValue>,
 }
 
-/// The retained message with the highest stamp on its topic.
+/// The retained value of a topic: of the messages sent with `--retain`, the one with the highest stamp.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct RetainedValue {
     /// The topic.

@@ -144,7 +144,7 @@ pub(crate) struct Totals {
     pub(crate) node_count: usize,
     /// The number of nodes that respond.
     pub(crate) up: usize,
-    /// The total of retained messages, counted once per node.
+    /// The total of stored messages, counted once per node.
     pub(crate) message_count: u64,
     /// The total of unread messages, counted once per node.
     pub(crate) unread_count: u64,
@@ -176,7 +176,7 @@ pub(crate) struct NodeShown {
     pub(crate) started_with: Vec<NodeId>,
     /// The number of links in use; null if the node does not respond.
     pub(crate) peer_count: Option<u64>,
-    /// The number of retained messages; null if the node does not respond.
+    /// The number of stored messages; null if the node does not respond.
     pub(crate) message_count: Option<u64>,
     /// The number of unread messages; null if the node does not respond.
     pub(crate) unread_count: Option<u64>,

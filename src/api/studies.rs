@@ -171,13 +171,14 @@ pub(crate) struct NodeResult {
 /// The measurements of one run.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Simulated {
-    /// The seed that reproduces the run.
+    /// The random seed that reproduces the run.
     pub(crate) seed: u64,
-    /// The seed of the graph.
+    /// The random seed of the graph.
     pub(crate) graph_seed: u64,
-    /// The seed of partners, timers, losses and delays.
+    /// The random seed of partners, timers, losses and delays.
     pub(crate) noise_seed: u64,
-    /// The faults and events, in order of time.
+    /// The faults and events, in order of time. With `--churn`, one entry at time 0 has the nodes that
+    /// are down then, and the measured crashes follow.
     pub(crate) incidents: Vec<Incident>,
     /// When every live node had every message; null if that never happened.
     pub(crate) everywhere_after_us: Option<u64>,
@@ -381,7 +382,7 @@ pub(crate) struct Simulations {
 /// One of several runs. Each metric is an additional field: a number, or null.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Run {
-    /// The run's seed.
+    /// The run's random seed.
     pub(crate) seed: u64,
     #[serde(flatten)]
     pub(crate) values: BTreeMap<&'static str, Option<serde_json::Number>>,
@@ -415,7 +416,7 @@ pub(crate) struct Mean {
 pub(crate) struct Replay {
     /// The message's id.
     pub(crate) id: String,
-    /// The seed of the first simulated run.
+    /// The random seed of the first simulated run.
     pub(crate) seed: u64,
     /// The number of simulated runs.
     pub(crate) run_count: u64,
@@ -471,7 +472,7 @@ pub(crate) struct Results {
     pub(crate) program: &'static str,
     /// The number of runs planned per case.
     pub(crate) seed_count: u32,
-    /// The seed of each case's first run.
+    /// The random seed of each case's first run.
     pub(crate) seed: u64,
     /// The number of completed runs.
     pub(crate) run_count: usize,
@@ -602,7 +603,7 @@ pub(crate) enum World {
     Simulated {
         /// The topology.
         topology: Topology,
-        /// The seed that reproduces the run.
+        /// The random seed that reproduces the run.
         seed: u64,
     },
 }

@@ -18,25 +18,31 @@ mod topics;
 /// The command groups, in the order that a new user needs them.
 const GROUPS: [(&str, &[&str]); 10] = [
     ("Basics", &["start-network", "send-message", "get-messages", "trace-message", "stop-network"]),
-    ("Browser", &["open-playground", "open-network"]),
-    ("Networks", &["status", "list-networks", "wait-network", "rewire-network", "set-strategy"]),
-    ("Messages", &["get-retained", "follow-messages", "wait-message"]),
-    ("Inspect", &["show-network", "list-peers", "watch-network", "plot-network"]),
+    ("Cluster", &["run-node", "new-key", "check-node", "attach-node"]),
     ("Members", &["list-members", "follow-members", "set-tags", "forget-member"]),
-    ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
-    ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
+    ("Messages", &["follow-messages", "get-retained", "wait-message"]),
     (
-        "Analysis",
+        "Inspect",
+        &["status", "show-network", "list-peers", "watch-network", "plot-network", "open-network"],
+    ),
+    (
+        "Networks",
         &[
-            "simulate",
-            "compare-strategies",
-            "run-experiment",
-            "merge-results",
+            "list-networks",
+            "wait-network",
+            "rewire-network",
+            "set-strategy",
             "set-value",
             "aggregate-network",
         ],
     ),
-    ("Setup", &["run-node", "attach-node", "check-node", "new-key", "completions", "man"]),
+    ("Nodes", &["add-node", "remove-node", "start-node", "kill-node", "pause-node", "resume-node"]),
+    ("Faults", &["inject-faults", "partition-network", "list-faults", "heal-network"]),
+    (
+        "Study",
+        &["open-playground", "simulate", "compare-strategies", "run-experiment", "merge-results"],
+    ),
+    ("Shell", &["completions", "man"]),
 ];
 
 /// Examples for the top-level help.
@@ -45,7 +51,7 @@ Examples:
   gossip start-network circular --num-nodes=32
   gossip send-message 8 banana
   gossip trace-message last --html spread.html
-  gossip partition-network 1-16 17-32
+  gossip stop-network
   gossip open-playground
   gossip simulate random 5 -n 10000";
 
@@ -54,6 +60,7 @@ const MANUAL: &str = "share/doc/gossip-network/manual/index.html";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
 const RARE: [&str; 21] = [
+    "color",
     "undirected",
     "largest_piece",
     "separator",
@@ -62,7 +69,6 @@ const RARE: [&str; 21] = [
     "encoding",
     "limits",
     "timing",
-    "handover_timeout",
     "repair",
     "overlay",
     "partners",
@@ -75,6 +81,30 @@ const RARE: [&str; 21] = [
     "noise_seed",
     "replay",
     "capture",
+];
+
+/// The options that the guides advise to an operator, in the order in which `run-node -h` shows them.
+const OPERATOR_OPTIONS: [&str; 20] = [
+    "key-file",
+    "join",
+    "listen",
+    "advertise",
+    "name",
+    "tag",
+    "data-dir",
+    "commit-interval",
+    "partition-wait",
+    "min-members",
+    "slow-peers",
+    "retention-age",
+    "limit",
+    "strategy",
+    "encrypt",
+    "cluster",
+    "metrics",
+    "api",
+    "api-token-file",
+    "log-level",
 ];
 
 /// The simulated faults that `-h` shows.
@@ -125,12 +155,17 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
         let name_lists_values =
             option.get_value_names().is_some_and(|names| names[0].contains('|'));
         let is_rare = is_rare || option.is_hide_short_help_set();
-        option.hide_short_help(is_rare).hide_possible_values(name_lists_values)
+        let hides_values = name_lists_values || option.is_hide_possible_values_set();
+        option.hide_short_help(is_rare).hide_possible_values(hides_values)
     };
 
     // `-h` shows only the first examples; the man page shows the full text.
     let explained = |command: Command| {
-        let command = command.mut_args(option);
+        let mut command = command.mut_args(option);
+        if command.get_name() == "run-node" {
+            command = command.mut_args(arranged_for_operators);
+        }
+
         let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         let examples = text.split("\n\n").next().unwrap_or_default().lines();
         let examples = examples.take(EXAMPLE_LINES).collect::<Vec<_>>().join("\n");
@@ -156,6 +191,15 @@ fn command_with_help_of(is_needed: impl Fn(&str) -> bool) -> Command {
         .after_long_help(long)
 }
 
+/// Lists an option of `run-node` first if the guides advise it, and otherwise only in `--help`.
+fn arranged_for_operators(option: Arg) -> Arg {
+    let Some(name) = option.get_long() else { return option };
+    match OPERATOR_OPTIONS.iter().position(|advised| *advised == name) {
+        Some(index) => option.hide_short_help(false).help_heading(None).display_order(index),
+        None => option.hide_short_help(true).help_heading("Advanced options"),
+    }
+}
+
 /// Hides the global options that a command ignores. It still accepts them, because a script may
 /// pass the same options to every command.
 fn hide_unused_globals(command: Command, globals: &[Arg]) -> Command {
@@ -173,12 +217,20 @@ fn hide_unused_globals(command: Command, globals: &[Arg]) -> Command {
 pub(super) fn parse<T: Into<OsString>>(
     arguments: impl IntoIterator<Item = T>,
 ) -> Result<Cli, clap::Error> {
+    parse_with_help_of(compact::LINES_MAX, arguments)
+}
+
+/// Like [`parse`], but shortens a command's `--help` only if it exceeds about `lines_max` lines.
+fn parse_with_help_of<T: Into<OsString>>(
+    lines_max: usize,
+    arguments: impl IntoIterator<Item = T>,
+) -> Result<Cli, clap::Error> {
     let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
     // Every start of the program pays for the layout, so skip help that cannot be shown.
     let mut command = command_with_help_of(|name| arguments.iter().any(|word| word == name));
     let is_help = |word: &str| word.len() > 2 && "--help".starts_with(word);
     if arguments.iter().filter_map(|word| word.to_str()).any(is_help) {
-        command = compact::applied(command, output::width().min(WIDTH_MAX));
+        command = compact::applied(command, output::width().min(WIDTH_MAX), lines_max);
     }
 
     let matches = command.try_get_matches_from_mut(&arguments)?;
@@ -235,6 +287,8 @@ fn long(all: &Command, width: usize) -> String {
     format!(
         "{groups}Help topics:\n{pages}\nGlobal options:\n{options}\n{EXAMPLES}\n\n\
          Manual:\n  {manual}\n\n\
+         Each node has a colour in the terminal and in drawings. Colours repeat after 32 nodes, and\n\
+         NO_COLOR turns them off.\n\n\
          Results go to stdout, everything else to stderr. Exit codes: 0 success, 1 failure, 2 usage error."
     )
 }
@@ -274,7 +328,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     }
 
     let words = ["gossip"].into_iter().chain(topic).chain(["--help"]);
-    match parse(words) {
+    match parse_with_help_of(usize::MAX, words) {
         Err(help) if !help.use_stderr() => help.print().map_err(|error| Error::output(&error)),
         _ => Err(Error::usage(
             format!("unknown help topic '{}'", topic.unwrap_or_default()),

@@ -20,65 +20,138 @@ const INTERVAL_MIN: Duration = Duration::from_millis(1);
 /// The options that override a node's limits and timings.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Changes {
-    /// Override a node limit; repeatable (see `gossip help limits`)
+    /// Change a limit; can be repeated (see `gossip help limits`)
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
-    /// Override a node timeout or interval; repeatable (see `gossip help limits`)
+    /// Change a timing; can be repeated (see `gossip help limits`)
     #[arg(long = "timing", value_name = "NAME=TIME")]
     timing: Vec<String>,
     #[command(flatten)]
     pub(crate) spreading: strategy_options::Choice,
 }
 
-/// One entry per limit: its field, the `show-network --json` counter of how often it was hit, and
-/// its description. Limits without a counter (`-`) lose nothing: the excess is deferred or replaces
-/// another entry.
-const LIMITS: [&str; 18] = [
-    "text_bytes_max limit_text_refused maximum message size, in bytes",
-    "short_text_bytes_max - longest payload sent whole on every link; each node gets a longer one about once",
-    "packed_datagram_bytes_max - maximum size of a datagram that packs several frames, in bytes",
-    "in_flight_max limit_in_flight_held_up unacknowledged messages per neighbour; beyond this, \
-     senders wait",
-    "path_nodes_max limit_paths_cut nodes recorded per path; longer paths lose their middle",
-    "paths_max limit_paths_dropped paths stored per message",
-    "messages_max limit_messages_evicted messages stored; the oldest are evicted",
-    "retained_bytes_max limit_bytes_evicted bytes stored; the oldest messages are evicted",
-    "id_ranges_max limit_ranges_refused senders remembered, and holes in their IDs; the oldest \
-     are forgotten. At least messages-max is used. A tenth of it limits the retained topics",
-    "neighbours_max limit_neighbours_refused neighbours per node; further links are refused",
-    "sample_max - size of the random sample of other nodes",
-    "wanted_per_peer_max - missing messages requested from one peer at a time",
-    "repair_reply_bytes_max - bytes of copies sent at once in response to a strategy",
-    "repair_replies_max limit_repair_replies_cut missing messages queued for repair replies",
-    "contacts_max limit_contacts_dropped known peers that are not neighbours",
-    "delayed_datagrams_max limit_delayed_dropped datagrams delayed by injected faults",
-    "aggregations_max limit_aggregations_refused concurrent aggregations per node",
-    "control_connections_max limit_connections_refused concurrent connections to the control port",
+/// A limit or timing: its field, the counter of how often it was hit (or nothing), and its meaning.
+/// The tables of `docs/reference/limits.md` are generated from these rows.
+type Row = (&'static str, &'static str, &'static str);
+
+/// The limits that the guides advise changing.
+const LIMITS: &[Row] = &[
+    (
+        "messages_max",
+        "limit_messages_evicted",
+        "Messages stored; the oldest are evicted. At least 16 per node, up to the default",
+    ),
+    (
+        "retained_bytes_max",
+        "limit_bytes_evicted",
+        "Bytes of stored messages; the oldest are evicted. At least 16 medium messages, and \
+         three per node, up to the default",
+    ),
+    (
+        "text_bytes_max",
+        "limit_text_refused",
+        "Bytes in a message, at most 16 MiB; a longer one is refused",
+    ),
+    (
+        "id_ranges_max",
+        "limit_ranges_refused",
+        "Senders remembered, and holes in their ids; the oldest are forgotten. Keep it far \
+         above the number of nodes. Nodes use messages-max if that is higher",
+    ),
+    (
+        "packed_datagram_bytes_max",
+        "",
+        "Bytes up to which frames share a datagram on loopback, at most 65,507",
+    ),
 ];
 
-/// One entry per timing: its field and its description.
-const TIMING: [&str; 21] = [
-    "summary_interval_min minimum interval between heartbeats",
-    "summary_interval_max maximum interval between heartbeats, reached when idle",
-    "recent_window how long heartbeats list a message by its ID",
-    "ack_timeout_min minimum wait for an acknowledgement before probing the neighbour",
-    "ack_timeout_max maximum wait for an acknowledgement before probing the neighbour",
-    "ack_timeout_initial least acknowledgement timeout of the first messages",
-    "ack_retry_max maximum interval between repeated probes for an acknowledgement",
-    "repair_reply_interval unused: congestion control paces repair replies",
-    "listing_timeout wait for a list of message IDs before requesting it again",
-    "suspect_after silence after which a neighbour is suspected and probed",
-    "probe_interval interval between probes of a suspected neighbour",
-    "first_contact_timeout wait for the first response from a new neighbour",
-    "stand_in_timeout wait for a node asked to replace a dead neighbour",
-    "unlinked_memory how long a node refrains from restoring a dropped link",
-    "leave_timeout how long a leaving node waits for acknowledgements",
-    "late_tick a node that wakes up this late assumes that it stalled, not its neighbours",
-    "dead_probe_interval_min minimum interval between probes of a dead peer",
-    "dead_probe_interval_max maximum interval between probes of a dead peer",
-    "shuffle_interval interval between address exchanges with a random node",
-    "probes unanswered probes after which a suspected neighbour is declared dead",
-    "discovery_time how long a new cluster waits for running members to find it",
+/// The timings that the guides advise changing.
+const TIMINGS: &[Row] = &[
+    (
+        "suspect_after",
+        "",
+        "Silence after which a neighbour is suspected and pinged. Keep it above \
+         summary-interval-max. Raising it also raises the gap timeout",
+    ),
+    ("probes", "", "Unanswered pings after which a suspected neighbour is declared dead"),
+    (
+        "discovery_time",
+        "",
+        "How long a new cluster waits for running members to find it, at most 1h",
+    ),
+];
+
+const TUNING_LIMITS: &[Row] = &[
+    (
+        "short_text_bytes_max",
+        "",
+        "Longest payload that is sent whole over every link, at most 60,000",
+    ),
+    (
+        "in_flight_max",
+        "limit_in_flight_held_up",
+        "Unacknowledged messages per neighbour; senders then wait",
+    ),
+    (
+        "path_nodes_max",
+        "limit_paths_cut",
+        "Nodes recorded per path; a longer path loses its middle",
+    ),
+    ("paths_max", "limit_paths_dropped", "Paths stored per message; further ones are dropped"),
+    ("neighbours_max", "limit_neighbours_refused", "Neighbours; further links are refused"),
+    ("sample_max", "", "Random addresses kept for reconnecting; new ones replace old ones"),
+    ("wanted_per_peer_max", "", "Missing messages requested from one peer at once; the rest wait"),
+    (
+        "repair_reply_bytes_max",
+        "",
+        "Bytes sent at once in reply to a strategy's request; repair sends the rest",
+    ),
+    (
+        "repair_replies_max",
+        "limit_repair_replies_cut",
+        "Requested messages queued for sending; the peer asks again for the rest",
+    ),
+    (
+        "contacts_max",
+        "limit_contacts_dropped",
+        "Known peers that are not neighbours; the least useful are forgotten",
+    ),
+    (
+        "delayed_datagrams_max",
+        "limit_delayed_dropped",
+        "Datagrams held by injected delays; further ones are dropped",
+    ),
+    (
+        "aggregations_max",
+        "limit_aggregations_refused",
+        "Concurrent aggregations; further ones are refused",
+    ),
+    (
+        "control_connections_max",
+        "limit_connections_refused",
+        "Connections from commands; further ones retry, then fail",
+    ),
+];
+
+const TUNING_TIMINGS: &[Row] = &[
+    ("summary_interval_min", "", "Shortest interval between heartbeats"),
+    ("summary_interval_max", "", "Longest interval between heartbeats, reached when idle"),
+    ("recent_window", "", "How long heartbeats list a new message by its id"),
+    ("ack_timeout_min", "", "Least margin for a late acknowledgement"),
+    ("ack_timeout_max", "", "Longest wait for an acknowledgement before asking for it"),
+    ("ack_timeout_initial", "", "Wait for the first acknowledgements"),
+    ("ack_retry_max", "", "Longest interval between requests for an acknowledgement"),
+    ("repair_reply_interval", "", "Has no effect"),
+    ("listing_timeout", "", "Wait for the reply to a list of message ids"),
+    ("probe_interval", "", "Interval between pings of a suspected neighbour"),
+    ("first_contact_timeout", "", "Wait for a new neighbour's first datagram"),
+    ("stand_in_timeout", "", "Wait for a node that was asked to replace a dead neighbour"),
+    ("unlinked_memory", "", "How long a dropped link stays down"),
+    ("leave_timeout", "", "How long a leaving node waits for acknowledgements"),
+    ("late_tick", "", "Delay after which a node assumes that it was itself paused"),
+    ("dead_probe_interval_min", "", "Shortest interval between pings of a dead peer"),
+    ("dead_probe_interval_max", "", "Longest interval between pings of a dead peer"),
+    ("shuffle_interval", "", "Interval between address exchanges with a random node"),
 ];
 
 impl Changes {
@@ -197,31 +270,26 @@ pub(super) fn contradiction(error: &ConfigError) -> Error {
 
 /// The text of `gossip help limits`: each name with its default and description.
 pub(crate) fn listing() -> String {
-    let limits = fields(&Limits::default());
-    let timing = fields(&Timings::default());
-    let row = |name: &str, value: &Value, counter: &str, words: &str| {
-        let line = format!("  {:<26}  {:<10}  {counter}", kebab_case(name), shown(value));
-        format!("{}\n      {words}\n", line.trim_end())
+    let mut defaults = fields(&Limits::default());
+    defaults.extend(fields(&Timings::default()));
+    let row = |&(field, counter, meaning): &Row| {
+        let line =
+            format!("  {:<26}  {:<10}  {counter}", kebab_case(field), shown(&defaults[field]));
+        format!("{}\n      {meaning}\n", line.trim_end())
     };
-
-    let limit = |line: &&str| {
-        let mut parts = line.splitn(3, ' ');
-        let [name, counter, words] = std::array::from_fn(|_| parts.next().unwrap_or_default());
-        row(name, &limits[name], counter.trim_start_matches('-'), words)
-    };
-    let interval = |line: &&str| {
-        let (name, words) = line.split_once(' ').unwrap_or_default();
-        row(name, &timing[name], "", words)
-    };
+    let [limits, timings, tuning_limits, tuning_timings] =
+        [LIMITS, TIMINGS, TUNING_LIMITS, TUNING_TIMINGS]
+            .map(|rows| rows.iter().map(row).collect::<String>());
 
     format!(
-        "Limits (--limit NAME=VALUE), with their defaults and the counter in `show-network --json`\n\
-         that shows how often a node hit each one. Limits without a counter lose nothing: the\n\
-         excess is deferred or replaces another entry.\n{}\n\
-         Timings (--timing NAME=TIME, such as 250ms or 2s), with their defaults. A -min value must\n\
-         not exceed the matching -max value.\n{}",
-        LIMITS.iter().map(limit).collect::<String>(),
-        TIMING.iter().map(interval).collect::<String>(),
+        "Each name is followed by its default. The third column is the counter in \
+         `show-network --json` that shows how often a node has hit the limit. A time needs a unit, \
+         as in 250ms or 2s, and a -min value must not exceed its -max value.\n\n\
+         Limits (--limit NAME=VALUE):\n{limits}\n\
+         Timings (--timing NAME=TIME):\n{timings}\n\
+         The rest is protocol tuning, for experiments. A cluster should not need it.\n\n\
+         Tuning limits (--limit NAME=VALUE):\n{tuning_limits}\n\
+         Tuning timings (--timing NAME=TIME):\n{tuning_timings}"
     )
 }
 
@@ -362,12 +430,12 @@ mod tests {
     fn each_counter_of_a_limit_is_listed_with_it() {
         let mut limits: Vec<String> =
             fields(&Limits::default()).into_iter().map(|(n, _)| n).collect();
-        let word = |line: &&'static str, at| line.split(' ').nth(at).unwrap();
-        let mut listed: Vec<&str> = LIMITS.iter().map(|line| word(line, 0)).collect();
+        let rows = [LIMITS, TUNING_LIMITS].concat();
+        let mut listed: Vec<&str> = rows.iter().map(|(field, ..)| *field).collect();
         limits.sort_unstable();
         listed.sort_unstable();
         assert_eq!(limits, listed);
-        let of_limits = LIMITS.iter().map(|line| word(line, 1)).filter(|name| *name != "-");
+        let of_limits = rows.iter().map(|(_, counter, _)| *counter).filter(|name| !name.is_empty());
         let mut of_limits: Vec<&str> = of_limits.collect();
         // Counters without an entry of their own: a second one for `in_flight_max`, one bounded by
         // the datagram size, and two for sessions.
@@ -383,18 +451,13 @@ mod tests {
     }
 
     #[test]
-    fn the_help_lists_every_name_with_its_default_and_meaning() {
-        let listing = listing();
-        for line in [
-            "  messages-max                100000      limit_messages_evicted\n      messages stored",
-            "  sample-max                  16\n      size of the random sample of other nodes\n",
-            "  suspect-after               2s\n      silence after which a neighbour",
-            "  summary-interval-max        1250ms\n      maximum interval between",
-        ] {
-            assert!(listing.contains(line), "{listing}");
-        }
-        let timing: Vec<String> = fields(&Timings::default()).into_iter().map(|(n, _)| n).collect();
-        let listed: Vec<&str> = TIMING.iter().map(|line| line.split(' ').next().unwrap()).collect();
-        assert_eq!(timing, listed);
+    fn each_timing_is_listed_once() {
+        let mut timings: Vec<String> =
+            fields(&Timings::default()).into_iter().map(|(name, _)| name).collect();
+        let mut listed: Vec<&str> =
+            TIMINGS.iter().chain(TUNING_TIMINGS).map(|(field, ..)| *field).collect();
+        timings.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(timings, listed);
     }
 }

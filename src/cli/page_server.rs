@@ -7,6 +7,9 @@ use crate::page::Server;
 #[derive(Debug, clap::Args)]
 pub(crate) struct PageOptions {
     /// Only print the address, without opening a browser
+    ///
+    /// Otherwise, $BROWSER chooses one. It lists commands, separated by colons, and the first that
+    /// starts is used. The address replaces %s, or is appended
     #[arg(long)]
     pub(crate) no_browser: bool,
     /// TCP port of the page, on loopback [default: a free one]

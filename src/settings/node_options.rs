@@ -17,6 +17,8 @@ pub(crate) struct Key {
     /// Whether it needs a data directory, which only the node of `run-node` can have.
     pub(crate) needs_disk: bool,
     meaning: &'static str,
+    /// Further sentences, which `-h` leaves out.
+    details: &'static [&'static str],
     /// The default, as a value or in words.
     default: &'static str,
     syntax: Syntax,
@@ -38,8 +40,8 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "slow-peers",
         needs_disk: false,
-        meaning: "If a slow neighbour, or the rest of a cut-off node's cluster, is about to miss \
-                  messages, hold senders (wait) or go on (skip)",
+        meaning: "Whether senders wait for a node that would miss messages",
+        details: &["That node may be slow, or out of reach of a sender that is cut off"],
         default: "wait",
         syntax: Syntax::Either {
             words: ["wait", "skip"],
@@ -52,6 +54,7 @@ pub(crate) const KEYS: &[Key] = &[
         name: "batch",
         needs_disk: false,
         meaning: "Hold short messages this long on each link, so that they share datagrams",
+        details: &[],
         default: "off",
         syntax: Syntax::TimeOrOff { max: BATCH_MAX, set: |options, time| options.batch = time },
     },
@@ -59,20 +62,23 @@ pub(crate) const KEYS: &[Key] = &[
         name: "gap-timeout",
         needs_disk: false,
         meaning: "How long to wait for a message that no node can supply before reporting a gap",
+        details: &["Keep it above the RTT across the cluster"],
         default: "5s",
         syntax: Syntax::Time { set: |options, time| options.gap_timeout = time },
     },
     Key {
         name: "retention-age",
         needs_disk: false,
-        meaning: "Evict messages this long after they were sent, such as 24h",
-        default: "only at the limits",
+        meaning: "Evict messages this long after they were sent",
+        details: &[],
+        default: "no age limit",
         syntax: Syntax::Time { set: |options, time| options.retention_age = Some(time) },
     },
     Key {
         name: "member-table",
         needs_disk: false,
         meaning: "Keep a table of all members and their tags on each node",
+        details: &[],
         default: "on for run-node and with --join, otherwise off",
         syntax: Syntax::Either {
             words: ["on", "off"],
@@ -82,8 +88,8 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "min-members",
         needs_disk: false,
-        meaning: "Count a node as cut off while its member table has fewer live members, itself \
-                  included",
+        meaning: "With fewer live members, a node counts as cut off",
+        details: &["The node itself is one of them"],
         default: "1",
         syntax: Syntax::Count {
             max: MEMBERS_MAX,
@@ -94,8 +100,9 @@ pub(crate) const KEYS: &[Key] = &[
         name: "partition-wait",
         needs_disk: false,
         meaning: "How long to wait for a missing message while a member that may hold it \
-                  is unreachable. Turn it off for a cache",
-        default: "60 gap timeouts",
+                  is unreachable",
+        details: &["The default is 60 times the gap timeout", "Turn it off for a cache"],
+        default: "5 minutes",
         syntax: Syntax::TimeOrOff {
             max: NodeOptions::PARTITION_WAIT_MAX,
             set: |options, time| options.partition_wait = Some(time),
@@ -104,8 +111,10 @@ pub(crate) const KEYS: &[Key] = &[
     Key {
         name: "commit-interval",
         needs_disk: true,
-        meaning: "Commit to --data-dir once in this time, so that no send waits for the disk. A \
-                  crash of all holders then loses the last messages",
+        meaning: "Write to --data-dir at this interval instead of before each send returns",
+        details: &[
+            "A message is then lost if all nodes that hold it crash before their next write",
+        ],
         default: "off",
         syntax: Syntax::TimeOrOff {
             max: NodeOptions::COMMIT_INTERVAL_MAX,
@@ -140,14 +149,20 @@ impl Key {
         }
     }
 
-    /// Its meaning, bound and default.
+    /// Its meaning and default.
+    pub(crate) fn summary(&self) -> String {
+        format!("{} [default: {}]", self.meaning, self.default)
+    }
+
+    /// Its meaning, details, bound and default.
     pub(crate) fn help(&self) -> String {
         let bound = match self.syntax {
             Syntax::Either { .. } | Syntax::Time { .. } => String::new(),
             Syntax::Count { max, .. } => format!(". At most {max}"),
             Syntax::TimeOrOff { max, .. } => format!(". At most {}", value::whole_duration(max)),
         };
-        format!("{}{bound} [default: {}]", self.meaning, self.default)
+        let sentences = [&[self.meaning], self.details].concat().join(". ");
+        format!("{sentences}{bound} [default: {}]", self.default)
     }
 }
 

@@ -43,6 +43,23 @@ fn long_help_is_compact_and_lists_every_option() {
 }
 
 #[test]
+fn run_node_shows_advised_options_first() {
+    let lab = Lab::new();
+    let (short, long) = (lab.ok("run-node -h"), lab.ok("run-node --help"));
+    for advised in ["--join <", "--partition-wait <", "--commit-interval <", "--limit <"] {
+        assert!(short.contains(advised), "{advised}: {short}");
+    }
+    assert!(!short.contains("--seed") && long.contains("--seed <"), "{short}");
+}
+
+#[test]
+fn help_command_shortens_nothing() {
+    let lab = Lab::new();
+    let examples = |line: &str| lab.ok(line).matches("\n  gossip simulate").count();
+    assert!(examples("help simulate") > examples("simulate --help"));
+}
+
+#[test]
 fn strategy_parameters_have_meanings() {
     let help = Lab::new().ok("help strategies");
     for name in gossip_sim::playground::strategy_names() {

@@ -36,12 +36,17 @@ impl<const VARIABLES: bool, const DISK: bool> NodeOptionFlags<VARIABLES, DISK> {
             |text: &str| key.set(&mut NodeOptions::default(), text).map(|()| text.to_owned());
         let flag = Arg::new(key.name).long(key.name).value_name(key.value_name());
         let flag = flag.value_parser(validate).help_heading("Node options").hide_short_help(true);
-        if !VARIABLES {
-            return flag.help(key.help());
+        let flag = flag.help(key.summary()).long_help(key.help());
+        match (VARIABLES, DISK) {
+            (false, _) => flag,
+            // The help of `run-node` says once that all its options have a variable.
+            (true, true) => super::with_variable(flag),
+            (true, false) => {
+                let variable = super::variable(key.name);
+                super::with_variable(flag)
+                    .long_help(format!("{}. Also set by {variable}", key.help()))
+            }
         }
-
-        let variable = super::variable(key.name);
-        super::with_variable(flag).help(format!("{}. Also set by {variable}", key.help()))
     }
 }
 

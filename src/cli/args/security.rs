@@ -7,13 +7,16 @@ use gossip_protocol::{Encryption, Security};
 #[derive(Debug, clap::Args)]
 #[command(mut_args(with_variables))]
 pub(crate) struct SecurityChoice {
-    /// Encryption: required, transitional (also accepts clear text) or off [default: required, or
-    /// off on loopback]. Also set by GOSSIP_ENCRYPT
+    /// required, transitional or off [default: required; off on loopback]
+    ///
+    /// Transitional also links with nodes that do not encrypt. Alone, the option means required. Also
+    /// set by GOSSIP_ENCRYPT
     #[arg(long, value_name = "MODE", value_parser = mode, num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "required")]
     pub(crate) encrypt: Option<Encryption>,
-    /// Link only with nodes that have the same label, even if others share the key. Also set by
-    /// GOSSIP_CLUSTER
+    /// Link only with nodes that have this label as well as the key
+    ///
+    /// Also set by GOSSIP_CLUSTER
     #[arg(long, value_name = "LABEL", value_parser = label)]
     pub(crate) cluster: Option<String>,
 }

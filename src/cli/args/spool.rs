@@ -17,10 +17,11 @@ const UNITS: [(&str, u64); 8] = [
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SpoolChoice {
-    /// Disk space for what slow followers have yet to read; 0 turns the spool off [default: 1GiB]
+    /// Disk space for the spool, which holds the messages that slow followers have yet to read; 0
+    /// turns it off [default: 1GiB]
     #[arg(long, value_name = "SIZE", value_parser = size, hide_short_help = true)]
     spool_bytes_max: Option<u64>,
-    /// Directory for that [default: the first of $TMPDIR, /var/tmp and /tmp that is on a disk]
+    /// Directory of the spool [default: the first of $TMPDIR, /var/tmp and /tmp that is on a disk]
     #[arg(long, value_name = "DIR", value_parser = directory, hide_short_help = true)]
     spool_dir: Option<PathBuf>,
 }

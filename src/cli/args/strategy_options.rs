@@ -35,7 +35,8 @@ pub(crate) struct Switches {
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     repair: OnOff,
-    /// Replace lost neighbours or not [default: healing; a study may fix it]
+    /// Whether nodes replace lost neighbours [default: healing; in a simulation, fixed unless nodes
+    /// fail, join or do not relay]
     #[arg(long, value_name = "healing|fixed", value_enum)]
     overlay: Option<Overlay>,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full
@@ -105,6 +106,7 @@ pub(crate) fn listing() -> String {
     format!(
         "Strategies. Parameters follow the name, as in push:fanout=4 or \
          mongering:mode=pull,round=50ms:\n{}\n\
+         In mesh, a low above degree, or a high below it, is changed to degree.\n\n\
          Repair later delivers what a strategy misses; use --repair off to see the strategy alone. \
          `gossip compare-strategies` compares them under the same conditions.",
         all().map(one).collect::<String>()

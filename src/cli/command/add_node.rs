@@ -13,7 +13,7 @@ Examples:
   gossip add-node
   gossip add-node --peers 3,7
 
-The node gets the next id and the next free port, and fetches the messages that the network
+The node gets the next number and the next free port, and fetches the messages that the network
 stores. Without --peers, it gets the network's average number of neighbours. On a ring, it is
 inserted between the last node and the first, and their direct link is removed.";
 

@@ -32,9 +32,9 @@ once per node, with the node's number in GOSSIP_NODE, and the node keeps the num
 prints. Simulated nodes get random values from 0 to 100.
 
 `variance` is the variance of the estimates, relative to the first round. The theoretical value is
-shown if there are many nodes, partners are chosen among all, and there are no faults. Lost and
-duplicated datagrams do not change the result. The mass held by crashed nodes is lost and
-reported.
+shown if there are many nodes, any node can be a partner, and there are no faults. Lost and
+duplicated datagrams do not change the result. A node that crashes takes its part of the total
+(its mass) with it, and the command reports that loss.
 
 Exits with code 1 if the nodes disagree after the last round, or if the command is interrupted.";
 
@@ -44,7 +44,7 @@ pub(crate) struct Args {
     #[arg(value_name = "FIGURE")]
     #[arg(value_parser = one_of::<Aggregate>(["average", "sum", "count", "min", "max"]))]
     figure: Aggregate,
-    /// Mixing rule: both partners take their mean (push-pull), or one sends half its mass
+    /// Mixing rule: both partners take their mean (push-pull), or one sends the other half of what it holds
     /// (push-sum)
     #[arg(long, value_name = "WAY", default_value = "push-pull")]
     #[arg(value_parser = one_of::<Mixing>(["push-pull", "push-sum"]))]

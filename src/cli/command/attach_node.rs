@@ -23,9 +23,10 @@ Examples:
   gossip attach-node 7000 --key-file cluster.key &
   gossip attach-node 7000 --key-file cluster.key --network shop &
 
-For a node that another program embeds, with `Builder::control_port`. While this command runs, the
-others see that node as a local one: try `gossip status` or `gossip follow-messages local`. If the
-program restarts, its node is attached again.
+A Rust program that embeds a node must enable `Builder::control_port` for this. While attach-node
+runs, other commands treat that node as a local one: try `gossip status` or `gossip
+follow-messages local`. If the program restarts, its node is attached again. If a network with
+another key runs on this host, choose a name with --network.
 
 The program is never signalled or stopped. Ctrl-C, `remove-node` and `stop-network` only detach its
 node, and `kill-node` and `pause-node` refuse it.";

@@ -17,16 +17,16 @@ Examples:
   gossip check-node 3 --live
   gossip check-node --caught-up --timeout 5min
 
-Exits with 0 if the node is ready, and otherwise with 1. A node is ready if a neighbour is alive, or
-if it has no peer and no seed other than itself.
+Exits with 0 if the node is ready, and otherwise with 1. A node is ready if it has a live
+neighbour, or if it is meant to be alone: it has no --peer, and no seed node other than itself.
 
-With --caught-up, the node must have the messages, retained values and members of its cluster. In a
-rolling restart, wait for that before you stop the next node. In a systemd unit, the wait also ends
-when the process $MAINPID does. A value that the node cannot hold does not fail the check;
-`get-retained` names it.
+With --caught-up, the node must have fetched the messages, retained values and members of its
+cluster. In a rolling restart, wait for that before you stop the next node. A retained value that
+exceeds the node's limits does not fail the check; `get-retained` names it. In a systemd unit, the
+command stops waiting if the service's main process ($MAINPID) exits.
 
-These are the probes /ready, /health and /caught-up of --metrics, for container images without a
-shell or an HTTP client.";
+These are the health checks /ready, /health (--live) and /caught-up that --metrics serves, for
+container images without a shell or an HTTP client.";
 
 /// Stands for the only node on this host.
 const LOCAL: &str = "local";

@@ -32,9 +32,9 @@ Examples:
   gossip compare-strategies random 4 -n 64 --world both --runs 5
   gossip compare-strategies random 4 --loss 20% --messages 5 --csv compared.csv
 
-In each run, all strategies get the same graph, origins and seed for losses and delays. Strategies
-that learn routes, such as tree, get one unmeasured message first; see --warm-up. With a --size
-above 1,200 bytes all do, because it opens their congestion windows.
+In each run, all strategies get the same graph, origins and random seed for losses and delays.
+Strategies that learn routes, such as tree, get one unmeasured message first; see --warm-up. With
+a --size above 1,200 bytes, every strategy gets one, to open its congestion windows.
 
 Each mean has its 95% confidence interval below it: Wilson's for 'all reached', which counts the
 messages that reached every node, and otherwise Student's t.
@@ -43,9 +43,9 @@ messages that reached every node, and otherwise Student's t.
 measure a strategy alone. Payloads are copies of a message that carry its payload. Redundancy is
 payloads per delivery, minus 1, and 'max load' is the payloads of the busiest node.
 
-'datagrams' and 'bytes' are all that a message causes in the whole network: payloads, signals such
-as acknowledgements and announcements, and repair. Heartbeats and periodic calls are idle traffic,
-which is shown apart, per node and second.";
+'datagrams' and 'bytes' count all that a message causes in the whole network: payloads, signals
+such as acknowledgements and announcements, and repair. Heartbeats and a strategy's periodic
+requests are idle traffic, which is shown separately, per node and second.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("warm_up", |arg| arg.default_value("1")))]
@@ -66,7 +66,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "K", default_value_t = 30)]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=SEEDS_MAX))]
     runs: u32,
-    /// Seed that reproduces a comparison [default: random, and printed]
+    /// Random seed that reproduces a comparison [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
     /// Write an HTML page with the coverage curves and the table; - is stdout

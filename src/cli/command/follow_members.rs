@@ -26,10 +26,12 @@ Examples:
   gossip follow-members local --count 3 --timeout 30s
 
 Prints the live members as `joined`, and then each change: joined, updated, left, failed or
-forgotten. A slow reader gets the net change. If the node goes away, the command waits for it, and
-then prints what has changed meanwhile. It warns while the node's table is incomplete.
+forgotten. A slow reader gets only the net change, so it may never see a member that joined and
+left meanwhile. If the node goes away, the command waits for it, and then prints what has changed.
+It warns while the node's member table is incomplete.
 
 --mark-listed adds one `listed` event, once the node has caught up and its members are printed.
+Use it to reload a proxy once, instead of once per member.
 
 --exec runs COMMAND with `sh -c` for each event, one at a time, instead of printing it. A run that
 fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The event is on stdin
@@ -56,10 +58,10 @@ pub(crate) struct Args {
     /// Also report the end of the first listing, as the event `listed`
     #[arg(long)]
     mark_listed: bool,
-    /// Exit after COUNT events, but not before `listed`, which does not count
+    /// Exit after COUNT events. With --mark-listed, also wait for `listed`, which is not counted
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
-    /// Exit after this time, with 1 if --count or `listed` was not reached
+    /// Exit after this time; the exit code is 1 if --count or `listed` was not reached
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
 }

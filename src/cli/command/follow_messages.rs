@@ -36,29 +36,45 @@ Examples:
   gossip follow-messages local --topic-prefix config/ --from retained --connectivity
   gossip follow-messages 4 --count 10 --timeout 5s
 
-Prints one line per message, with its time, id, topic and text: first those that the node retains,
-in stamp order, then new ones. Each sender's messages come in order, and any that can no longer be
-had are reported as a gap. What a slow reader has yet to take is spooled to disk, up to
---spool-bytes-max. With --json, a payload that is not UTF-8 is in `payload_base64`.
+Prints one line per message, with its time, id, topic and text: first those that the node has
+stored, in the order of their stamps, then new ones. Each sender's messages come in order, and a
+gap takes the place of any that can no longer be fetched. If your reader is slow, the messages
+wait on disk, up to --spool-bytes-max. With --json, a payload that is not UTF-8 is in
+`payload_base64`.
 
---from retained prints only retained values: the current ones, then their changes, and never an
-older value after a newer one. --connectivity adds an event when the node is cut off or
-unreachable, and when the follower has caught up; the first one is the current state.
-A value that the node lacks causes a warning, and counts as being cut off. If the cluster has lost
-a value in a restart, it is cleared once the node has caught up, and its topic starts afresh.
+--from start begins with each sender's first message, so evicted ones appear as a gap. --from now
+prints only messages that are sent from now on. --from retained prints only retained values: the
+current ones, then their changes, and never an older value after a newer one. If the node lacks a
+value, the command warns. If a restart of the whole cluster has lost a value, it is reported as
+cleared once the node has caught up.
 
-If the node goes away, the command waits for it and continues where it was. With --cursor, it also
-continues after its own restart, with the lines that the reader of its pipe may not have handled.
-A message may then come twice, with the same id.
+--connectivity reports the current state, and then each change. `cut_off` means that the node has
+lost its cluster, lacks a retained value or cannot be reached. `caught_up` follows the messages
+that it has fetched since, whereas `cut_off` overtakes those that wait on disk.
+
+The node must be up when the command starts. If it goes away later, the command waits for it and
+continues where it was. With --cursor, the command also continues after its own restart. It then
+repeats the messages that may not have been handled, so a message can come twice, with the same
+id. Ctrl-C, SIGTERM and a closed stdout end the command with exit code 0. Give each follower a
+pipe of its own, or their lines may mix.
 
 --exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
-A run that fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The payload
-is on stdin, and the rest is in the environment:
+A run that fails or exceeds --exec-timeout is repeated until it succeeds, after a pause that grows
+from 100 ms to 30 s. The payload is on stdin, and the rest is in the environment:
 
   GOSSIP_EVENT       delivered, gap, cleared, cut_off or caught_up
   GOSSIP_ATTEMPT     1 for the first run
   GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
   GOSSIP_GAP_*       FIRST, LAST, COUNT and UNNAMED (true if the ids and count are unknown)
+
+ORIGIN is the sending node's number, the times are RFC 3339, and BYTES is the payload's length.
+REPLAYED is true for a message that the node had before the command connected, or fetched while
+catching up after its start.
+
+At --exec-timeout, the handler's process group gets SIGTERM, and SIGKILL a second later. When this
+command is stopped, a running handler has 2 s to finish. If this command is killed, the handler
+runs on, and may overlap with its repetition. With --json, the handler's stdout goes to stderr,
+and each document is printed once the handler has succeeded.
 
 GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC,
 GOSSIP_EXEC_TIMEOUT, GOSSIP_SPOOL_BYTES_MAX and GOSSIP_SPOOL_DIR set those options.";
@@ -86,10 +102,10 @@ pub(crate) struct Args {
     /// Kill and repeat a run of COMMAND that takes longer
     #[arg(long, value_name = "TIME", default_value = "1min", value_parser = timeout::parse)]
     exec_timeout: Duration,
-    /// Exit after COUNT messages; gaps do not count
+    /// Exit after COUNT messages; gaps and other events do not count
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
-    /// Exit after this time, with 1 if --count was not reached
+    /// Exit after this time; the exit code is 1 if --count was not reached
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
     #[command(flatten)]

@@ -22,7 +22,12 @@ Examples:
   gossip forget-member 17
 
 Removes a member that has failed or left from every member table, and from the peers of its former
-neighbours. `list-members`, `status` and `wait-message` then no longer look for it.
+neighbours. `list-members`, `status` and `wait-message` then no longer look for it, and nodes stop
+waiting for messages that only it may hold. Run this when a host is gone for good. The command
+returns once the member is no longer listed.
+
+The member table drops a failed member by itself after 5 minutes. If a node is still waiting for
+it after that, run this on that host, with the member's number.
 
 A member that is alive cannot be forgotten. One that is only cut off or suspended joins again when
 it returns.";

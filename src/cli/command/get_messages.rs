@@ -31,8 +31,12 @@ Examples:
   gossip get-messages 24 -p -pp -ttt --last 10
   gossip get-messages 3 --id 8.1 --output a.png
 
-A message that is binary or above 64 KiB is listed by its size. --output writes one message
-unchanged, and replaces a file only once the new one is complete.";
+Lists the messages that the node stores, each with the paths over which its copies arrived. To
+consume messages in a program, use `gossip follow-messages`.
+
+A binary message is listed by its size, and a text above 64 KiB by its size and its first 100
+characters. --output writes one message unchanged. It replaces a file only once the new one is
+complete, and writes nothing but plain text to a terminal.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

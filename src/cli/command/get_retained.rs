@@ -20,8 +20,9 @@ Examples:
   gossip get-retained 4
   gossip get-retained local --topic-prefix config/ --json
 
-Lists the values that `send-message --retain` has set, ordered by topic. Cleared ones are left out.
-`follow-messages --from retained` also shows their changes.
+Lists the values that `send-message --retain` has set, ordered by topic. Cleared ones are left
+out. `follow-messages --from retained` also shows their changes. The table shortens long values,
+and --json has all their bytes.
 
 The command first waits until the node has caught up and has the current value of each topic. If that
 takes longer than --timeout, it lists what the node has, names the topics that it lacks, and exits

@@ -21,13 +21,14 @@ Examples:
   gossip list-members --tag role=db --timeout 10s
   gossip list-members --json | jq -r '.members[].name'
 
-A local node asks every member, over the links of the network. A member is alive, gives no_answer,
-was declared dead by its neighbours, or runs an unsupported earlier release. Members that left
-cleanly are not listed. Tags come from the member table. --tag waits up to 40 s for the local node to
-catch up, and exits with 1 if the table is still incomplete.
+A node on this host asks every member for its state, over the links of the network. The states are
+alive, no_answer, dead (as declared by its neighbours) and unsupported (its release is too old).
+Members that left cleanly are not listed. Tags come from the member table. With --tag, the command
+waits up to 40 s for the node to catch up, and exits with 1 if the table is still incomplete.
 
-`keys` has the start of each key's fingerprint, beginning with the key in use. Take the next step of
-a key rotation only when the list is complete and all members show the same.
+`keys` shows the start of the fingerprint of each key that a member has, beginning with the key in
+use. Take the next step of a key rotation only when the list is complete and all members show the
+same keys.
 
 If a member does not answer or has lost all its neighbours, there may be further members behind it.
 The list is then printed as far as it is known, and the command exits with 1.";

@@ -13,13 +13,16 @@ use crate::cli::{Error, Global, args, output};
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip new-key cluster.key
-  gossip run-node 1 --listen 192.0.2.1:7001 --peer 2@192.0.2.2:7002 --key-file cluster.key
+  gossip run-node --join seeds.example.org --key-file cluster.key
 
-Nodes communicate only if they have the same key. Keep the file secret.
+Nodes communicate only if they have the same key. Copy the file to each host, and keep it secret.
 
-To rotate the key of a running cluster, append a new one (`gossip new-key - >> cluster.key`) and copy the
-file to every host. Then move it to the first line everywhere, and then remove the old one. After
-each step, wait until `gossip list-members` shows the same keys for all members.";
+To rotate the key of a running cluster, change the file on every host in three steps. After each
+step, wait until `gossip list-members` shows the same keys for all members.
+
+  1. Append the new key: run `gossip new-key - >> cluster.key` once, and copy the file.
+  2. Move the new key to the first line.
+  3. Remove the old key.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

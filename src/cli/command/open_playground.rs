@@ -28,6 +28,7 @@ cut links, step back in time and compare two strategies, or follow a guided stor
 the browser reproduces the run, and the page can save it as an experiment file.
 
 Without a topology or --num-nodes, the network is `random 5 -n 32`, on which strategies differ.
+Nodes replace lost neighbours, unless a topology file gives latencies or you pass --overlay fixed.
 
 The page is served on loopback until Ctrl-C. `gossip open-network` shows real processes instead.";
 
@@ -48,7 +49,7 @@ pub(crate) struct Args {
     /// One-way delay of each link, in whole milliseconds
     #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = args::delay)]
     delay: Duration,
-    /// Seed for the graph and the protocol [default: random, and shown in the page]
+    /// Random seed for the graph and the protocol [default: random, and shown in the page]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
     #[command(flatten)]

@@ -13,8 +13,9 @@ The node notifies its neighbours, which link to each other, and exits. A node th
 respond (because it is paused, for example) is killed, and its neighbours have to detect the
 failure.
 
-A node first hands over all messages that it stores, for up to 8 s by default. If it cannot
-and has no data directory, the command names them and exits with 1.";
+A node first passes its stored messages to the neighbours that lack them, for up to 8 s by
+default. If that fails and the node has no data directory, the command names the messages and
+exits with 1.";
 
 /// Asks the nodes to leave and waits until they exit.
 pub(crate) fn run(global: &Global, args: &NodesArgs) -> Result<(), Error> {

@@ -23,7 +23,7 @@ pub(crate) struct Args {
     /// Maximum neighbours per node [default: the minimum plus 2]
     #[arg(long, value_name = "B")]
     max_peers: Option<u32>,
-    /// Seed for the new links [default: random, and printed]
+    /// Random seed for the new links [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
 }

@@ -43,7 +43,7 @@ values, and several lists make one case per combination:
   repair = \"off\"
   size = [\"1kB\", \"50kB\"]
   limit.in-flight-max = 64    # likewise timing.NAME
-  seeds = 10                  # runs per case, starting at seed 1
+  seeds = 10                  # runs per case, with random seeds from 1
   world = \"simulated\"         # or \"processes\", or \"both\"
 
   [[events]]                  # a timed fault: any option under Faults

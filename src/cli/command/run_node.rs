@@ -33,23 +33,22 @@ mod printer;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  gossip run-node --join seeds.example --key-file cluster.key
-  gossip run-node --join seeds.example --key-file cluster.key --data-dir /var/lib/gossip
-  gossip run-node 1 --listen 127.0.0.1:7001 --peer 2@127.0.0.1:7002 --key-file cluster.key
+  gossip new-key cluster.key
+  gossip run-node --join seeds.example.org --key-file cluster.key
+  gossip run-node --join seeds.example.org --key-file cluster.key --data-dir /var/lib/gossip
 
-Create the key file with `gossip new-key`. The first example is the same on every host, including
-the seeds. The other commands also work with nodes started this way on this machine. The log goes
-to stderr, and never has the text of a message. Traffic is encrypted, unless the node listens on
-loopback. A node that encrypts does not link with one that does not.
+Copy the key file to every host, and run the same command on each, including the seed nodes. In
+another shell, commands such as `gossip status` and `gossip send-message local` then use this
+node. The log goes to stderr, and never contains the text of a message.
 
-On Ctrl-C, the node hands over all messages that it stores, and leaves the network. If it
-cannot and has no --data-dir, it names them and exits with 1.
+On Ctrl-C or SIGTERM, the node passes its stored messages to the neighbours that lack them, and
+leaves. If that handover fails and there is no --data-dir, it names the messages and exits with 1.
+Exit code 2 means that an option, the key file or the data directory is unusable, so a restart
+will not help.
 
-Each option of this command can be set in the environment: GOSSIP_NODE for the number, GOSSIP_JOIN
-for --join, GOSSIP_KEY_FILE for --key-file, and so on; GOSSIP_JSON=true stands for --json. Separate
-repeated values with commas. The command line takes precedence, and an empty variable is ignored.
-
-Exit code 2 means that the configuration or the key file is invalid, so a restart will not help.";
+Each option has an environment variable, such as GOSSIP_KEY_FILE for --key-file. GOSSIP_NODE sets
+N, and GOSSIP_JSON=true stands for --json. Separate repeated values with commas. The command line
+takes precedence, and an empty variable is ignored.";
 
 const CANNOT_RUN: &str = "cannot run this node";
 
@@ -61,43 +60,54 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 // On the command line, a tag's value may contain commas.
 #[command(mut_arg("tags", |arg| arg.value_delimiter(None)))]
 pub(crate) struct Args {
-    /// Node number [default: the one in --data-dir, or random and drawn again if it is taken]
+    /// Node number, unique in the cluster [default: the one in --data-dir, or a random one]
+    ///
+    /// If the number is in use, a node that drew it draws another, and a node that was given it exits
     #[arg(value_name = "N", value_parser = args::node)]
     node: Option<NodeId>,
-    /// File with one or more network keys; reloaded when it changes
+    /// File with the cluster's keys; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// Seed through which to find the cluster; can be repeated
+    /// Seed node through which to find the cluster; can be repeated
+    ///
+    /// The default port is 7000
     #[arg(long, value_name = "HOST[:PORT]", value_parser = seed)]
     join: Vec<Seed>,
-    /// Fixed neighbour; can be repeated
+    /// Fixed neighbour, such as 2@192.0.2.2:7000; can be repeated
     #[arg(long = "peer", value_name = "N@ADDR", value_parser = |text: &str| args::peer(text.trim()))]
     peers: Vec<PeerAddr>,
-    /// UDP address; the control port has the same number [default: port 7000 on all addresses]
+    /// UDP address [default: port 7000 on all addresses]
+    ///
+    /// Commands reach the node on the same TCP port, on loopback
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
-    /// Address at which others reach this node, if a port mapping changes it
+    /// Address that other nodes use, if a port mapping changes it
     #[arg(long, value_name = "IP:PORT")]
     advertise: Option<SocketAddr>,
     /// Name in member lists [default: the host name]
+    ///
+    /// It must not be a number, a range, a list or `local`
     #[arg(long, value_name = "NAME", value_parser = name)]
     name: Option<String>,
-    /// Tag that the other members see, such as role=db; can be repeated
+    /// Tag that other members see, such as role=db; can be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Random neighbours to aim for [default: 4 with --join or without a number, otherwise none]
+    /// Number of random neighbours to aim for, 2 to 64. The node accepts twice as many, and aims for
+    /// one more across sites [default: 4, or none if N is given without --join]
     #[arg(long, value_name = "K", value_parser = args::integer(ClusterOptions::LINKS))]
     links: Option<usize>,
-    /// Keep the node's number, peers, messages and read marks in this directory [default: memory]
+    /// Keep the node's number, peers and messages across restarts
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// How long a stopping node serves its neighbours and hands over messages [default: 8s]
+    /// How long a stopping node tries to pass on its messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = value::positive_time)]
     handover_timeout: Option<Duration>,
-    /// Serve /metrics, /health, /ready and /caught-up over HTTP: PORT on loopback, or IP:PORT
+    /// Serve metrics and health checks at IP:PORT, or a loopback PORT
+    ///
+    /// The paths are /metrics, /health, /ready and /caught-up
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
-    /// Serve the HTTP API: PORT on loopback, or IP:PORT
+    /// Serve the HTTP API at IP:PORT, or a loopback PORT
     #[arg(long, value_name = "ADDR", value_parser = args::metrics, requires = "api_token_file")]
     api: Option<SocketAddr>,
     /// File with the bearer tokens for --api; reloaded when it changes
@@ -105,21 +115,25 @@ pub(crate) struct Args {
     api_token_file: Option<PathBuf>,
     #[command(flatten)]
     spool: args::spool::SpoolChoice,
-    /// Print events and texts [default: on for a terminal or with --json]
+    /// Print events, including the text of each message, on stdout [default: on for a terminal or
+    /// with --json]
     #[arg(long, value_name = "on|off", value_enum)]
     events: Option<OnOff>,
-    /// Pass bursts of datagrams through the kernel as one, where the system can
-    #[arg(long, value_name = "on|off", default_value_t, value_enum, hide_short_help = true)]
+    /// Use UDP segmentation and receive offload, if available
+    #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     offload: OnOff,
-    /// What to log on stderr: off, error, warn, info or debug [default: info, or error with -q]
-    #[arg(long, value_name = "LEVEL", ignore_case = true)]
+    /// off, error, warn, info or debug [default: info; error with -q]
+    ///
+    /// Once a second, debug adds what the node and its senders wait for, the longest backlogs, and new
+    /// repairs, evictions and dropped datagrams
+    #[arg(long, value_name = "LEVEL", ignore_case = true, hide_possible_values = true)]
     log_level: Option<LogLevel>,
-    /// Seed for the node's RNG [default: random]
+    /// Random seed, which is not a seed node [default: random]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Incarnation number; must increase with each restart [default: from the clock, plus random bits]
+    /// Number of this start, below 2^53; must increase with each restart [default: the Unix time in
+    /// microseconds, plus random bits]
     #[arg(long, value_name = "I", value_parser = args::integer::<u64>(1..=INCARNATION_MAX))]
-    #[arg(hide_short_help = true)]
     incarnation: Option<Incarnation>,
     #[command(flatten)]
     options: RunNodeFlags,

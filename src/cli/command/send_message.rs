@@ -40,35 +40,39 @@ Examples:
   gossip send-message 8 -- \"-5 degrees\"
 
 Prints the message id: 8.1 is the first message of node 8. The command returns once the node has
-accepted the message, which then spreads to every live node. Put -- before a text that starts
-with a dash.
+accepted the message, which then spreads to every live node. Put -- before a text that starts with
+a dash. With --file, any bytes are sent as one message, and `get-messages --output` writes them
+back. A message holds up to 4 MiB by default.
 
-If TEXT is -, each non-empty line of stdin is sent as a message as soon as it is read. The
-command prints each id, then the count and rate on stderr. With --json, it prints one summary
-document at the end instead of the ids. Sending slows down if the network cannot keep up. An
-invalid line (not UTF-8, or too long) stops the command with an error that gives the line number;
-all earlier lines have been sent.
+With --replicas K, the id is printed only once K other nodes hold the message, so you may then
+delete your copy. If fewer confirm it within --timeout, the command exits with 1, and the error
+names the id and how many nodes have confirmed. That message may still spread, so sending it again
+can make a duplicate.
 
-If the node restarts meanwhile, the command waits for it, up to --timeout or 5min, and goes on.
-Lines whose ids were lost with the node may or may not have been sent. They are not sent again:
-each gets an empty line in place of its id, a warning names them, and the exit code is 1.
+With --retain, the message becomes the retained value of its topic: every node keeps it until it
+is replaced or cleared, and `get-retained` lists it. A node that has just started first waits to
+hear from its cluster, so that an older value cannot override the new one. If it hears nothing
+within the discovery time (7.5 s) or --timeout, it sends the value with a warning. With
+--replicas, it sends nothing instead, and the command fails.
 
-With --file, any bytes are sent as one message, and `get-messages --output` writes them back. A
-message holds up to 4 MiB, or up to 16 MiB with the limit text-bytes-max.
+Sending waits while a slow node would otherwise miss messages. The command says so on stderr, and
+waits until that node has caught up or is declared dead. --timeout limits that wait, to within two
+seconds.
 
-With --retain, every node keeps the latest such message on the topic, whatever else it evicts, and
-`get-retained` lists it. There is room for 10,000 topics, including cleared ones, and 16 MiB. A node
-that has just started first waits to hear from its cluster, so that no older value wins. After the
-discovery time or --timeout, the value is sent with a warning; with --replicas, it wins or fails.
+If TEXT is -, each non-empty line of stdin is sent as a message as soon as it is read. The command
+prints each id, then the count and rate on stderr. With --json, it prints one summary at the end
+instead. A line that is too long or not UTF-8 stops the command with an error that gives the line
+number; all earlier lines have been sent.
 
-While senders are held for a slow peer, the command says so on stderr and waits until that peer
-has caught up or is declared dead, or for --timeout, which is checked every two seconds.
+If the node restarts meanwhile, the command waits for it, up to --timeout or 5min, and goes on. A
+clean restart loses nothing, unless a line ends a pause just as the node exits. In that case, or
+after a crash, the lines that the node had not answered may or may not have been sent. They are
+not sent again: each gets an empty line in place of its id, a warning names them, and the exit
+code is 1.
 
-With --replicas, an id is printed only once K other nodes hold its message, so a program may then
-delete its own copy. Otherwise the command exits with 1, and the error has the number reached and
-the ids that were accepted but not confirmed. For lines of stdin, the timeout starts again with each
-confirmed line. The first that falls short stops the command, as does a line whose id was lost with
-the node.";
+With --replicas, the timeout starts again with each confirmed line. The first line that has too
+few replicas stops the command, even during a restart, and so does a line that a crashed node had
+not answered. The error names that line: send again from there, and expect duplicates.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

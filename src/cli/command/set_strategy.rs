@@ -12,8 +12,8 @@ Examples:
   gossip set-strategy tree
   gossip set-strategy push:fanout=4
 
-Messages in flight may reach some nodes later, through repair. With repair off, they may not
-reach every node.";
+Messages in flight may reach some nodes later, through repair. With repair off, they may not reach
+every node. If a running node lacks the strategy, the command names it and changes nothing.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

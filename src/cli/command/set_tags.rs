@@ -16,9 +16,13 @@ Examples:
   gossip set-tags 3 --remove zone
   gossip set-tags local state=drained --persist
 
-Changes the node's tags in one step, and keeps its other tags. A node has at most 256 tags, with
-4 KiB of keys and values in all. After a restart, it has those of `run-node --tag`, overridden by
-the changes made with --persist.";
+Changes the node's tags in one step, and keeps its other tags. A node has at most 256 tags, with 4
+KiB of keys and values in all. A restart undoes the change, unless you add --persist. A persisted
+change overrides `run-node --tag` for those keys.
+
+--persist needs a data directory. If the write fails, the command exits with 1, but the tags have
+changed, and the node keeps trying to save them. A key must not be empty or contain `=`, and
+neither keys nor values may contain control characters.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

@@ -12,7 +12,8 @@ Examples:
   gossip set-value 4 -2e3
 
 `gossip aggregate-network` computes aggregates over the values of all nodes. A node's value is 0
-when it starts or restarts.";
+when it starts or restarts. It has nothing to do with the retained values of `send-message
+--retain`.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

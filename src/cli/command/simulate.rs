@@ -53,23 +53,30 @@ Examples:
   gossip simulate random 5 -n 2000 --json | jq .relative_message_redundancy
 
 The simulator runs the real protocol on a virtual clock and network. It opens no sockets, and the
-same seed gives the same run on any machine. A run starts from a settled network. It ends when every
-node has every message, no copy or acknowledgement is outstanding and each crash is detected, or
-after --time-limit of simulated time. The cost per message is all traffic until then, except idle
-traffic such as heartbeats. With --until covered, it ends as soon as every node has every
-message. Ctrl-C ends the run and prints the results so far.
+same random seed gives the same run on any machine. A run starts with all links established. It
+ends when every node has every message, no copy or acknowledgement is outstanding and each crash
+is detected, or after --time-limit of simulated time, counted from the first message. Messages
+that are due later are not sent. The cost per message is all traffic until then, except idle
+traffic such as heartbeats. With --until covered, it ends as soon as every node has every message.
+Ctrl-C ends the run and prints the results so far.
 
 A fault applies from the start, or from the time of the --at directly after it. NODES is a list
 such as 3,8-12, or a random percentage such as 10%. A run lasts at least until the last fault. A
 node that crashed without a message does not count as unreached.
 
---uplink, --downlink and --placement take classes of nodes. Each is a value, with a list of nodes or
-a percentage of the unlisted nodes after a colon. Classes without either share the rest equally. The
-same percentages select the same nodes in both directions. With --size, --batch or a bandwidth,
-each node is on its own host, with datagrams of up to 1,200 bytes. A bandwidth has a queue of 100 ms.
+In a size, kB and MB are powers of 1,000, and KiB and MiB powers of 1,024. The rate of --churn is
+a percentage per s, min or h.
 
-The overlay is fixed, so that copies stay on the topology. It heals if nodes fail, join or do not
-relay, unless a topology file gives latencies. --overlay overrides this.
+--uplink, --downlink and --placement take classes of nodes. For example,
+1Gbit:1-8,10Mbit:20%,50Mbit gives nodes 1 to 8 the first rate, 20% of the others the second, and
+the rest the third. Several classes without nodes share the rest equally. The same percentages
+select the same nodes in both directions. With --size, --batch or a bandwidth, each node is on its
+own host, with datagrams of up to 1,200 bytes. A link with a limited bandwidth queues up to 100 ms
+of traffic.
+
+By default, nodes keep the links of the topology (--overlay fixed). If nodes fail, join or do not
+relay, they replace lost links instead (--overlay healing), unless a topology file gives
+latencies.
 
 Coverage is the fraction of nodes that have a message. The last delivery hop is the depth of the
 tree of first copies. Relative message redundancy is m / (n - 1) - 1 for m copies with a payload
@@ -134,10 +141,10 @@ pub(crate) struct Args {
     strategy: Strategy,
     #[command(flatten)]
     scenario: ScenarioOptions,
-    /// Seed that reproduces a run [default: random, and printed]
+    /// Random seed that reproduces a run [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Run this many consecutive seeds in parallel, starting at --seed, and show the means
+    /// Average K runs, with random seeds counting up from --seed
     #[arg(long, value_name = "K", default_value_t = 1)]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=SEEDS_MAX))]
     #[arg(conflicts_with_all = ["dot", "html", "capture", "csv"])]

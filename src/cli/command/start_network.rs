@@ -36,16 +36,18 @@ pub(crate) const USAGE: &str = "gossip start-network [TOPOLOGY] [OPTIONS]";
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  gossip start-network --plot
-  gossip start-network --open
-  gossip start-network random 5
-  gossip start-network small-world:4,0.1 -n 30
-  gossip start-network circular --num-nodes=32 --network ring
-  gossip start-network -n 8 --join seed.example.org --key-file cluster.key
+  gossip start-network circular --num-nodes=32 --plot
+  gossip stop-network
+  gossip start-network small-world:4,0.1 -n 30 --network small --open
+  gossip stop-network --network small
+  gossip start-network -n 8 --join seeds.example.org --key-file cluster.key --foreground
+
+The nodes run in the background until `gossip stop-network`, or with --foreground until Ctrl-C.
+With --open alone, Ctrl-C ends only the page. To run several networks at once, give each a name
+with --network.
 
 The file name after --plot is optional: `--plot circular` starts a ring and plots it to the
-default file. To plot to a file named like a topology, write ./circular. With --open, Ctrl-C
-ends the page and leaves the network running, unless --foreground is also given.";
+default file. To plot to a file named like a topology, write ./circular.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("events", args::with_variable))]
@@ -63,15 +65,16 @@ pub(crate) struct Args {
     /// free hundred]
     #[arg(long, value_name = "P")]
     ports_origin: Option<u16>,
-    /// Seed for the graph and the protocol [default: random, and printed]
+    /// Random seed for the graph and the protocol [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Serve /metrics, /health, /ready and /caught-up over HTTP, node N on port P+N; ADDR is P
-    /// (loopback) or IP:P
+    /// Serve metrics and health checks over HTTP, node N on port P+N. ADDR is IP:P, or P for loopback
     #[arg(long, value_name = "ADDR", value_parser = args::metrics)]
     metrics: Option<SocketAddr>,
-    /// Join the nodes to the cluster at this seed [default PORT: 7000]; can be repeated. They listen
-    /// on all addresses, are named HOSTNAME-1, HOSTNAME-2, ... and are numbered from a random base
+    /// Join the cluster through this seed node; can be repeated
+    ///
+    /// The default port is 7000. The nodes listen on all addresses, are named HOSTNAME-1, HOSTNAME-2
+    /// and so on, and are numbered from a random base
     #[arg(long, value_name = "HOST[:PORT]", requires = "key_file")]
     join: Vec<Seed>,
     /// File that contains the keys of the cluster to join; reloaded when it changes

@@ -21,10 +21,10 @@ Examples:
   gossip status --network ring
 
 Summarises each of your networks, or the one given with --network: how many nodes are up, whether
-the overlay has split into components, the active faults, and the coverage of the newest message.
-If senders are held, it says why, and names any slow peer. It also names the nodes that have had
-gaps, those that keep their messages on disk, and those whose disk is failing or clock is wrong.
-For a node that has not caught up or waits through a partition, it says what that is waiting for.
+the network has split, the active faults, and how far the newest message has spread. If senders
+have to wait, it says why, and names any slow peer. It also names the nodes that have had gaps,
+those that keep their messages on disk, and those whose disk is failing or clock is wrong. If a
+node has not caught up, or is waiting out a partition, it says what the node is waiting for.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 

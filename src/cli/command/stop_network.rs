@@ -8,7 +8,10 @@ use crate::network::Outcome;
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip stop-network
-  gossip stop-network --network ring";
+  gossip stop-network --network ring
+
+Nodes on other hosts keep running. If there are any, the nodes on this machine first pass their
+stored messages on. If that fails for a node without a data directory, the command exits with 1.";
 
 /// Stops the network and reports any nodes that could not be stopped.
 pub(crate) fn run(global: &Global) -> Result<(), Error> {

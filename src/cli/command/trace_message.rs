@@ -30,28 +30,30 @@ Examples:
 Queries every live node for when it received the message, from which neighbour and over which
 path. Times are relative to when the message was sent. The tree shows which node infected which;
 unbranched chains and sibling leaves share a line. Without --full, the tree is truncated to fit a
-screen.
+screen. The page of --html can open at a moment of the replay: spread.html#60 is at 60%.
 
 Nodes that were added or restarted later received the message when they joined. They count like
 any other node, so the time to reach the last few nodes can be minutes.
 
 Coverage counts each node once, even if it was restarted. A node that cannot be queried counts as
 reached if it appears on the path of a copy. Otherwise its state is unknown, and so is the
-percentage. `known here` means that the network may have further nodes; --expect-coverage then
-fails.
+percentage. If the output says `known here`, the network may have further nodes, and
+--expect-coverage fails.
 
-In a cluster, the nodes on all hosts are queried, and `last` is the newest message on this host.
-Times are converted to the origin's clock, by offsets estimated from the queries' round trips.
+In a cluster, the nodes on all hosts are queried, and `last` is the message with the highest stamp
+on this host. Times are converted to the origin's clock, by offsets estimated from the queries'
+round trips. The latencies of `get-messages` and `watch-network` have no such correction.
 
-The lower bound of a metric holds for any protocol: the distance in hops from the origin to the
-farthest node, each hop as fast as the fastest one observed; one copy per node other than the
-origin; one frame per copy. The theory is a lossless flood over the links in use: 2·|E|·R copies
-if every node has at least two neighbours, with an exact correction for leaves. A flood that
-never sends a message back to its sender needs only 2·|E| − (n − 1) copies, but here a node that
+No protocol can beat the lower bound of a metric. That bound assumes shortest paths, each hop as
+fast as the fastest one observed, one copy per node other than the origin, and one frame per copy.
+
+The theory is a lossless flood over the |E| links in use, with R from --relays: 2·|E|·R copies if
+every node has at least two neighbours, with an exact correction for leaves. A flood that never
+sends a message back to its sender needs only 2·|E| − (n − 1) copies, but here a node that
 receives a second copy does send one back, which acknowledges the first. An estimate assumes that
-every hop takes the median time, and can be too high or too low. Values that do not apply,
-because of repair, a partition or changed links, are omitted. Bytes are the exact frame sizes of
-the copies, as counted by their senders.";
+every hop takes the median time, and can be too high or too low. Values that do not apply, because
+of repair, a partition or changed links, are omitted. Bytes are the exact frame sizes of the
+copies, as counted by their senders.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

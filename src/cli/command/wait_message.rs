@@ -20,9 +20,10 @@ Examples:
 Exits with 0 as soon as the message reaches the coverage. On timeout, exits with 1 and reports
 which nodes lack the message and why. A node that cannot be queried counts as lacking it.
 
-In a cluster, the nodes on all hosts count. A dead member counts as lacking the message. No
-coverage is reached while there may be further members out of sight: if a member does not answer,
-has lost all its neighbours, or is dead and had a neighbour that is not listed.";
+In a cluster, the nodes on all hosts count. A dead member counts as lacking the message. The
+command does not succeed while the cluster may have members that it cannot see. That is so if a
+member does not answer, has lost all its neighbours, or is dead and had a neighbour that is not
+listed.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

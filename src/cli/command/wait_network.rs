@@ -20,7 +20,7 @@ Examples:
 Exits with 0 as soon as the condition holds, and with 1 on timeout. A network is quiet when no
 node is missing a message or waiting for an acknowledgement from a live neighbour.
 
-In a cluster, the nodes on all hosts count. It is not known to be quiet while a member does not
+In a cluster, the nodes on all hosts count. --quiet does not succeed while a member does not
 answer or has lost all its neighbours.";
 
 #[derive(Debug, clap::Args)]

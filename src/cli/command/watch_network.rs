@@ -15,8 +15,8 @@ Examples:
 Prints one line per event: a message accepted or delivered (with hop count and latency); a gap of
 messages that a node gave up on; a peer suspected, dead, alive or gone; a link added or dropped; a
 limit reached for the first time; and the faults, heals, pauses, kills and starts caused by
-commands. Nodes that start later are watched too. With --json, each line is a JSON document and
-long texts are not truncated.
+commands. Nodes that start later are watched too. Events are held briefly, so that they appear in
+order of time. With --json, each line is a JSON document and long texts are not truncated.
 
 Nodes never wait for a watcher, which runs at low priority. If events arrive too fast, some are
 dropped and a line reports how many. To consume messages in order and without loss, use

@@ -9,19 +9,19 @@ use crate::cli::render::columns::wrap;
 const INDENT: usize = 26;
 /// The same on a narrow terminal.
 const NARROW_INDENT: usize = 8;
-/// Help that would be longer leaves its explanation to the man page.
-const LINES_MAX: usize = 100;
+/// A `--help` that would be longer leaves its explanation to `gossip help`.
+pub(super) const LINES_MAX: usize = 120;
 /// The examples that are shown in its place, including their heading.
 const EXAMPLE_LINES: usize = 4;
 
 /// Gives this layout to the subcommands that have a long help.
-pub(super) fn applied(mut all: Command, width: usize) -> Command {
+pub(super) fn applied(mut all: Command, width: usize, lines_max: usize) -> Command {
     // This adds the global options to each subcommand.
     all.build();
     all.mut_subcommands(|command| {
         let Some(text) = command.get_after_long_help() else { return command };
         let options = options(&command, width);
-        let room = LINES_MAX.saturating_sub(options.lines().count());
+        let room = lines_max.saturating_sub(options.lines().count());
         let text = options + &shortened(text.to_string(), room, command.get_name());
         command.help_template(TEMPLATE).after_help(&text).after_long_help(text)
     })
@@ -32,7 +32,10 @@ fn options(command: &Command, width: usize) -> String {
     let mut all: Vec<&Arg> = command.get_arguments().filter(|arg| !arg.is_hide_set()).collect();
     let is_global =
         |arg: &Arg| arg.is_global_set() || ["help", "version"].contains(&arg.get_id().as_str());
-    all.sort_by_key(|arg| (!arg.is_positional(), is_global(arg), arg.is_hide_short_help_set()));
+    all.sort_by_key(|arg| {
+        let order = (!arg.is_positional() && !is_global(arg)).then(|| arg.get_display_order());
+        (!arg.is_positional(), is_global(arg), arg.is_hide_short_help_set(), order)
+    });
 
     let mut sections: Vec<(&str, String)> = Vec::new();
     for arg in all {
@@ -57,8 +60,8 @@ fn row(arg: &Arg, width: usize) -> String {
         _ => format!("  {arg}  "),
     };
 
-    let mut about =
-        arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let about = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let mut about = about.replace("\n\n", ". ");
     if arg.get_action().takes_values() {
         if let ([default], false) = (arg.get_default_values(), arg.is_hide_default_value_set()) {
             about += &format!(" [default: {}]", default.display());
@@ -75,11 +78,11 @@ fn row(arg: &Arg, width: usize) -> String {
     wrap(&format!("{name:<indent$}{about}"), width, indent) + "\n"
 }
 
-/// If `text` exceeds `room` lines, keeps its first examples and points to the man page.
+/// If `text` exceeds `room` lines, keeps its first examples and points to `gossip help`.
 fn shortened(text: String, room: usize, command: &str) -> String {
     match text.split_once("\n\n") {
         Some((examples, _)) if text.lines().count() > room => format!(
-            "{}\n\n`man gossip-{command}` has the details; `gossip man DIR` writes the man pages.",
+            "{}\n\n`gossip help {command}` has more examples, and explains the command.",
             examples.lines().take(EXAMPLE_LINES).collect::<Vec<_>>().join("\n")
         ),
         _ => text,

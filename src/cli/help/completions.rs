@@ -28,7 +28,7 @@ Examples:
   gossip completions fish > ~/.config/fish/completions/gossip.fish
   source <(gossip completions zsh)    # in ~/.zshrc, after compinit
 
-The script calls gossip, so it also completes existing nodes, networks and message IDs.";
+The script calls gossip, so it also completes existing nodes, networks and message ids.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

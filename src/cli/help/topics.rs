@@ -24,7 +24,7 @@ pub(super) const TOPICS: [Topic; 4] = [
     },
     Topic {
         name: "limits",
-        about: "Node limits and timings, with their defaults",
+        about: "The names for --limit and --timing, with their defaults",
         text: limit_options::listing,
     },
     Topic {

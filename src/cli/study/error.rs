@@ -86,7 +86,7 @@ impl From<experiment::Error> for Error {
                     None => "the environment sets the shard index but not the shard count".into(),
                 },
                 "pass --shard I/N, or have the scheduler set both the index and the count (see \
-                 docs/operate/deployment.md)",
+                 deploy/README.md)",
             ),
             E::ShardWithMeasuredHops => Self::usage(
                 "cannot shard this experiment",

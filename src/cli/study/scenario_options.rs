@@ -51,10 +51,10 @@ pub(crate) struct ScenarioOptions {
     /// Simulated time at which to stop [default: 60s after last message or fault]
     #[arg(long, value_name = "TIME", value_parser = value::simulated_time)]
     time_limit: Option<Duration>,
-    /// Separate seed for the graph
+    /// Separate random seed for the graph
     #[arg(long, value_name = "S")]
     graph_seed: Option<u64>,
-    /// Separate seed for partners, timers, losses and delays
+    /// Separate random seed for partners, timers, losses and delays
     #[arg(long, value_name = "S")]
     noise_seed: Option<u64>,
 }

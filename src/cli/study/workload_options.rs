@@ -20,7 +20,7 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "size" => ("SIZE", "Payload size, such as 50kB or 1MiB [default: a short text]"),
         "hosts" => (
             "separate|shared",
-            "A host per node, or loopback [default: separate with --size, --batch]",
+            "Whether each node has its own host [default: separate with --size, --batch or a bandwidth]",
         ),
         "uplink" => (
             "RATE",
@@ -31,16 +31,17 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "regions" => ("FILE.csv", "Table of latencies between regions, instead of --delay"),
         "round-trip" => (
             "yes|no",
-            "Halve the times in --regions, or else in the topology file [default: detected]",
+            "Whether the latencies in --regions, or else in the topology file, are round trips and \
+             must be halved [default: detected]",
         ),
         "latency-unit" => (
             "UNIT",
-            "Unit of the bare latencies in the table of --regions, or else in the topology file: \
+            "Unit of latencies that have none, in --regions or else in the topology file: \
              s, ms or us [default: as its caption says, or else ms]",
         ),
         "latency-column" => (
             "COLUMN",
-            "Column of latencies in the table of --regions, or else in the topology file, by name \
+            "Column of latencies in --regions, or else in the topology file, by name \
              or by number from 1 [default: detected]",
         ),
         "placement" => {
@@ -53,11 +54,8 @@ fn help(key: &str) -> (&'static str, &'static str) {
         "non-relaying" => {
             ("NODES", "Nodes, or a percentage of all, that receive messages but pass none on")
         }
-        "limit" => ("NAME=VALUE", "Override a node limit; repeatable (see `gossip help limits`)"),
-        "timing" => (
-            "NAME=TIME",
-            "Override a node timeout or interval; repeatable (see `gossip help limits`)",
-        ),
+        "limit" => ("NAME=VALUE", "Change a limit; can be repeated (see `gossip help limits`)"),
+        "timing" => ("NAME=TIME", "Change a timing; can be repeated (see `gossip help limits`)"),
         _ => unreachable!("workload key {key} has no help"),
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct SimulationOptions {
     #[arg(short, long, value_name = "N")]
     #[arg(value_parser = args::integer::<u32>(1..=10_000))]
     num_nodes: Option<u32>,
-    /// Seed that reproduces a run [default: random, and printed]
+    /// Random seed that reproduces a run [default: random, and printed]
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
     #[command(flatten)]

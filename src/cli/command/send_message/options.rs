@@ -17,7 +17,7 @@ pub(super) struct Options {
     /// Topic by which followers filter, up to 255 bytes [default: none]
     #[arg(long, value_name = "T")]
     topic: Option<Topic>,
-    /// Make it the topic's value, which every node keeps until it is replaced
+    /// Make the message its topic's retained value, which every node keeps
     #[arg(long)]
     pub(super) retain: bool,
     /// Print the id only once K other nodes hold the message
@@ -26,8 +26,10 @@ pub(super) struct Options {
     /// Has no effect: with --replicas, only confirmed ids are printed
     #[arg(long, requires = "replicas", hide = true)]
     confirmed_only: bool,
-    /// Fail unless accepted and confirmed in this time [default: 10s to confirm, 40s for the node
-    /// to catch up with --retain --replicas, otherwise none]
+    /// Fail unless the message is accepted and confirmed in this time [default: no limit to accept,
+    /// 10s to confirm]
+    ///
+    /// With --retain and --replicas, the node has 40s by default to catch up first
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     pub(super) timeout: Option<Duration>,
 }
