@@ -1,7 +1,7 @@
 //! What differs between operating systems.
 //!
 //! `linux` and `portable` have the same items. The feature `portable` selects the latter on Linux
-//! too, so that it can be tested there. `docs/reference/platforms.md` compares them.
+//! too, so that it can be tested there. Its header compares the two.
 
 use std::fs::{self, File};
 use std::io::{self, Seek, Write};

@@ -1,4 +1,10 @@
 //! The implementation for Linux: `/proc`, pidfd, memfd and inotify.
+//!
+//! It also runs in gVisor (checked with Debian 13's `runsc`), which lacks some of these:
+//!
+//! - Without pidfd, a signal goes to the pid, immediately after the process's identity is checked.
+//! - `/proc` does not show ignored signals, so they are found by running `/bin/sh`.
+//! - The kernel's limits on processes are unknown, and are reported when a node cannot start.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

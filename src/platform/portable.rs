@@ -1,4 +1,47 @@
 //! The implementation for systems other than Linux. `linux.rs` documents what the items promise.
+//!
+//! It is written for macOS, but has only been type-checked for it. The release check runs it on Linux
+//! with the feature `portable`. Such a build is only for tests, and treats the networks of a normal
+//! build as another machine's. On macOS, the tests that need namespaces, `/proc` or Linux tools are
+//! compiled out or ignored; `scripts/test --all` runs the latter anyway, and they fail. The benchmarks
+//! compile there, but need Linux to run.
+//!
+//! # Differences
+//!
+//! | | Linux | macOS |
+//! |---|---|---|
+//! | A process is identified by its pid and | its start time in clock ticks | its start time in seconds |
+//! | A signal, after checking that and the `run-node` argument | goes through a pidfd | goes to the pid immediately afterwards |
+//! | A node's configuration, and a handler's payload | memfd | An unlinked temporary file with mode 600 |
+//! | Changes to a network's record | inotify | Polled every 50 ms |
+//! | Signals ignored at startup, as under `nohup` | Read from `/proc` | Found by running `/bin/sh` once |
+//! | The process that has a busy port | Named in the error | Not named |
+//! | Limits on processes | Checked before the first node starts | Reported when a node cannot start |
+//! | A cursor passes a line in a pipe | Once its reader has read again | Once it is written |
+//! | Overwriting a picture on a full disk | Keeps the old one | May damage it |
+//!
+//! # What the code assumes about macOS
+//!
+//! This covers the node's crate too. Paths are in Apple's kernel, [xnu](https://github.com/apple-oss-distributions/xnu) 11417.101.15.
+//!
+//! | Fact | Source | Consequence |
+//! |---|---|---|
+//! | A UDP datagram must fit the send buffer, by default 9,216 bytes | `udp_sendspace` in `bsd/netinet/udp_usrreq.c` | Nodes request 4 MiB |
+//! | A buffer above `kern.ipc.maxsockbuf` is reduced, or refused with `ENOBUFS` | `sbreserve` in `bsd/kern/uipc_socket2.c` | Nodes halve the request until it is granted |
+//! | AirPlay Receiver listens on TCP port 7000 | [puma-dev 288](https://github.com/puma/puma-dev/issues/288) | `start-network` begins at 7001. If `run-node` cannot have its control port, the error names AirPlay |
+//! | With `SO_REUSEADDR`, 127.0.0.1 can be bound beside a wildcard listener of the same user | `in_pcbbind` in `bsd/netinet/in_pcb.c` | The control port sets it, so it should usually coexist with AirPlay |
+//! | Descriptors are limited by both `ulimit -n` and `kern.maxfilesperproc` | `bsd/kern/kern_resource.c` | Starting nodes stays within `ulimit -n`. Watching, polling and `open-network` raise it according to the number of nodes |
+//! | A closed TCP connection holds one of 16,384 local ports for 30 s, which allows about 550 new ones a second | `TCPTV_MSL` in `bsd/netinet/tcp_timer.h` | Commands that poll keep their connections, unless descriptors are short or `control-connections-max` is below 16 |
+//! | With `MSG_DONTWAIT`, a send fails with `EAGAIN` while another thread sends on the socket. The flag does not affect waiting for buffer space | `sosendcheck` in `bsd/kern/uipc_socket.c` | Nodes send without it |
+//! | Since macOS 15, sending without the Local Network permission fails with `EHOSTUNREACH` | [dotnet/runtime 114450](https://github.com/dotnet/runtime/issues/114450) | The node's warning names the permission |
+//! | sysinfo lists no processes if many start while it reads them | `get_proc_list` in sysinfo 0.38 | An empty listing is retried, and never means that a node has exited |
+//! | The loopback interface is `lo0`, and its only IPv4 address is 127.0.0.1 | [dcrdex 2647](https://github.com/decred/dcrdex/issues/2647) | Local nodes differ only by port. Advice names `ifconfig` and `lsof` |
+//! | `fsync` does not flush the drive's cache | `bsd/man/man2/fsync.2` | Data directories, key files and cursors use `F_FULLFSYNC` |
+//! | Received `IP_PKTINFO` has `ipi_addr`, but no `ipi_spec_dst` | `ip_savecontrol` in `bsd/netinet/ip_input.c` | Nodes fall back on `ipi_addr` |
+//! | A dual-stack socket reports IPv4 arrivals with `IPV6_PKTINFO`, but sends to IPv4 only with `IP_PKTINFO` | `ip6_savecontrol` in `bsd/netinet6/ip6_input.c`, `udp_check_pktinfo` in `bsd/netinet/udp_usrreq.c` | Replies to IPv4 peers use `IP_PKTINFO` on every system |
+//! | `poll` reports a hangup only if asked, and returns `POLLNVAL` for devices such as `/dev/tty` | `poll_nocancel` in `bsd/kern/sys_generic.c`, `bsd/man/man2/poll.2` | `POLLNVAL` does not end a command. Writes to such a device block instead |
+//! | `PIPE_BUF` is 512 bytes | `bsd/sys/syslimits.h` | Output to a pipe is written in pieces of that size |
+//! | The boot time moves when the clock is set | `osfmk/kern/clock.c` | `kern.bootsessionuuid` identifies the boot |
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};

@@ -1,8 +1,14 @@
-//! Generates the reference tables of `docs/reference/limits.md` from `Limits` and `Timing`.
+//! Generates the last tables of `docs/reference/limits.md` from constants and `gossip help limits`,
+//! and checks that help against the docs of `Limits` and `Timing`.
 
 use std::time::Duration;
 
-use gossip_protocol::{ConfigError, Limits, NodeOptions, Statistics, Timing};
+use gossip_node::discovery::SEEDS_MAX;
+use gossip_protocol::members::{TAG_BYTES_MAX, TAGS_MAX};
+use gossip_protocol::{
+    ClusterOptions, ConfigError, Limits, NodeOptions, RELAYS_MAX, Security, Statistics, Timing,
+    Topic,
+};
 use schemars::{JsonSchema, schema_for};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -17,7 +23,6 @@ struct Setting {
     default: String,
     /// The counter that records how often the limit was hit, if there is one.
     counter: Option<String>,
-    description: String,
 }
 
 impl Setting {
@@ -49,7 +54,7 @@ fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
         let docs = schema["properties"][field]["description"].as_str().unwrap();
         let docs = docs.split_whitespace().collect::<Vec<_>>().join(" ");
         let default = format_value(default);
-        let Some((description, rest)) = docs.split_once(&format!(" Default: {default}.")) else {
+        let Some((_, rest)) = docs.split_once(&format!(" Default: {default}.")) else {
             panic!("the docs of {field} must state `Default: {default}.`");
         };
         let counter = rest.strip_prefix(" Counter: `").and_then(|rest| rest.strip_suffix("`."));
@@ -57,8 +62,7 @@ fn settings<T: Default + JsonSchema + Serialize>() -> Vec<Setting> {
             rest.is_empty() || Statistics::declared().any(|it| Some(it.name()) == counter),
             "the docs of {field} name no existing counter:{rest}"
         );
-        let (counter, description) = (counter.map(str::to_owned), description.to_owned());
-        Setting { field: field.clone(), default, counter, description }
+        Setting { field: field.clone(), default, counter: counter.map(str::to_owned) }
     };
     defaults.as_object().unwrap().iter().map(setting).collect()
 }
@@ -70,10 +74,6 @@ fn timings() -> Vec<Setting> {
         field: "discovery_time".into(),
         default: format_value(&json!(NodeOptions::default().discovery_time)),
         counter: None,
-        description:
-            "How long [a new cluster waits](../embed/delivery.md#the-wait-of-a-new-cluster) for running \
-                      members to find it. At most 1h."
-                .into(),
     });
     timings
 }
@@ -90,41 +90,77 @@ fn minimum(field: &str) -> u64 {
     }
 }
 
+/// The names and meanings under a heading of `gossip help limits`.
+fn section(help: &str, heading: &str) -> Vec<(String, String)> {
+    let lines = help.lines().skip_while(|line| !line.starts_with(&format!("{heading} (")));
+    let mut rows: Vec<(String, String)> = Vec::new();
+    for line in lines.skip(1).take_while(|line| !line.is_empty()) {
+        match line.strip_prefix("     ") {
+            Some(words) => rows.last_mut().unwrap().1.push_str(words),
+            None => rows.push((line.split_whitespace().next().unwrap().into(), String::new())),
+        }
+    }
+    assert!(!rows.is_empty(), "{heading}");
+    rows
+}
+
+fn inputs_table() -> String {
+    let tag_kib = TAG_BYTES_MAX / 1_024;
+    let rows = [
+        ("Topic", format!("{} bytes", Topic::BYTES_MAX)),
+        ("Node name", format!("{} bytes", ClusterOptions::NAME_BYTES_MAX)),
+        ("Cluster label", format!("{} bytes", Security::LABEL_BYTES_MAX)),
+        ("Tags of a node", format!("{TAGS_MAX}, with {tag_kib} KiB in all")),
+        ("`--join` options", SEEDS_MAX.to_string()),
+        ("`--relays`", RELAYS_MAX.to_string()),
+    ];
+    let rows: String = rows.iter().map(|(input, max)| format!("| {input} | {max} |\n")).collect();
+    format!("| Input | Maximum |\n|---|---|\n{rows}")
+}
+
 #[test]
 fn tables_are_up_to_date() {
-    let (limits, timing) = (settings::<Limits>(), timings());
-    // Descriptions refer to other options by field name, but the page is about the command line.
-    let describe = |setting: &Setting| {
-        limits.iter().chain(&timing).fold(setting.description.clone(), |text, other| {
-            text.replace(&format!("`{}`", other.field), &format!("`{}`", other.name()))
-        })
+    let help = Lab::new().ok("help limits");
+    let all: Vec<Setting> = settings::<Limits>().into_iter().chain(timings()).collect();
+    let find = |name: &str| all.iter().find(|setting| setting.name() == name).unwrap();
+
+    let limit_row = |(name, meaning): (String, String)| {
+        let Setting { field, default, counter } = find(&name);
+        let minimum = format_value(&json!(minimum(field)));
+        let counter = counter.as_ref().map(|name| format!(" (`{name}`)")).unwrap_or_default();
+        format!("| `{name}` | {default} | {minimum} |{meaning}{counter} |\n")
     };
-    let limit_row = |limit: &Setting| {
-        let minimum = format_value(&json!(minimum(&limit.field)));
-        let counter = limit.counter.as_ref().map_or("none".into(), |name| format!("`{name}`"));
-        let (name, default, description) = (limit.name(), &limit.default, describe(limit));
-        format!("| `{name}` | {default} | {minimum} | {counter} | {description} |\n")
+    let timing_row = |(name, meaning): (String, String)| {
+        format!("| `{name}` | {} |{meaning} |\n", find(&name).default)
     };
-    let timing_row = |setting: &Setting| {
-        format!("| `{}` | {} | {} |\n", setting.name(), setting.default, describe(setting))
+    let tables = |limits: &str, timings: &str| {
+        format!(
+            "| `--limit` | Default | Minimum | What it limits, and what happens at it |\n\
+             |---|---|---|---|\n{}\n\
+             | `--timing` | Default | Meaning |\n|---|---|---|\n{}",
+            section(&help, limits).into_iter().map(limit_row).collect::<String>(),
+            section(&help, timings).into_iter().map(timing_row).collect::<String>(),
+        )
     };
+
     // Check the minimum that the text below states, with `late_tick` as an example of an interval.
     let too_short = Timing { late_tick: Duration::from_micros(999), ..Timing::default() };
     assert!(too_short.validate().is_err(), "the page states a minimum of 1ms");
     assert_eq!(Timing { late_tick: Duration::from_millis(1), ..too_short }.validate(), Ok(()));
 
-    let tables = format!(
-        "\n## Limits\n\n\
-         Set with `--limit NAME=VALUE`. Minimums are for one node with otherwise default limits.\n\n\
-         | Name | Default | Minimum | Counter | Description |\n|---|---|---|---|---|\n{}\
-         \n## Intervals\n\n\
-         Set with `--timing NAME=VALUE`. The minimum of every interval is 1ms, and a `-min` must not\n\
-         exceed its `-max`. Typical ranges assume RTTs of up to a few tens of milliseconds.\n\n\
-         | Name | Default | Description |\n|---|---|---|\n{}",
-        limits.iter().map(limit_row).collect::<String>(),
-        timing.iter().map(timing_row).collect::<String>(),
+    let text = format!(
+        "\n### Inputs\n\nA larger value is refused.\n\n{}\n\
+         ## Limits and timings that you can set\n\n\
+         A time takes a unit (`us`, `ms`, `s`, `min`, `h` or `d`), and is at least 1ms. A value below its\n\
+         minimum is raised, with a warning. The minimums shown are those of a single node.\n\n{}\n\
+         ## Protocol tuning\n\n\
+         These are for experiments, and a cluster should not need them. The API documentation of `Limits`\n\
+         and `Timing` gives the trade-off and typical range of each.\n\n{}",
+        inputs_table(),
+        tables("Limits", "Timings"),
+        tables("Tuning limits", "Tuning timings"),
     );
-    generated::assert_up_to_date("docs/reference/limits.md", &tables);
+    generated::assert_up_to_date("docs/reference/limits.md", &text);
 }
 
 #[test]

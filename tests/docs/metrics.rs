@@ -1,5 +1,5 @@
-//! The `--metrics` HTTP endpoint: its Prometheus series, the `/health` and `/ready` probes, and
-//! misbehaving clients. One test generates the table in `docs/operate/metrics.md`.
+//! The `--metrics` HTTP endpoint: its Prometheus series, the `/health` and `/ready` checks, and
+//! misbehaving clients. One test generates the table in `docs/reference/metrics.md`.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -83,7 +83,7 @@ fn series_are_up_to_date() {
     let helps = text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
     let rows: String = helps.map(|(name, help)| format!("| `{name}` | {help} |\n")).collect();
     generated::assert_up_to_date(
-        "docs/operate/metrics.md",
+        "docs/reference/metrics.md",
         &format!("\n| Series | Meaning |\n|---|---|\n{rows}"),
     );
 }

@@ -12,27 +12,27 @@ const GUIDES: [(&str, &str); 26] = [
     ("api-token-file", "embed/http-api.md#tokens"),
     ("batch", "internals/protocol.md#batching"),
     ("cluster", "operate/security.md#cluster-labels"),
-    ("commit-interval", "operate/data-directory.md#commit-interval"),
-    ("data-dir", "operate/data-directory.md"),
+    ("commit-interval", "operate/storage.md#commit-interval"),
+    ("data-dir", "operate/storage.md"),
     ("encrypt", "operate/security.md#encryption"),
-    ("events", "operate/deployment.md#logs"),
-    ("gap-timeout", "embed/delivery.md"),
-    ("handover-timeout", "embed/delivery.md#stopping-a-node"),
+    ("events", "operate/troubleshooting.md#logs"),
+    ("gap-timeout", "embed/reading.md#gaps"),
+    ("handover-timeout", "embed/sending.md#stopping-a-node"),
     ("join", "operate/deployment.md#join-a-cluster"),
     ("key-file", "operate/security.md#rotating-the-key"),
-    ("limit", "reference/limits.md#limits"),
-    ("log-level", "operate/deployment.md#logs"),
-    ("member-table", "embed/members.md"),
-    ("metrics", "operate/metrics.md"),
-    ("min-members", "embed/delivery.md#cut-off-and-caught-up"),
+    ("limit", "reference/limits.md#limits-and-timings-that-you-can-set"),
+    ("log-level", "operate/troubleshooting.md#logs"),
+    ("member-table", "embed/values-and-members.md#members"),
+    ("metrics", "reference/metrics.md"),
+    ("min-members", "embed/reading.md#cut-off-and-caught-up"),
     ("offload", "reference/limits.md#datagram-size"),
-    ("partition-wait", "embed/delivery.md#waiting-through-a-partition"),
-    ("retention-age", "embed/delivery.md#retention"),
-    ("slow-peers", "internals/protocol.md#slow-peers"),
-    ("spool-bytes-max", "embed/following.md#slow-consumers"),
+    ("partition-wait", "embed/reading.md#waiting-through-a-partition"),
+    ("retention-age", "embed/sending.md#retention"),
+    ("slow-peers", "embed/sending.md#when-a-send-waits"),
+    ("spool-bytes-max", "embed/reading.md#slow-consumers"),
     ("strategy", "operate/deployment.md#choosing-a-strategy"),
-    ("tag", "embed/members.md#tags"),
-    ("timing", "reference/limits.md#intervals"),
+    ("tag", "embed/values-and-members.md#tags"),
+    ("timing", "reference/limits.md#limits-and-timings-that-you-can-set"),
 ];
 
 /// The option as it is typed, with a link to its guide.
@@ -51,17 +51,20 @@ fn usage(option: &Arg) -> String {
 }
 
 fn row(option: &Arg) -> String {
-    let help = option.get_help().unwrap().to_string();
+    let help = option.get_long_help().or(option.get_help()).unwrap().to_string();
+    let help = help.replace("\n\n", ". ");
     let help = help.split(". Also set by ").next().unwrap();
-    let (meaning, stated) = help.split_once(" [default: ").unwrap_or((help, "none"));
+    let (before, rest) = help.split_once(" [default: ").unwrap_or((help, "none]"));
+    let (stated, after) = rest.split_once(']').unwrap();
+    let meaning = format!("{before}{after}");
     let default = match option.get_default_values() {
         [value] => value.to_str().unwrap(),
         _ if option.is_required_set() => "required",
-        _ => stated.trim_end_matches(']'),
+        _ => stated,
     };
 
     let variable = format!("`{}`", option.get_env().unwrap().display());
-    let cells = [&usage(option), &variable, default, meaning].map(|it| it.replace('|', "\\|"));
+    let cells = [&usage(option), &variable, default, &meaning].map(|it| it.replace('|', "\\|"));
     format!("| {} |\n", cells.join(" | "))
 }
 
