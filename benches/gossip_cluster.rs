@@ -1,7 +1,7 @@
 //! A cluster of `run-node --join` processes on loopback.
 //!
 //! Each node is recorded as a network of its own, as if it were alone on its host. So a command
-//! reaches the other nodes only through a survey.
+//! reaches the other nodes only through a survey. The nodes encrypt, as they would between hosts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -59,7 +59,8 @@ impl<'a> Cluster<'a> {
         let (seed, addr) = (self.addr(1)?.port(), self.addr(host)?);
         let line = format!("run-node --join localhost:{seed} --listen {addr} --name node-{host}");
         let mut command = self.command(host, &line);
-        command.arg("--key-file").arg(self.site.state_home.join(KEY_FILE)).stdout(Stdio::null());
+        command.args(["--encrypt", "--key-file"]).arg(self.site.state_home.join(KEY_FILE));
+        command.stdout(Stdio::null());
         command.stderr(fs::File::create(self.site.state_home.join(log_name(host)))?);
         Ok(command.spawn()?)
     }

@@ -22,6 +22,9 @@ use crate::system;
 use crate::testbed::{Testbed, address};
 
 const PORT: u16 = 7000;
+const KEY_FILE: &str = "key";
+/// Shortens the wait of a new cluster, which is over before anything is measured.
+pub(crate) const DISCOVERY_TIME: Duration = Duration::from_millis(500);
 /// Times come from the nodes' own timestamps, so polling can be slow.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const START_WITHIN: Duration = Duration::from_secs(60);
@@ -50,7 +53,7 @@ impl<'a> Nodes<'a> {
         arguments: &str,
     ) -> Outcome<Self> {
         let (graph, _) = topology::build(kind, testbed.host_count().into(), SEED)?;
-        Self::start_with(site, testbed, |host| {
+        Self::start_with(site, testbed, testbed.host_count(), |host| {
             let peer = |peer: u32| format!(" --peer {peer}@{}:{PORT}", address(peer as u8));
             let peers = topology::neighbours(&graph, host.into()).into_iter().map(peer);
             format!("{host} {arguments} --listen 0.0.0.0:{PORT}{}", String::from_iter(peers))
@@ -68,12 +71,32 @@ impl<'a> Nodes<'a> {
         testbed: &'a Testbed,
         arguments: impl Fn(u8) -> String,
     ) -> Outcome<Self> {
-        Self::start_with(site, testbed, |host| format!("--join {} {}", address(1), arguments(host)))
+        Self::join_first(site, testbed, testbed.host_count(), arguments)
+    }
+
+    /// Like [`Nodes::join_with`], on only the first `count` hosts. Returns when all have caught up.
+    pub(crate) fn join_first(
+        site: &'a Site,
+        testbed: &'a Testbed,
+        count: u8,
+        arguments: impl Fn(u8) -> String,
+    ) -> Outcome<Self> {
+        let timing = format!("--timing discovery-time={}ms", DISCOVERY_TIME.as_millis());
+        let nodes = Self::start_with(site, testbed, count, |host| {
+            format!("--join {} {timing} {}", address(1), arguments(host))
+        })?;
+
+        // Followers of a node that is catching up wait for its history.
+        nodes
+            .hosts()
+            .try_for_each(|host| nodes.run(host, "check-node --caught-up --timeout 60s"))?;
+        Ok(nodes)
     }
 
     fn start_with(
         site: &'a Site,
         testbed: &'a Testbed,
+        count: u8,
         arguments: impl Fn(u8) -> String,
     ) -> Outcome<Self> {
         let directory = site.state_home.join("paths");
@@ -81,17 +104,15 @@ impl<'a> Nodes<'a> {
             fs::remove_dir_all(&directory)?;
         }
         fs::create_dir(&directory)?;
-        let key = directory.join("key");
+        let key = directory.join(KEY_FILE);
         succeed(gossip_network::command(site, "new-key").arg(&key))?;
         let token = Token::of(&read_key(&key)?);
         let (processes, reply_max) = (Vec::new(), Duration::ZERO);
         let mut nodes =
             Self { site, testbed, directory, processes, token, sender: None, reply_max };
-        for host in nodes.hosts() {
+        for host in 1..=count {
             let mut command = nodes.command(host, &format!("run-node {}", arguments(host)))?;
-            // As variables, so that a variant's options override them.
-            command.args(["--key-file", "key"]);
-            command.env("GOSSIP_EVENTS", "off").env("GOSSIP_ENCRYPT", "off");
+            command.args(["--key-file", KEY_FILE]);
             let log = File::create(nodes.directory.join(format!("{host}.log")))?;
             nodes.processes.push(command.stdout(Stdio::null()).stderr(log).spawn()?);
         }
@@ -102,7 +123,16 @@ impl<'a> Nodes<'a> {
     }
 
     pub(crate) fn hosts(&self) -> std::ops::RangeInclusive<u8> {
-        1..=self.testbed.host_count()
+        1..=self.processes.len() as u8
+    }
+
+    /// The next start of nodes empties it.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    pub(crate) fn key(&self) -> Outcome<Key> {
+        read_key(&self.directory.join(KEY_FILE))
     }
 
     pub(crate) fn pids(&self) -> Vec<u32> {

@@ -17,13 +17,10 @@ use crate::report::Outcome;
 
 /// The most requests to a node that wait for their answer: one that it deals with, and the next.
 const REQUESTS_MAX: usize = 2;
-/// The names of the networks.
-const CLEAR: &str = "default";
-const ENCRYPTED: &str = "encrypted";
+const NETWORK: &str = "default";
 
 pub(crate) struct Ours<'a> {
     site: &'a Site,
-    name: &'static str,
     record: Record,
     lines: BTreeMap<u32, Line>,
     accepted: u64,
@@ -37,32 +34,11 @@ struct Line {
 
 impl<'a> Ours<'a> {
     pub(crate) fn start(site: &'a Site, kind: Kind, nodes: u32) -> Outcome<Self> {
-        Self::start_with(site, kind, nodes, "")
-    }
-
-    /// With further options of `start-network`.
-    pub(crate) fn start_with(site: &'a Site, kind: Kind, nodes: u32, more: &str) -> Outcome<Self> {
-        let options = format!("--ports-origin {} {more}", site.ports_origin);
-        Self::launch(site, CLEAR, kind, nodes, &options)
-    }
-
-    /// On the ports behind those of a clear network of the same size, so that both can run.
-    pub(crate) fn start_encrypted(site: &'a Site, kind: Kind, nodes: u32) -> Outcome<Self> {
-        let options = format!("--encrypt --ports-origin {}", u32::from(site.ports_origin) + nodes);
-        Self::launch(site, ENCRYPTED, kind, nodes, &options)
-    }
-
-    fn launch(
-        site: &'a Site,
-        name: &'static str,
-        kind: Kind,
-        nodes: u32,
-        options: &str,
-    ) -> Outcome<Self> {
-        let options = format!("--network {name} --seed {SEED} {options}");
+        let options =
+            format!("--network {NETWORK} --seed {SEED} --ports-origin {}", site.ports_origin);
         run(site, &format!("start-network {kind} --num-nodes {nodes} {options}"))?;
-        let record = StateDir::at(&site.state_home.join("gossip")).load(name)?;
-        Ok(Self { site, name, record, lines: BTreeMap::new(), accepted: 0 })
+        let record = StateDir::at(&site.state_home.join("gossip")).load(NETWORK)?;
+        Ok(Self { site, record, lines: BTreeMap::new(), accepted: 0 })
     }
 
     fn ask(&self, node: u32, request: &Request) -> Outcome<Response> {
@@ -158,22 +134,20 @@ impl Network for Ours<'_> {
 
 impl Drop for Ours<'_> {
     fn drop(&mut self) {
-        if let Err(error) = stop(self.site, self.name) {
+        if let Err(error) = stop(self.site) {
             eprintln!("error: {error}");
         }
     }
 }
 
-/// Stops the networks of a bench that was killed.
+/// Stops the network of a bench that was killed.
 pub(crate) fn stop_leftovers(site: &Site) {
-    for name in [CLEAR, ENCRYPTED] {
-        // Usually there is no such network, which is an error.
-        let _ = stop(site, name);
-    }
+    // Usually there is no such network, which is an error.
+    let _ = stop(site);
 }
 
-fn stop(site: &Site, name: &str) -> Outcome<()> {
-    run(site, &format!("stop-network --network {name}"))
+fn stop(site: &Site) -> Outcome<()> {
+    run(site, &format!("stop-network --network {NETWORK}"))
 }
 
 /// A command line of the program, words split at spaces.

@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use gossip_protocol::Limits;
@@ -11,13 +10,13 @@ use serde_json::{Value, json};
 
 use crate::counting_client::{Client, Protocol};
 use crate::environment::Site;
-use crate::nats_cluster::{PROGRAM, exchange};
+use crate::nats_cluster::exchange;
+use crate::nats_servers;
 use crate::report::Outcome;
 use crate::system::Children;
-use crate::testbed::{Testbed, address, zone_of};
+use crate::testbed::{Testbed, zone_of};
 
 const REPLICAS: u8 = 3;
-const CLIENT_ADDR: &str = "127.0.0.1:4222";
 /// A cluster without a leader does not answer, so requests are repeated.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -53,20 +52,9 @@ impl<'a> JetStream<'a> {
         storage: Storage,
         directory: &Path,
     ) -> Outcome<Self> {
-        let route = |host| format!("nats://{}:6222", address(host));
-        let routes = Vec::from_iter((1..=REPLICAS).map(route)).join(",");
-        let mut cluster = Self { site, testbed, servers: Children::default(), connections: 0 };
-        for host in 1..=testbed.host_count() {
-            let name = host.to_string();
-            let mut server = testbed.host(host).command(PROGRAM);
-            server.args(["--addr", "127.0.0.1", "--name", &name, "--cluster_name", "bench"]);
-            server.args(["--cluster", &route(host), "--routes", &routes]);
-            if host <= REPLICAS {
-                server.args(["--jetstream", "--store_dir"]).arg(directory.join(&name));
-            }
-            cluster.servers.0.push(server.stderr(Stdio::null()).spawn()?);
-            site.wait_until("a NATS server answers", || Ok(cluster.connect(host).is_ok()))?;
-        }
+        let store = |host: u8| (host <= REPLICAS).then(|| directory.join(host.to_string()));
+        let servers = nats_servers::start(site, testbed, store)?;
+        let mut cluster = Self { site, testbed, servers, connections: 0 };
 
         let limits = Limits::default();
         let stream = json!({
@@ -127,7 +115,7 @@ impl<'a> JetStream<'a> {
         self.connections += 1;
         let inbox = format!("in{}", self.connections);
 
-        let mut socket = self.testbed.host(host).enter(|| TcpStream::connect(CLIENT_ADDR))?;
+        let mut socket = nats_servers::connect(self.testbed, host)?;
         socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         let options = json!({ "verbose": false, "headers": true });
         exchange(&mut socket, &format!("CONNECT {options}\r\nSUB {inbox} 1\r\n"))?;

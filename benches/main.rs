@@ -6,12 +6,10 @@
 //!
 //! The benchmarks are in `parts`. They drive a `gossip_network` or a `bare_network` through the
 //! interface in `load`, and add results to a `report`, which `table` prints and `compare` compares.
-//! `paths`, `hosts` and `growth` run `gossip_hosts` or a `tcp_flow` on a `testbed` of namespaces.
-//! `durable` and `retention` run `embedded` nodes, `serf` and `members` compare with a
-//! `serf_cluster`, and `stream` with a `nats_cluster`. `sites` does so across a `wan`. `page` drives
-//! a `browser`. `confirmed` compares with a `jetstream_cluster`, through a `counting_client`, and so
-//! does `ordinary`, which also counts the requests to a `disk`.
-//! `headlines` selects and formats the results for the manual.
+//! Those between hosts run `gossip_hosts` on a `testbed` of namespaces, which a `wan` can split into
+//! sites. Their references are a `nats_cluster`, a `jetstream_cluster` or a `tcp_flow`. `durable`
+//! and `retention` run `embedded` nodes, `serf` and `members` compare with a `serf_cluster`, and
+//! `page` drives a `browser`. `headlines` selects and formats the results for the manual.
 
 mod browser;
 mod compare;
@@ -27,6 +25,7 @@ mod jetstream_cluster;
 mod load;
 mod namespace;
 mod nats_cluster;
+mod nats_servers;
 mod options;
 mod payloads;
 mod report;
@@ -42,10 +41,10 @@ mod parts {
     pub(super) mod costs;
     pub(super) mod datagrams;
     pub(super) mod durable;
-    pub(super) mod encryption;
     pub(super) mod growth;
     pub(super) mod hosts;
     pub(super) mod import;
+    pub(super) mod interfaces;
     pub(super) mod latency;
     pub(super) mod libraries;
     pub(super) mod lossy;
@@ -64,14 +63,15 @@ mod bare_network;
 mod environment;
 mod system;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 use clap::Parser;
 use environment::Site;
 use options::Options;
 use parts::{
-    api, cluster, confirmed, costs, datagrams, durable, encryption, growth, hosts, import, latency,
-    libraries, lossy, members, ordinary, page, paths, retention, serf, simulator, sites, stream,
+    api, cluster, confirmed, costs, datagrams, durable, growth, hosts, import, interfaces, latency,
+    libraries, lossy, members, ordinary, page, paths, retention, serf, simulator, sites,
     throughput,
 };
 use report::{Outcome, Report};
@@ -97,20 +97,21 @@ fn run(mut options: Options) -> Outcome<()> {
     }
     let site = Site::new(options)?;
     let (commit, machine) = (system::commit(), system::machine());
-    let mut report = Report { version: report::VERSION, commit, machine, figures: Vec::new() };
+    let (settings, figures) = (settings(&site), Vec::new());
+    let mut report = Report { version: report::VERSION, commit, machine, settings, figures };
     if let Some(part) = &site.options.inside {
         let measure = match part.as_str() {
             "api" => api::measure,
             "confirmed" => confirmed::measure,
             "growth" => growth::measure,
             "hosts" => hosts::measure,
+            "interfaces" => interfaces::measure,
             "libraries" => libraries::measure,
             "loss" => lossy::measure,
             "ordinary" => ordinary::measure,
             "paths" => paths::measure,
             "serf" => serf::measure,
             "sites" => sites::measure,
-            "stream" => stream::measure,
             _ => retention::measure,
         };
         let done = measure(&site, &mut report);
@@ -133,36 +134,60 @@ fn run(mut options: Options) -> Outcome<()> {
     done
 }
 
+/// Says how each installed system is run.
+fn settings(site: &Site) -> Vec<String> {
+    let gossip = system::first_line(Command::new(&site.program).arg("--version"));
+    let systems = [
+        (gossip, "default settings unless a benchmark names others; between hosts, they encrypt"),
+        (nats_servers::version(), "TLS between the servers, also for JetStream"),
+        (serf_cluster::version(), "encrypted with a key, as are our nodes beside it"),
+    ];
+    systems.into_iter().filter_map(|(version, how)| Some(format!("{}: {how}", version?))).collect()
+}
+
+/// A part that fails does not keep the others from being measured.
 fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    latency::measure(site, report)?;
-    throughput::measure(site, report)?;
-    hosts::measure(site, report)?;
-    confirmed::measure(site, report)?;
-    ordinary::measure(site, report)?;
-    sites::measure(site, report)?;
-    libraries::measure(site, report)?;
-    api::measure(site, report)?;
-    stream::measure(site, report)?;
-    encryption::measure(site, report)?;
-    costs::memory(site, report)?;
-    costs::start_up(site, report)?;
-    costs::command(site, report)?;
-    datagrams::measure(site, report)?;
-    costs::simulate(site, report)?;
-    simulator::star(site, report)?;
-    simulator::interrupt(site, report)?;
-    costs::vac(site, report)?;
-    import::measure(site, report)?;
-    page::measure(site, report)?;
-    cluster::join(site, report)?;
-    cluster::queries(site, report)?;
-    cluster::idle(site, report)?;
-    growth::measure(site, report)?;
-    durable::measure(site, report)?;
-    retention::measure(site, report)?;
-    lossy::measure(site, report)?;
-    serf::measure(site, report)?;
-    members::beside_serf(site, report)?;
-    members::simulated(site, report)?;
-    paths::measure(site, report)
+    let parts = [
+        latency::measure,
+        throughput::measure,
+        hosts::measure,
+        confirmed::measure,
+        ordinary::measure,
+        sites::measure,
+        libraries::measure,
+        interfaces::measure,
+        api::measure,
+        costs::memory,
+        costs::start_up,
+        costs::command,
+        datagrams::measure,
+        costs::simulate,
+        simulator::star,
+        simulator::interrupt,
+        costs::vac,
+        import::measure,
+        page::measure,
+        cluster::join,
+        cluster::queries,
+        cluster::idle,
+        growth::measure,
+        durable::measure,
+        retention::measure,
+        lossy::measure,
+        serf::measure,
+        members::beside_serf,
+        members::simulated,
+        paths::measure,
+    ];
+
+    let mut has_failed = false;
+    for measure in parts {
+        if let Err(error) = measure(site, report) {
+            // This ends the run after Ctrl-C.
+            site.sleep(Duration::ZERO)?;
+            eprintln!("error: {error}");
+            has_failed = true;
+        }
+    }
+    if has_failed { Err("some benchmarks failed, see above".into()) } else { Ok(()) }
 }

@@ -1,8 +1,7 @@
-//! A cluster of NATS servers on loopback or on hosts, and clients that only count bytes.
+//! A cluster of NATS servers with one on each host, and clients that only count bytes.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::process::{Command, Stdio};
+use std::net::{Shutdown, TcpStream};
 use std::thread;
 use std::time::Duration;
 
@@ -10,14 +9,11 @@ use gossip_node::runtime::clock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::environment::Site;
+use crate::nats_servers;
 use crate::report::Outcome;
 use crate::system::Children;
-use crate::testbed::{Testbed, address};
+use crate::testbed::Testbed;
 
-pub(crate) const PROGRAM: &str = "nats-server";
-/// Server N has its clients on the site's port `CLIENT_PORTS + N`, and routes on `ROUTE_PORTS + N`.
-const CLIENT_PORTS: u32 = 1_000;
-const ROUTE_PORTS: u32 = 1_500;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
@@ -30,50 +26,26 @@ pub(crate) struct NatsCluster<'a> {
 }
 
 impl<'a> NatsCluster<'a> {
-    /// Starts servers with the default options, and waits until a message reaches all subscribers.
-    /// With a `testbed`, each server and its clients have a host of their own.
-    pub(crate) fn form(
-        site: &'a Site,
-        nodes: u32,
-        senders: u32,
-        testbed: Option<&Testbed>,
-    ) -> Outcome<Self> {
-        let (mut servers, mut subscribers) = (Children::default(), Vec::new());
-        let host = |node: u32| testbed.map(|testbed| testbed.host(node as u8));
-        let route = |node| -> Outcome<String> {
-            let local = addr(site, ROUTE_PORTS + node)?;
-            let ip = testbed.map_or(local.ip(), |_| address(node as u8).into());
-            Ok(format!("nats://{ip}:{}", local.port()))
-        };
-        let open = |node| -> Outcome<TcpStream> {
-            let clients = addr(site, CLIENT_PORTS + node)?;
-            let open = || TcpStream::connect(clients);
-            host(node).map_or_else(|| Ok(open()?), |host| host.enter(open))
-        };
-        for node in 1..=nodes {
-            let clients = addr(site, CLIENT_PORTS + node)?;
-            let mut server = host(node).map_or(Command::new(PROGRAM), |it| it.command(PROGRAM));
-            server.args(["--addr", "127.0.0.1", "--port", &clients.port().to_string()]);
-            server.args(["--cluster_name", "bench", "--cluster", &route(node)?]);
-            server.args(["--routes", &route(1)?]);
-            servers.0.push(server.stdin(Stdio::null()).stderr(Stdio::null()).spawn()?);
-            site.wait_until("a NATS server answers", || Ok(open(node).is_ok()))?;
-        }
-        let connect = |node, request: &str| -> Outcome<TcpStream> {
-            let mut stream = open(node)?;
+    /// Starts the servers, and waits until a message reaches all subscribers.
+    pub(crate) fn form(site: &'a Site, testbed: &Testbed, senders: u8) -> Outcome<Self> {
+        let servers = nats_servers::start(site, testbed, |_| None)?;
+        let connect = |host, request: &str| -> Outcome<TcpStream> {
+            let mut stream = nats_servers::connect(testbed, host)?;
             stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
             exchange(&mut stream, &format!("CONNECT {{\"verbose\":false}}\r\n{request}"))?;
             Ok(stream)
         };
+
         let mut publishers =
-            (1..=senders).map(|node| connect(node, "")).collect::<Outcome<Vec<_>>>()?;
-        for node in 1..=nodes {
-            let mut subscriber = connect(node, "SUB t 1\r\n")?;
+            (1..=senders).map(|host| connect(host, "")).collect::<Outcome<Vec<_>>>()?;
+        let mut subscribers = Vec::new();
+        for host in 1..=testbed.host_count() {
+            let mut subscriber = connect(host, "SUB t 1\r\n")?;
             for (index, publisher) in publishers.iter_mut().enumerate() {
                 // A route carries subscriptions in order, so a message to the second proves the first.
-                exchange(&mut subscriber, &format!("SUB ready.{node}.{index} 2\r\n"))?;
+                exchange(&mut subscriber, &format!("SUB ready.{host}.{index} 2\r\n"))?;
                 site.wait_until("NATS has formed a cluster", || {
-                    exchange(publisher, &format!("PUB ready.{node}.{index} 0\r\n\r\n"))?;
+                    exchange(publisher, &format!("PUB ready.{host}.{index} 0\r\n\r\n"))?;
                     exchange(&mut subscriber, "")
                 })?;
                 exchange(&mut subscriber, "UNSUB 2\r\n")?;
@@ -130,20 +102,6 @@ impl<'a> NatsCluster<'a> {
         }
         Ok(waiting.is_empty())
     }
-}
-
-/// Whether there is a server to run. If not, says that `part` is skipped.
-pub(crate) fn is_installed(part: &str) -> bool {
-    let is_installed = Command::new(PROGRAM).arg("--version").output().is_ok();
-    if !is_installed {
-        eprintln!("{part}: skipped\n  why:  there is no `{PROGRAM}`");
-        eprintln!("  next: put the program from Debian's nats-server on the PATH");
-    }
-    is_installed
-}
-
-fn addr(site: &Site, offset: u32) -> Outcome<SocketAddr> {
-    Ok(([127, 0, 0, 1], u16::try_from(u32::from(site.ports_origin) + offset)?).into())
 }
 
 /// Sends `request` and waits until the server has handled it. Returns whether a message arrived.

@@ -5,11 +5,9 @@ use std::path::PathBuf;
 use clap::Parser;
 
 /// The first component of each benchmark's name.
-const PARTS: [&str; 25] = [
+const PARTS: [&str; 24] = [
     "latency",
     "throughput",
-    "stream",
-    "encryption",
     "memory",
     "start-up",
     "command",
@@ -29,6 +27,7 @@ const PARTS: [&str; 25] = [
     "confirmed",
     "ordinary",
     "api",
+    "interfaces",
     "sites",
     "libraries",
 ];
@@ -49,13 +48,13 @@ pub(crate) struct Options {
     /// Use fewer sizes and rounds (about three minutes)
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Measure the results in the manual, and print them as Markdown (about 35 minutes)
+    /// Measure the results in the manual, and print them as Markdown (about 17 minutes)
     #[arg(long)]
     pub(crate) headlines: bool,
     /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = name)]
     pub(crate) only: Vec<String>,
-    /// Number of rounds, each measuring gossip and then the bare forwarder
+    /// Number of rounds, each measuring gossip and its reference
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<u32>,
     /// Show changes since a saved run that exceed the noise; with two files, only compare them
@@ -78,9 +77,12 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 impl Options {
-    /// Whether a figure is asked for, by its name or the beginning of that.
+    /// Whether a figure or a group of figures is asked for: by its name, by the beginning of that,
+    /// or by the name of a figure in the group.
     pub(crate) fn wants(&self, figure: &str) -> bool {
-        let is_meant = |only: &String| format!("{figure}/").starts_with(&format!("{only}/"));
+        let contains =
+            |group: &str, name: &str| format!("{name}/").starts_with(&format!("{group}/"));
+        let is_meant = |only: &String| contains(only, figure) || contains(figure, only);
         self.only.is_empty() || self.only.iter().any(is_meant)
     }
 

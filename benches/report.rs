@@ -1,4 +1,4 @@
-//! The JSON report of a run: each benchmark's samples for gossip and for the bare forwarder, by
+//! The JSON report of a run: each benchmark's samples for gossip and for its reference, by
 //! round. Medians and ratios are derived from the samples.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use gossip_sim::analysis::statistics::{self, Method};
 use serde::{Deserialize, Serialize};
 
 /// The version of the document. It changes when figures are taken in another way.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 /// The units of which more is better; of every other unit, less is.
 pub(crate) const MESSAGES_PER_SECOND: &str = "messages/s";
 pub(crate) const MEGABITS_PER_SECOND: &str = "Mbit/s";
@@ -38,6 +38,9 @@ pub(crate) struct Report {
     pub(crate) commit: String,
     /// Its processors, and its load average of the minute before.
     pub(crate) machine: String,
+    /// A sentence for each system: its version, and whether it encrypts.
+    #[serde(default)]
+    pub(crate) settings: Vec<String>,
     pub(crate) figures: Vec<Figure>,
 }
 

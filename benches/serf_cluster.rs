@@ -11,10 +11,19 @@ use serde_json::{Value, json};
 
 use crate::environment::Site;
 use crate::report::Outcome;
+use crate::system;
 
 /// Agent N gossips on the site's port `GOSSIP_PORTS + N`, and has its RPC on `RPC_PORTS + N`.
 pub(crate) const GOSSIP_PORTS: u16 = 1_000;
 const RPC_PORTS: u16 = 1_500;
+/// 32 bytes in Base64, which select AES-256-GCM.
+const KEY: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+
+/// Returns the name and version of Serf, if it is installed.
+pub(crate) fn version() -> Option<String> {
+    let line = system::first_line(Command::new("serf").arg("version"))?;
+    Some(format!("Serf {}", line.trim_start_matches("Serf ")))
+}
 
 pub(crate) struct SerfCluster<'a> {
     site: &'a Site,
@@ -22,7 +31,7 @@ pub(crate) struct SerfCluster<'a> {
 }
 
 impl<'a> SerfCluster<'a> {
-    /// Starts agents with the default options, and waits until each sees all as alive.
+    /// Starts agents with a key and otherwise the default options, and waits until each sees all as alive.
     pub(crate) fn form(site: &'a Site, nodes: u16) -> Outcome<Self> {
         let mut cluster = Self { site, children: Vec::new() };
         for node in 1..=nodes {
@@ -42,6 +51,7 @@ impl<'a> SerfCluster<'a> {
     pub(crate) fn start(&self, node: u16) -> Outcome<Child> {
         let mut agent = Command::new("serf");
         agent.args(["agent", "-profile=lan", &format!("-node=node-{node}")]);
+        agent.arg(format!("-encrypt={KEY}"));
         agent.arg(format!("-bind={}", self.addr(GOSSIP_PORTS + node)));
         agent.arg(format!("-rpc-addr={}", self.addr(RPC_PORTS + node)));
         if node > 1 {

@@ -86,6 +86,12 @@ pub(crate) fn commit() -> String {
     String::from_utf8_lossy(&output.unwrap_or_default()).trim().to_owned()
 }
 
+/// The first line that a command prints, if it can be run.
+pub(crate) fn first_line(command: &mut Command) -> Option<String> {
+    let output = command.output().ok()?;
+    String::from_utf8_lossy(&output.stdout).lines().next().map(str::to_owned)
+}
+
 /// Moves the calling thread into a network namespace.
 #[cfg(target_os = "linux")]
 pub(crate) fn enter_network_namespace(namespace: impl AsFd) -> io::Result<()> {

@@ -15,8 +15,14 @@ pub(crate) fn print(text: &str) {
     let _ = stdout().lock().write_all(text.as_bytes());
 }
 
+/// The conditions of a run, a line each.
+pub(crate) fn heading(report: &Report) -> String {
+    let place = format!("commit {}; {}\n", report.commit, report.machine);
+    report.settings.iter().fold(place, |text, line| text + line + "\n")
+}
+
 pub(crate) fn text(report: &Report) -> String {
-    let mut text = format!("commit {}; {}\n\n", report.commit, report.machine);
+    let mut text = heading(report) + "\n";
     let mut rows = vec![HEADINGS.map(str::to_owned)];
     rows.extend(report.figures.iter().map(row));
     for row in &rows {

@@ -12,7 +12,6 @@ use crate::embedded::PAYLOAD;
 use crate::environment::Site;
 use crate::gossip_hosts::Nodes;
 use crate::namespace;
-use crate::payloads::Payloads;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
 use crate::system::{self, Children};
 use crate::testbed::{self, Testbed};
@@ -26,32 +25,49 @@ const BACKLOG: usize = 90_000;
 const POOL: usize = 8;
 const CLIENTS: usize = 256;
 const SENT: &[u8] = br#"{"format":1,"id""#;
-const LINES_SENT: &[u8] = br#"{"format":1,"node""#;
-const BATCHES: usize = 100;
-const BATCH_LINES: usize = 500;
+pub(super) const LINES_SENT: &[u8] = br#"{"format":1,"node""#;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    if !["api/send", "api/bulk", "api/follow", "api/lines", "api/memory"]
-        .iter()
-        .any(|name| site.options.wants_slow(name))
-    {
+    if !site.options.wants_slow("api") {
         return Ok(());
     }
     if site.options.inside.is_none() {
         return namespace::run_inside("api", testbed::PROBE, report);
     }
+
+    let (testbed, options) = (Testbed::bridged(2)?, options(site)?);
+    if ["api/send", "api/bulk", "api/follow"].iter().any(|name| site.options.wants(name)) {
+        beside_commands(site, &testbed, &options, report)?;
+    }
+    if site.options.wants("api/memory") {
+        report.add_rounds(site.options.rounds_or(3, 1), |report| {
+            memory(&Nodes::join(site, &testbed, &options)?, &testbed, report)
+        })?;
+    }
+    Ok(())
+}
+
+/// Writes the token file, and returns the options of `run-node` that serve the API.
+pub(super) fn options(site: &Site) -> Outcome<String> {
     fs::write(site.state_home.join("token"), TOKEN)?;
-    let (testbed, mut sends, mut follows) = (Testbed::bridged(2)?, Vec::new(), Vec::new());
-    let options = format!("--api {PORT} --api-token-file ../token");
-    let mut bulks = Vec::new();
+    Ok(format!("--api {PORT} --api-token-file ../token"))
+}
+
+fn beside_commands(
+    site: &Site,
+    testbed: &Testbed,
+    options: &str,
+    report: &mut Report,
+) -> Outcome<()> {
+    let (mut sends, mut bulks, mut follows) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..site.options.rounds_or(3, 1) {
-        let mut nodes = Nodes::join(site, &testbed, &options)?;
-        sends.push(send(&nodes, &connect(&testbed, 1)?)?);
+        let mut nodes = Nodes::join(site, testbed, options)?;
+        sends.push(send(&nodes, &connect(testbed, 1)?)?);
         nodes.send_texts(BACKLOG as u64, PAYLOAD.len())?;
         nodes.wait_for([2], (BACKLOG + 2 * SENDS) as u64)?.ok_or("the messages did not arrive")?;
-        follows.push(follow(&nodes, &connect(&testbed, 2)?)?);
-        bulks.push(bulk(&nodes, &testbed)?);
+        follows.push(follow(&nodes, &connect(testbed, 2)?)?);
+        bulks.push(bulk(&nodes, testbed)?);
     }
     for (name, unit, rounds) in [
         ("api/send", "µs", sends),
@@ -60,19 +76,6 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     ] {
         let (http, command) = rounds.into_iter().unzip();
         report.add(name.into(), unit, http, command);
-    }
-    if site.options.wants_slow("api/lines") {
-        report.add_rounds(site.options.rounds_or(3, 1), |report| {
-            let deployed = |host| format!("{options} --encrypt --data-dir {host}.data");
-            let (http, command) = lines(&Nodes::join_with(site, &testbed, deployed)?, &testbed)?;
-            report.add("api/lines".into(), MESSAGES_PER_SECOND, vec![http], vec![command]);
-            Ok(())
-        })?;
-    }
-    if site.options.wants_slow("api/memory") {
-        report.add_rounds(site.options.rounds_or(3, 1), |report| {
-            memory(&Nodes::join(site, &testbed, &options)?, &testbed, report)
-        })?;
     }
     Ok(())
 }
@@ -106,26 +109,13 @@ fn bulk(nodes: &Nodes<'_>, testbed: &Testbed) -> Outcome<Round> {
     let request = request("POST /v1/messages?", &PAYLOAD);
     let over_http = timed(|| at_once(testbed, POOL, SENDS, &request, SENT))?.0;
     let lines = [&PAYLOAD[..], b"\n"].concat().repeat(BACKLOG);
-    let piped = time_pipe(nodes, "", &lines)?;
+    let piped = time_pipe(nodes, 1, "", &lines)?;
     Ok((vec![(POOL * SENDS) as f64 / over_http], vec![BACKLOG as f64 / piped]))
 }
 
-/// Sends confirmed batches of lines one after another, and then the same lines through the pipe.
-fn lines(nodes: &Nodes<'_>, testbed: &Testbed) -> Outcome<Round> {
-    let batch = Payloads::AUDIT.generate()[..BATCH_LINES].join("\n") + "\n";
-    let request = request("POST /v1/lines?replicas=1&", batch.as_bytes());
-    // Both then meet a full store.
-    time_pipe(nodes, "--replicas 1", batch.repeat(BATCHES).as_bytes())?;
-
-    let over_http = timed(|| at_once(testbed, 1, BATCHES, &request, LINES_SENT))?.0;
-    let piped = time_pipe(nodes, "--replicas 1", batch.repeat(BATCHES).as_bytes())?;
-    let count = (BATCHES * BATCH_LINES) as f64;
-    Ok((vec![count / over_http], vec![count / piped]))
-}
-
 /// Returns the seconds that a pipe with these options takes for its `input`.
-fn time_pipe(nodes: &Nodes<'_>, options: &str, input: &[u8]) -> Outcome<f64> {
-    let mut command = nodes.command(1, &format!("send-message local - -q {options}"))?;
+pub(super) fn time_pipe(nodes: &Nodes<'_>, host: u8, options: &str, input: &[u8]) -> Outcome<f64> {
+    let mut command = nodes.command(host, &format!("send-message local - -q {options}"))?;
     let mut pipe = Children(vec![command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
     let (seconds, ()) = timed(|| {
         pipe.0[0].stdin.take().ok_or("no pipe")?.write_all(input)?;
@@ -200,20 +190,20 @@ fn follow(nodes: &Nodes<'_>, mut http: &TcpStream) -> Outcome<Round> {
     Ok((over_http, rate(follower.0[0].stdout.as_mut().ok_or("no pipe")?)?))
 }
 
-fn connect(testbed: &Testbed, host: u8) -> Outcome<TcpStream> {
+pub(super) fn connect(testbed: &Testbed, host: u8) -> Outcome<TcpStream> {
     let stream = testbed.host(host).enter(|| TcpStream::connect(("127.0.0.1", PORT)))?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     Ok(stream)
 }
 
 /// `start` is the request line up to where another parameter may follow.
-fn request(start: &str, body: &[u8]) -> Vec<u8> {
+pub(super) fn request(start: &str, body: &[u8]) -> Vec<u8> {
     let headers = format!("Authorization: Bearer {TOKEN}\r\nContent-Length: {}", body.len());
     [format!("{start}timeout=60s HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes(), body].concat()
 }
 
 /// Reads past `count` lines that begin with `start`.
-fn skip_lines(from: &mut dyn BufRead, start: &[u8], mut count: usize) -> Outcome<()> {
+pub(super) fn skip_lines(from: &mut dyn BufRead, start: &[u8], mut count: usize) -> Outcome<()> {
     let mut line = Vec::new();
     while count > 0 {
         line.clear();

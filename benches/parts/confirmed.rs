@@ -7,15 +7,15 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::hosts::Variant;
 use crate::counting_client::{Client, Protocol, exchange};
 use crate::environment::Site;
+use crate::gossip_hosts::Nodes;
 use crate::jetstream_cluster::{JetStream, Storage};
 use crate::payloads::Payloads;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report};
 use crate::system::Children;
 use crate::testbed::{self, Testbed};
-use crate::{namespace, nats_cluster};
+use crate::{namespace, nats_servers};
 
 const HOSTS: u8 = 3;
 const TOKEN: &str = "a-token-for-the-benchmark";
@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, PartialEq)]
 enum Work {
     Stream(Payloads),
-    /// A stream with encryption, a data directory and JSON output.
+    /// A stream with a data directory and JSON output.
     Deployed(Payloads),
     OneAtATime,
     Crash {
@@ -60,9 +60,8 @@ const WORKS: [(&str, Work); 9] = [
 ];
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
-    let is_wanted = |name: &str| site.options.wants_slow(&format!("{name}/plain"));
-    let works = Vec::from_iter(WORKS.into_iter().filter(|(name, _)| is_wanted(name)));
-    if works.is_empty() || !nats_cluster::is_installed("confirmed") {
+    let works = Vec::from_iter(WORKS.into_iter().filter(|(name, _)| site.options.wants_slow(name)));
+    if works.is_empty() || !nats_servers::is_installed("confirmed") {
         return Ok(());
     }
     if site.options.inside.is_none() {
@@ -75,10 +74,11 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
             let trial = Trial { site, testbed: Testbed::bridged(HOSTS)?, work };
             let unit = if work.is_crash() { "ms" } else { MESSAGES_PER_SECOND };
 
-            let ours = vec![vec![trial.gossip("--replicas 1")?]];
+            let ours = vec![vec![trial.gossip("")?]];
             report.add(name.into(), unit, ours.clone(), vec![vec![trial.jetstream()?]]);
-            if let Work::Stream(Payloads::Fixed { .. }) = work {
-                report.add(format!("{name}/plain"), unit, ours, vec![vec![trial.gossip("")?]]);
+            if work == Work::Stream(Payloads::AUDIT) {
+                let unencrypted = vec![vec![trial.gossip("--encrypt=off")?]];
+                report.add(format!("{name}/encryption"), unit, ours, unencrypted);
             }
             Ok(())
         })?;
@@ -95,14 +95,14 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    fn gossip(&self, send_options: &str) -> Outcome<f64> {
+    /// `options` are further ones of `run-node`.
+    fn gossip(&self, options: &str) -> Outcome<f64> {
         std::fs::write(self.site.state_home.join("api.token"), TOKEN)?;
-        let is_deployed = matches!(self.work, Work::Deployed(_));
-        let variant = match is_deployed {
-            true => Variant::Deployed,
-            false => Variant::Options("--api 7080 --api-token-file ../api.token"),
-        };
-        let mut nodes = variant.start(self.site, &self.testbed)?;
+        let mut nodes = Nodes::join_with(self.site, &self.testbed, |host| match self.work {
+            Work::Deployed(_) => format!("--data-dir {host}.data {options}"),
+            Work::OneAtATime => format!("--api 7080 --api-token-file ../api.token {options}"),
+            Work::Stream(_) | Work::Crash { .. } => options.to_owned(),
+        })?;
 
         let mut commands = Children::default();
         let mut start = |host, line: &str| -> Outcome<Client> {
@@ -115,9 +115,9 @@ impl Trial<'_> {
 
         let mut clients = vec![match self.work {
             Work::OneAtATime => self.http_publisher(HOSTS)?,
-            _ => start(HOSTS, &format!("send-message local - -q {send_options}"))?,
+            _ => start(HOSTS, "send-message local - -q --replicas 1")?,
         }];
-        let format = if is_deployed { "--json" } else { "" };
+        let format = if matches!(self.work, Work::Deployed(_)) { "--json" } else { "" };
         for host in 1..=HOSTS {
             clients.push(start(host, &format!("follow-messages local -q {format}"))?);
         }

@@ -1,7 +1,8 @@
 //! What one host pays as a joined cluster grows: when idle, and per delivered message.
 //!
 //! A cluster is observed first without messages, and then under each load. A message's cost is what
-//! the hosts used beyond their idle rate, divided by the deliveries.
+//! the hosts used beyond their idle rate, divided by the deliveries. The rounds share one cluster,
+//! because a large one takes longer to start than to measure.
 //!
 //! The hosts are on a router, where each needs two entries in the neighbour table that all network
 //! namespaces share. On a bridge, each could need one per host, and the table holds 1,024 by default.
@@ -37,7 +38,7 @@ const SCRAPE_TIMEOUT_SECONDS: u64 = 10;
 
 /// The pause between the warm-up and the idle measurement.
 const SETTLE_TIME: Duration = Duration::from_secs(4);
-const IDLE_TIME: Duration = Duration::from_secs(8);
+const IDLE_TIME: Duration = Duration::from_secs(4);
 /// How long copies, acknowledgements and commits are counted after the last send.
 const TAIL_TIME: Duration = Duration::from_secs(2);
 
@@ -50,7 +51,7 @@ struct Load {
     senders: u8,
 }
 
-const SPARSE: Load = Load { messages: 40, per_second: 5, bytes: 100, senders: HOSTS_MAX };
+const SPARSE: Load = Load { messages: 20, per_second: 5, bytes: 100, senders: HOSTS_MAX };
 const STREAM: Load = Load { messages: 200, per_second: 50, bytes: 100, senders: 1 };
 
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
@@ -67,9 +68,11 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
             }
 
             let testbed = Testbed::star(hosts, Path::CLEAN)?;
-            report.add_rounds(site.options.rounds_or(1, 1), |report| {
-                Cluster::start(site, &testbed, options)?.measure(&name, report)
+            let cluster = Cluster::start(site, &testbed, options)?;
+            report.add_rounds(site.options.rounds_or(3, 1), |report| {
+                cluster.measure(&name, report)
             })?;
+            cluster.report_faults(&name, report)?;
         }
     }
     Ok(())
@@ -93,12 +96,11 @@ impl<'a> Cluster<'a> {
     /// Starts nodes with the settings of `deploy/` and `options`, and warms them up.
     fn start(site: &'a Site, testbed: &'a Testbed, options: &str) -> Outcome<Self> {
         let nodes = Nodes::join_with(site, testbed, |host| {
-            format!("--encrypt --data-dir {host}.data --metrics {METRICS_PORT} {options}")
+            format!("--data-dir {host}.data --metrics {METRICS_PORT} {options}")
         })?;
         let cluster = Self { site, testbed, nodes };
 
         let hosts = testbed.host_count();
-        cluster.wait_for_all("gossip_is_caught_up", 1.0)?;
         cluster.wait_for_all("gossip_live_members", hosts.into())?;
 
         // A sender's first message makes it known and builds its tree.
@@ -112,14 +114,17 @@ impl<'a> Cluster<'a> {
         let idle = self.measure_idle(&format!("{name}/idle"), report)?;
 
         self.measure_load(&format!("{name}/sparse"), SPARSE, &idle, report)?;
-        if self.testbed.host_count() <= STREAM_HOSTS_MAX {
-            for bytes in [100, 1_000] {
-                let load = Load { bytes, ..STREAM };
-                self.measure_load(&format!("{name}/stream-{bytes}"), load, &idle, report)?;
+        for bytes in [100, 1_000] {
+            let name = format!("{name}/stream-{bytes}");
+            if self.testbed.host_count() <= STREAM_HOSTS_MAX && self.site.options.wants(&name) {
+                self.measure_load(&name, Load { bytes, ..STREAM }, &idle, report)?;
             }
         }
+        Ok(())
+    }
 
-        // No node has stopped, so every death is false.
+    /// No node has stopped, so every death is false.
+    fn report_faults(&self, name: &str, report: &mut Report) -> Outcome<()> {
         let totals = self.scrape_all()?;
         add(report, name, "gaps", "gaps", totals.get("gossip_gaps_total")?);
         add(report, name, "false-deaths", "deaths", totals.get("gossip_peers_dead_total")?);

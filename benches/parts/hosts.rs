@@ -8,7 +8,7 @@ use crate::environment::Site;
 use crate::gossip_hosts::Nodes;
 use crate::report::{MEGABITS_PER_SECOND, Outcome, Report};
 use crate::testbed::{self, Testbed};
-use crate::{namespace, nats_cluster, system, tcp_flow};
+use crate::{namespace, nats_servers, system, tcp_flow};
 
 const LARGE_COUNT: usize = 25;
 const LARGE_BYTES: usize = 4 << 20;
@@ -20,35 +20,28 @@ const NARROW_UPLINK: &str = "tbf rate 20mbit burst 128k latency 20ms";
 const SMALL_BUFFER_BYTES: usize = 212_992;
 
 #[derive(Clone, Copy)]
-pub(super) enum Variant {
+enum Variant {
     /// With these options of `run-node`.
     Options(&'static str),
-    /// With encryption and a data directory.
-    Deployed,
     AddedRtt,
     SmallBuffers,
 }
 
-const VARIANTS: [(&str, Variant); 6] = [
+const VARIANTS: [(&str, Variant); 4] = [
     ("default", Variant::Options("")),
-    ("encrypt", Variant::Options("--encrypt")),
-    ("events", Variant::Options("--events on")),
     ("no-offload", Variant::Options("--offload off")),
     ("rtt", Variant::AddedRtt),
     ("small-buffers", Variant::SmallBuffers),
 ];
 
-const STRATEGIES: [(&str, Variant); 3] = [
-    ("flood", Variant::Options("")),
-    ("tree", Variant::Options("--strategy tree:roots=separate")),
-    ("tree-encrypt", Variant::Options("--strategy tree:roots=separate --encrypt")),
-];
+const STRATEGIES: [(&str, Variant); 2] =
+    [("flood", Variant::Options("")), ("tree", Variant::Options("--strategy tree:roots=separate"))];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Work {
     Short,
     Large,
-    Sized { senders: u32, bytes: usize, is_narrow: bool },
+    Sized { senders: u8, bytes: usize, is_narrow: bool },
 }
 
 /// Returns the name, the number of hosts and the kind of each work.
@@ -77,7 +70,7 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         let named =
             variants.iter().map(|(name, variant)| (format!("hosts/{work_name}/{name}"), *variant));
         let wanted = Vec::from_iter(named.filter(|(name, _)| site.options.wants_slow(name)));
-        if wanted.is_empty() || (work != Work::Large && !nats_cluster::is_installed("hosts/stream"))
+        if wanted.is_empty() || (work != Work::Large && !nats_servers::is_installed("hosts/stream"))
         {
             continue;
         }
@@ -86,38 +79,30 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         }
         eprintln!("hosts/{work_name}");
         let testbed = &Testbed::bridged(hosts)?;
-        let load = Load { testbed: Some(testbed), ..Load::new(site, hosts.into()) };
+        let load = Load::new(site, testbed);
         match work {
-            Work::Short => beside_nats(load, testbed, &wanted, report)?,
+            Work::Short => beside_nats(load, &wanted, report)?,
             Work::Large => large(site, testbed, &wanted, report)?,
             Work::Sized { senders, bytes, is_narrow } => {
                 if is_narrow {
                     (1..=hosts).try_for_each(|host| testbed.shape_uplink(host, NARROW_UPLINK))?;
                 }
                 let total = if is_narrow { SIZED_BYTES / 20 } else { SIZED_BYTES };
-                let messages = load.messages.min(total / bytes).next_multiple_of(senders as usize);
-                beside_nats(Load { senders, bytes, messages, ..load }, testbed, &wanted, report)?;
+                let messages = load.messages.min(total / bytes).next_multiple_of(senders.into());
+                beside_nats(Load { senders, bytes, messages, ..load }, &wanted, report)?;
             }
         }
     }
     Ok(())
 }
 
-fn beside_nats(
-    load: Load<'_>,
-    testbed: &Testbed,
-    wanted: &[(String, Variant)],
-    report: &mut Report,
-) -> Outcome<()> {
+fn beside_nats(load: Load<'_>, wanted: &[(String, Variant)], report: &mut Report) -> Outcome<()> {
     let site = load.site;
     let (mut nats, mut ours) = (Vec::new(), vec![Vec::new(); wanted.len()]);
     for _ in 0..site.options.rounds_or(3, 1) {
         nats.push(load.nats()?);
         for ((_, variant), samples) in wanted.iter().zip(&mut ours) {
-            let nodes = variant.start(site, testbed)?;
-            samples.push(load.through(&nodes.pids(), "", |host, verb, rest| {
-                nodes.command(host as u8, &format!("{verb} local {rest}"))
-            })?);
+            samples.push(load.gossip(&variant.start(site, load.testbed)?)?);
         }
     }
     wanted.iter().zip(&ours).for_each(|((name, _), ours)| stream::add(report, name, ours, &nats));
@@ -158,21 +143,13 @@ fn large(
 }
 
 impl Variant {
-    pub(super) fn start<'a>(self, site: &'a Site, testbed: &'a Testbed) -> Outcome<Nodes<'a>> {
-        // A `--program` of an earlier release may lack this timing, and the probe below.
-        let timing =
-            if site.options.program.is_none() { "--timing discovery-time=500ms" } else { "" };
-        let nodes = Nodes::join_with(site, testbed, |host| match self {
-            Self::Options(options) => format!("{options} {timing}"),
-            Self::Deployed => format!("--encrypt --data-dir data-{host} {timing}"),
-            Self::AddedRtt | Self::SmallBuffers => timing.to_owned(),
-        })?;
+    fn start<'a>(self, site: &'a Site, testbed: &'a Testbed) -> Outcome<Nodes<'a>> {
+        let options = if let Self::Options(options) = self { options } else { "" };
+        let nodes = Nodes::join(site, testbed, options)?;
 
         for (host, pid) in nodes.hosts().zip(nodes.pids()) {
-            // Followers of a node that is catching up wait for its history.
-            let _ = nodes.run(host, "check-node --caught-up --timeout 60s");
             match self {
-                Self::Options(_) | Self::Deployed => {}
+                Self::Options(_) => {}
                 Self::AddedRtt => nodes.run(host, "inject-faults --delay 500us")?,
                 Self::SmallBuffers => system::set_udp_buffers(pid, SMALL_BUFFER_BYTES)?,
             }

@@ -11,7 +11,7 @@ use crate::gossip_network::Ours;
 use crate::load::{Network, RANDOM};
 use crate::report::{Outcome, Report, Rounds};
 
-pub(super) const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
+const SHAPES: [(&str, Kind); 2] = [("ring", Kind::Circular), ("random", RANDOM)];
 /// The nodes at which messages start, and the messages of a round that count.
 pub(super) const ORIGINS: u32 = 8;
 pub(super) const SENDS: u32 = 25;

@@ -1,7 +1,7 @@
 //! The member table: how soon changes reach all subscribers beside Serf, and its cost at scale.
 
 use std::collections::BTreeSet;
-use std::process::{self, Child, Command};
+use std::process::{self, Child};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::environment::Site;
 use crate::gossip_cluster::Cluster;
 use crate::load::SEED;
 use crate::report::{Outcome, Report, Rounds};
-use crate::serf_cluster::SerfCluster;
+use crate::serf_cluster::{self, SerfCluster};
 use crate::system::{self, Children};
 
 const NODES: u16 = 32;
@@ -49,7 +49,7 @@ pub(crate) fn beside_serf(site: &Site, report: &mut Report) -> Outcome<()> {
     if !site.options.wants_slow("members/serf") {
         return Ok(());
     }
-    if Command::new("serf").arg("version").output().is_err() {
+    if serf_cluster::version().is_none() {
         eprintln!(
             "members/serf: skipped\n  why:  there is no `serf`\n  next: install Debian's serf"
         );

@@ -22,7 +22,7 @@ use crate::load::SEED;
 use crate::payloads::Payloads;
 use crate::report::{Outcome, Report};
 use crate::testbed::{self, Testbed};
-use crate::{namespace, nats_cluster, system};
+use crate::{namespace, nats_servers, system};
 
 const HOSTS: [u8; 2] = [3, 9];
 /// Messages a second in the whole cluster.
@@ -42,7 +42,7 @@ const DISK_HOST: u8 = 2;
 /// The messages per host that build the trees.
 const WARM_UP_MESSAGES: u32 = 20;
 /// A load lasts for this time, and for at least this many messages.
-const LOAD_TIME: Duration = Duration::from_secs(6);
+const LOAD_TIME: Duration = Duration::from_secs(4);
 const LOAD_MESSAGES_MIN: u32 = 50;
 /// More than the commit interval of [`VARIANTS`].
 const SETTLING_TIME: Duration = Duration::from_millis(1_100);
@@ -60,7 +60,7 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         let rates = Vec::from_iter(
             RATES.into_iter().filter(|rate| variants.iter().any(|(it, _)| is_wanted(*rate, it))),
         );
-        if rates.is_empty() || !nats_cluster::is_installed("ordinary") {
+        if rates.is_empty() || !nats_servers::is_installed("ordinary") {
             continue;
         }
         if site.options.inside.is_none() {
@@ -138,11 +138,8 @@ impl<'a> Trial<'a> {
         std::fs::write(self.site.state_home.join("api.token"), TOKEN)?;
         let nodes = Nodes::join_with(self.site, &self.testbed, |host| {
             let data = Path::new("../ordinary").join(host.to_string()).join("data");
-            format!(
-                "--encrypt --data-dir {} --api 7080 --api-token-file ../api.token \
-                 --timing discovery-time=500ms {options}",
-                data.display()
-            )
+            let api = "--api 7080 --api-token-file ../api.token";
+            format!("--data-dir {} {api} {options}", data.display())
         })?;
 
         let head = |route| {
@@ -150,7 +147,6 @@ impl<'a> Trial<'a> {
         };
         let mut clients = Clients::default();
         for host in nodes.hosts() {
-            nodes.run(host, "check-node --caught-up --timeout 60s")?;
             let connect = || self.testbed.host(host).enter(|| TcpStream::connect("127.0.0.1:7080"));
 
             let mut stream = connect()?;

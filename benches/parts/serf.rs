@@ -4,7 +4,6 @@
 //! side by side and take turns, so that both meet the same noise of the host.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use crate::firewall::{self, DATAGRAMS};
 use crate::gossip_cluster::Cluster;
 use crate::namespace;
 use crate::report::{Outcome, Report, quantile};
-use crate::serf_cluster::{GOSSIP_PORTS, SerfCluster};
+use crate::serf_cluster::{self, GOSSIP_PORTS, SerfCluster};
 
 const NODES: u16 = 32;
 /// The time for the joins to be forgotten, and the window for the idle traffic.
@@ -55,7 +54,7 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
             eprintln!("{name}");
             let rounds = site.options.rounds_or(3, 1);
             report.add_rounds(rounds, |report| compare(site, &name, percent, report))?;
-        } else if Command::new("serf").arg("version").output().is_ok() {
+        } else if serf_cluster::version().is_some() {
             return namespace::run_inside("serf", "nft list ruleset", report);
         } else {
             eprintln!("serf: skipped\n  why:  there is no `serf`\n  next: install Debian's serf");

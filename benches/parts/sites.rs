@@ -8,17 +8,17 @@ use std::time::Duration;
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
-use super::hosts::Variant;
 use super::stream;
 use crate::environment::Site;
-use crate::nats_cluster::{self, NatsCluster};
+use crate::gossip_hosts::Nodes;
+use crate::nats_cluster::NatsCluster;
 use crate::report::{Outcome, Report, Rounds, quantile};
 use crate::system::Children;
 use crate::testbed::{self, Testbed};
 use crate::wan::Wan;
-use crate::{namespace, tcp_flow};
+use crate::{namespace, nats_servers, tcp_flow};
 
-const STREAM_SECONDS: u32 = 10;
+const STREAM_SECONDS: u32 = 6;
 /// The latencies of the messages that are sent in this time do not count.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// A message is missing if it has not arrived this long after the start of the stream.
@@ -88,8 +88,7 @@ struct Round {
 pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
     for (name, case) in CASES {
         let name = format!("sites/{name}/{}", case.tcp);
-        let p90_name = format!("{name}/p90");
-        if !site.options.wants_slow(&p90_name) || !nats_cluster::is_installed(&name) {
+        if !site.options.wants_slow(&name) || !nats_servers::is_installed(&name) {
             continue;
         }
         if site.options.inside.is_none() {
@@ -105,14 +104,14 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
             ours.push(case.run(|testbed| case.gossip(site, testbed))?);
         }
         let all = |rounds: &[Round]| rounds.iter().map(|it| it.latencies_ms.clone()).collect();
-        report.add(name, "ms", all(&ours), all(&nats));
+        report.add(name.clone(), "ms", all(&ours), all(&nats));
         for (who, rounds) in [("gossip", &ours), ("NATS", &nats)] {
             let missing = rounds.iter().map(|round| round.missing as f64).sum();
             report.note(&format!("{who}, missing deliveries"), missing);
         }
         let p90 = |round: &Round| quantile(&round.latencies_ms, 0.9);
         let p90s = |rounds: &[Round]| Rounds::from_iter(rounds.iter().map(p90).map(Vec::from_iter));
-        report.add(p90_name, "ms", p90s(&ours), p90s(&nats));
+        report.add(format!("{name}/p90"), "ms", p90s(&ours), p90s(&nats));
         for (number, (ours, nats)) in (1..).zip(ours.iter().zip(&nats)) {
             let ratio = p90(ours).zip(p90(nats)).map_or(f64::NAN, |(ours, nats)| ours / nats);
             report.note(&format!("round {number}, ratio"), ratio);
@@ -144,7 +143,7 @@ impl Case {
     }
 
     fn gossip(self, site: &Site, testbed: &Testbed) -> Outcome<Round> {
-        let nodes = Variant::Options(self.options).start(site, testbed)?;
+        let nodes = Nodes::join(site, testbed, self.options)?;
         let mut send = nodes.command(1, "send-message local - -q")?;
         let mut sender = Children(vec![send.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?]);
         let mut stdin = sender.0[0].stdin.take().ok_or("no pipe")?;
@@ -159,7 +158,7 @@ impl Case {
     fn nats(self, site: &Site, testbed: &Testbed) -> Outcome<Round> {
         testbed.set_tcp_congestion(self.tcp)?;
         let NatsCluster { servers, mut publishers, mut subscribers, .. } =
-            NatsCluster::form(site, self.hosts.into(), 1, Some(testbed))?;
+            NatsCluster::form(site, testbed, 1)?;
         subscribers.drain(..usize::from(self.near_hosts()));
         subscribers.iter().try_for_each(|subscriber| subscriber.set_read_timeout(None))?;
         publishers[0].set_nodelay(true)?;

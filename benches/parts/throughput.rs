@@ -24,9 +24,8 @@ const SATURATED: f64 = 0.93;
 
 /// The kind of network that is loaded.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Subject {
-    Clear,
-    Encrypted,
+enum Subject {
+    Gossip,
     Bare,
 }
 
@@ -49,24 +48,17 @@ pub(crate) fn measure(site: &Site, report: &mut Report) -> Outcome<()> {
         let part = format!("throughput/{feed}");
         for (nodes, name) in site.options.sizes(&part, &[32, 128], &[32]) {
             let fed = if feed == "one" { 1 } else { nodes };
-            compare(site, report, name, [Subject::Clear, Subject::Bare], nodes, fed)?;
+            compare(site, report, name, nodes, fed)?;
         }
     }
     Ok(())
 }
 
-/// Measures a subject and its reference in turn.
-pub(super) fn compare(
-    site: &Site,
-    report: &mut Report,
-    name: String,
-    subjects: [Subject; 2],
-    nodes: u32,
-    fed: u32,
-) -> Outcome<()> {
+/// Measures both kinds in turn.
+fn compare(site: &Site, report: &mut Report, name: String, nodes: u32, fed: u32) -> Outcome<()> {
     // The loads that look for the rate, and those that confirm it.
     let seconds = if site.options.quick { [1.0, 1.0] } else { [2.0, 10.0] };
-    let [mut ours, mut reference] = subjects.map(|subject| Side {
+    let [mut ours, mut reference] = [Subject::Gossip, Subject::Bare].map(|subject| Side {
         site,
         subject,
         nodes,
@@ -106,10 +98,7 @@ impl Side<'_> {
     fn carried(&mut self, seconds: f64) -> Outcome<Option<f64>> {
         let Self { site, subject, nodes, fed, rate, .. } = *self;
         let (who, mut network): (_, Box<dyn Network>) = match subject {
-            Subject::Clear => ("ours", Box::new(Ours::start(site, RANDOM, nodes)?)),
-            Subject::Encrypted => {
-                ("encrypted", Box::new(Ours::start_encrypted(site, RANDOM, nodes)?))
-            }
+            Subject::Gossip => ("ours", Box::new(Ours::start(site, RANDOM, nodes)?)),
             Subject::Bare => ("bare", Box::new(Bare::start(site, RANDOM, nodes)?)),
         };
         site.sleep(REST)?;

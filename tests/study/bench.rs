@@ -47,7 +47,7 @@ fn document(figures: &[(&str, &str, &[f64], &[f64])]) -> Value {
             json!({"name": name, "unit": unit, "ours": rounds(ours), "bare": rounds(bare), "notes": {}})
         })
         .collect();
-    json!({"version": 3, "commit": "cafe", "machine": "2 × abacus, load 0", "figures": figures})
+    json!({"version": 4, "commit": "cafe", "machine": "2 × abacus, load 0", "figures": figures})
 }
 
 /// A path for a report. Tests run concurrently, so each must use its own `name`.
@@ -171,7 +171,7 @@ fn options(line: &str) -> Result<Options, String> {
 #[test]
 fn invalid_options_are_rejected() {
     for (line, why) in [
-        ("--only bananas", "the parts are latency, throughput, stream, encryption"),
+        ("--only bananas", "the parts are latency, throughput, memory"),
         ("--only latency,latenzy/ring", "invalid value 'latenzy/ring'"),
         ("--rounds many", "invalid value 'many'"),
         ("--compare a b c", "unexpected argument 'c'"),
@@ -198,6 +198,10 @@ fn only_flag_filters_benchmarks() {
     assert_eq!(sizes("--only latency/ring/1000,latency/ring/64", "latency/ring"), [64, 1000]);
     let only = options("--only loss/ring").unwrap();
     assert!(only.wants("loss/ring/32/20") && !only.wants("loss/random/32/20"));
+    // The name of one figure selects the benchmark that measures it, but not its siblings.
+    let only = options("--only growth/flood/64/idle/cpu").unwrap();
+    assert!(only.wants("growth/flood/64") && !only.wants("growth/flood/64/stream-100"));
+    assert_eq!(sizes("--only growth/flood/64/idle/cpu", "growth/flood"), [64]);
 }
 
 #[test]

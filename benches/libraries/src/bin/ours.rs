@@ -1,4 +1,4 @@
-//! Our library, encrypted like the others. The mode is the call: `send`, `enqueue` or `send_all`.
+//! Our library with its defaults, so it encrypts. The mode is the call: `send`, `enqueue` or `send_all`.
 
 use std::time::Duration;
 use std::{iter, thread};
@@ -8,7 +8,7 @@ use gossip_node::{Builder, Item, Key};
 
 fn main() -> Outcome {
     let Args { mode, addr, seeds } = Args::parse();
-    let node = Builder::new(Key([1; 32])).encrypt().listen(addr.into()).join(seeds).spawn()?;
+    let node = Builder::new(Key([1; 32])).listen(addr.into()).join(seeds).spawn()?;
     let items = node.subscribe("bench")?;
     node.wait_caught_up(Duration::from_secs(60))?;
     println!("ready");
