@@ -23,8 +23,9 @@ use crate::testbed::{Testbed, address};
 
 const PORT: u16 = 7000;
 const KEY_FILE: &str = "key";
-/// Shortens the wait of a new cluster, which is over before anything is measured.
-pub(crate) const DISCOVERY_TIME: Duration = Duration::from_millis(500);
+/// Shortens the wait of a new cluster. Nodes then also poll their seed more often, which shows only
+/// in the cost of an idle host.
+pub(crate) const SHORT_DISCOVERY: Duration = Duration::from_millis(500);
 /// Times come from the nodes' own timestamps, so polling can be slow.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const START_WITHIN: Duration = Duration::from_secs(60);
@@ -71,17 +72,19 @@ impl<'a> Nodes<'a> {
         testbed: &'a Testbed,
         arguments: impl Fn(u8) -> String,
     ) -> Outcome<Self> {
-        Self::join_first(site, testbed, testbed.host_count(), arguments)
+        Self::join_first(site, testbed, testbed.host_count(), SHORT_DISCOVERY, arguments)
     }
 
-    /// Like [`Nodes::join_with`], on only the first `count` hosts. Returns when all have caught up.
+    /// Like [`Nodes::join_with`], on the first `count` hosts and with this `discovery-time`. Returns
+    /// when all nodes have caught up.
     pub(crate) fn join_first(
         site: &'a Site,
         testbed: &'a Testbed,
         count: u8,
+        discovery_time: Duration,
         arguments: impl Fn(u8) -> String,
     ) -> Outcome<Self> {
-        let timing = format!("--timing discovery-time={}ms", DISCOVERY_TIME.as_millis());
+        let timing = format!("--timing discovery-time={}ms", discovery_time.as_millis());
         let nodes = Self::start_with(site, testbed, count, |host| {
             format!("--join {} {timing} {}", address(1), arguments(host))
         })?;

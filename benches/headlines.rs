@@ -58,7 +58,6 @@ const TABLES: &[Table] = &[
     ] },
     Table { title: "Unconfirmed, from one publisher", columns: BESIDE_NATS, rows: &[
         ("hosts/stream/3/default", "100 B to 3 hosts"),
-        ("hosts/stream/8/default", "100 B to 8 hosts"),
         ("hosts/sizes/5/1/1000/flood", "1 kB to 5 hosts"),
         ("hosts/sizes/5/1/16000/flood", "16 kB to 5 hosts"),
     ] },

@@ -138,7 +138,10 @@ fn run(mut options: Options) -> Outcome<()> {
 fn settings(site: &Site) -> Vec<String> {
     let gossip = system::first_line(Command::new(&site.program).arg("--version"));
     let systems = [
-        (gossip, "default settings unless a benchmark names others; between hosts, they encrypt"),
+        (
+            gossip,
+            "default settings, which encrypt between hosts; benches/README.md has the exceptions",
+        ),
         (nats_servers::version(), "TLS between the servers, also for JetStream"),
         (serf_cluster::version(), "encrypted with a key, as are our nodes beside it"),
     ];

@@ -13,6 +13,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
+use gossip_protocol::NodeOptions;
 
 use super::costs::timed;
 use crate::environment::Site;
@@ -95,12 +96,12 @@ struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     /// Starts nodes with the settings of `deploy/` and `options`, and warms them up.
     fn start(site: &'a Site, testbed: &'a Testbed, options: &str) -> Outcome<Self> {
-        let nodes = Nodes::join_with(site, testbed, |host| {
+        let (hosts, discovery_time) = (testbed.host_count(), NodeOptions::default().discovery_time);
+        let nodes = Nodes::join_first(site, testbed, hosts, discovery_time, |host| {
             format!("--data-dir {host}.data --metrics {METRICS_PORT} {options}")
         })?;
         let cluster = Self { site, testbed, nodes };
 
-        let hosts = testbed.host_count();
         cluster.wait_for_all("gossip_live_members", hosts.into())?;
 
         // A sender's first message makes it known and builds its tree.

@@ -11,7 +11,7 @@ use gossip_node::Builder;
 use super::api;
 use super::costs::timed;
 use crate::environment::{REST, Site};
-use crate::gossip_hosts::{DISCOVERY_TIME, Nodes};
+use crate::gossip_hosts::{Nodes, SHORT_DISCOVERY};
 use crate::payloads::Payloads;
 use crate::report::{MESSAGES_PER_SECOND, Outcome, Report, Rounds};
 use crate::testbed::{self, Testbed, address};
@@ -76,9 +76,11 @@ impl Trial<'_> {
 
     fn start(&self, count: u8) -> Outcome<Nodes<'_>> {
         let api = api::options(self.site)?;
-        Nodes::join_first(self.site, &self.testbed, count, |host| match self.storage {
-            Storage::Memory => api.clone(),
-            Storage::Disk => format!("{api} --data-dir {host}.data"),
+        Nodes::join_first(self.site, &self.testbed, count, SHORT_DISCOVERY, |host| {
+            match self.storage {
+                Storage::Memory => api.clone(),
+                Storage::Disk => format!("{api} --data-dir {host}.data"),
+            }
         })
     }
 
@@ -107,7 +109,8 @@ impl Trial<'_> {
     /// Sends each batch when the one before it is confirmed.
     fn library(&self) -> Outcome<f64> {
         let others = self.start(SENDER - 1)?;
-        let builder = Builder::new(others.key()?).join([address(1)]).discovery_time(DISCOVERY_TIME);
+        let builder =
+            Builder::new(others.key()?).join([address(1)]).discovery_time(SHORT_DISCOVERY);
         let builder = match self.storage {
             Storage::Memory => builder,
             Storage::Disk => builder.data_dir(others.directory().join("library.data")),

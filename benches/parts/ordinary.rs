@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
+use gossip_protocol::NodeOptions;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use crate::counting_client::{Client, Protocol, exchange};
 use crate::disk::{Disk, Writes};
 use crate::environment::Site;
-use crate::gossip_hosts::Nodes;
+use crate::gossip_hosts::{Nodes, SHORT_DISCOVERY};
 use crate::jetstream_cluster::{JetStream, Storage};
 use crate::load::SEED;
 use crate::payloads::Payloads;
@@ -136,7 +137,13 @@ impl<'a> Trial<'a> {
 
     fn gossip(&self, options: &str, rates: &[u32]) -> Outcome<Vec<Cost>> {
         std::fs::write(self.site.state_home.join("api.token"), TOKEN)?;
-        let nodes = Nodes::join_with(self.site, &self.testbed, |host| {
+        // At the lowest rate, the idle cost is much of the result.
+        let discovery_time = match rates.contains(&RATES[0]) {
+            true => NodeOptions::default().discovery_time,
+            false => SHORT_DISCOVERY,
+        };
+        let hosts = self.testbed.host_count();
+        let nodes = Nodes::join_first(self.site, &self.testbed, hosts, discovery_time, |host| {
             let data = Path::new("../ordinary").join(host.to_string()).join("data");
             let api = "--api 7080 --api-token-file ../api.token";
             format!("--data-dir {} {api} {options}", data.display())

@@ -18,7 +18,7 @@ use crate::testbed::{self, Testbed};
 use crate::wan::Wan;
 use crate::{namespace, nats_servers, tcp_flow};
 
-const STREAM_SECONDS: u32 = 6;
+const STREAM_SECONDS: u32 = 5;
 /// The latencies of the messages that are sent in this time do not count.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// A message is missing if it has not arrived this long after the start of the stream.
