@@ -1,4 +1,4 @@
-//! The data directory: a node's identity, retained messages and read marks on disk.
+//! The data directory: a node's identity, stored messages and read marks on disk.
 //!
 //! Records are opaque bytes here. They live in one redb database, and this module adds what redb
 //! does not provide: a damaged file is refused without a panic, a write or a rollback.

@@ -73,7 +73,7 @@ pub enum Which {
     All,
 }
 
-/// A paginated query for retained messages.
+/// A paginated query for stored messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageQuery {
     /// The messages to include.
@@ -113,7 +113,7 @@ pub struct MessageInfo {
     pub hops: u32,
     /// Whether the first copy was sent by repair on any of its hops.
     pub repaired: bool,
-    /// The retained paths, starting with the first copy's. Each ends at this node.
+    /// The stored paths, starting with the first copy's. Each ends at this node.
     pub paths: Vec<PathInfo>,
     /// Copies sent by the strategy.
     pub copies_sent: u32,
@@ -141,7 +141,7 @@ impl MessageInfo {
 /// A node's knowledge of one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Holding {
-    /// The message is retained. Includes what the node sent about it.
+    /// The message is stored. Includes what the node sent about it.
     Held(Box<MessageInfo>, Sent),
     /// The id is known, but the message was evicted or refused because of a limit.
     Gone,
@@ -217,13 +217,13 @@ pub struct Status {
     pub known_nodes: u64,
     /// The node's input to aggregations.
     pub value: f64,
-    /// The number of retained messages.
+    /// The number of stored messages.
     #[serde(rename = "message_count")]
     pub messages: u64,
-    /// The number of retained messages not yet shown.
+    /// The number of stored messages not yet shown.
     #[serde(rename = "unread_count")]
     pub unread: u64,
-    /// Bytes used by retained messages.
+    /// Bytes used by stored messages.
     pub retained_bytes: u64,
     /// The number of known message ids, including those of evicted messages.
     pub known_messages: u64,
@@ -312,7 +312,7 @@ counters! {
     repair_bytes_sent,
     /// Message copies received for a pending repair request.
     repairs_received,
-    /// Always 0. It counted messages that could not reach a peer of an early release.
+    /// Always 0.
     messages_stuck,
     /// Datagrams sent with only control frames.
     control_datagrams_sent,

@@ -1,4 +1,4 @@
-//! Reads retained messages from one node, without transferring large payloads.
+//! Reads stored messages from one node, without transferring large payloads.
 
 use gossip_node::control::Excerpt;
 use gossip_node::control::{Request, Response};

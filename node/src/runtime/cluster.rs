@@ -43,7 +43,7 @@ pub(crate) struct ClusterConfig {
     /// Whether to continue with a drawn number if an older node has this node's number, instead of
     /// failing with [`Error::NumberTaken`].
     ///
-    /// This is like a restart, so subscribers may get retained messages again. Accepted messages
+    /// This is like a restart, so subscribers may get stored messages again. Accepted messages
     /// that never left the node are sent again with new ids, and a warning names any that may be
     /// lost. See [`Runtime::redrawn_numbers`].
     pub(crate) redraw_number: bool,

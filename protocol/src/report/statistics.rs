@@ -95,9 +95,9 @@ derived_statistics! {
         suspected_neighbours as Gauge = count_peers(status, PeerState::Suspected),
         /// Other nodes known to this node.
         known_nodes as Gauge = status.known_nodes,
-        /// Messages retained.
+        /// Messages stored.
         retained_messages as Gauge = status.messages,
-        /// Bytes used by retained messages.
+        /// Bytes used by stored messages.
         retained_bytes as Gauge = status.retained_bytes,
         /// Messages known to exist but not yet received.
         missing_messages as Gauge = status.missing,

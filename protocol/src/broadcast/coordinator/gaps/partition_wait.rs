@@ -9,7 +9,9 @@
 //! sender that has ended cannot answer. Its last search begins when that probe would be due, which
 //! leaves time for the news that a replica is unreachable.
 //!
-//! A node that has no member table does not know who is absent, and postpones nothing.
+//! Once a whole search has failed while members are absent, the node stops searching, and relies on
+//! anti-entropy until one returns. A node that has no member table does not know who is absent, and
+//! postpones nothing.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
