@@ -418,7 +418,7 @@ impl Node {
             Frame::Probe { on_behalf_of } => membership.on_probe(fx, from, *on_behalf_of),
             Frame::Answer { on_behalf_of } => {
                 membership.on_answer(fx, from, *on_behalf_of);
-                broadcast.on_probe_answered(fx.now, from);
+                broadcast.on_probe_answered(fx, from);
             }
             Frame::ProbeFor { target } => membership.on_probe_for(fx, from, *target),
             Frame::Vouch { node } => {

@@ -187,6 +187,16 @@ fn confirmed_message_outlasts_a_restart_of_its_sender_in_a_one_way_partition() {
     }
 }
 
+/// Only node 5, which is no neighbour of the holders, can still reach them.
+#[test]
+#[ignore = "slow"]
+fn sender_without_its_neighbours_still_supplies_its_message() {
+    for seed in 1..=6 {
+        let faults = partition(HOLDERS, &[(3, 4), (6, 8)]);
+        assert_nothing_skipped(cluster(Kind::Circular, 8, seed), faults, secs(60));
+    }
+}
+
 #[test]
 fn restart_of_the_only_holder_postpones_the_gap_only_briefly() {
     let mut simulation = cluster(Kind::Full, 5, 1);

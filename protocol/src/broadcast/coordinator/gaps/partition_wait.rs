@@ -90,10 +90,14 @@ impl Broadcast {
     }
 
     /// Notes that a peer has answered a probe, so the path to it works in both directions.
-    pub(crate) fn on_probe_answered(&mut self, now: Monotonic, node: NodeId) {
+    pub(crate) fn on_probe_answered(&mut self, fx: &Effects, node: NodeId) {
+        // A later start does not have the messages of the one that the table lists.
+        let Some(incarnation) = fx.sessions.incarnation_of(node) else { return };
         let waits = self.search.as_mut().map(|search| &mut search.partition_waits);
-        if let Some(answered_at) = waits.and_then(|waits| waits.probed.get_mut(&node)) {
-            *answered_at = Some(now);
+        if let Some(answered_at) =
+            waits.and_then(|waits| waits.probed.get_mut(&Origin { node, incarnation }))
+        {
+            *answered_at = Some(fx.now);
         }
     }
 
@@ -149,7 +153,7 @@ pub(super) struct PartitionWaits {
     /// still know who is absent, which the member table forgets after a few minutes.
     interrupted: BTreeMap<Origin, Wait>,
     /// The quiet senders that are listed as alive, and when each last answered a probe.
-    probed: BTreeMap<NodeId, Option<Monotonic>>,
+    probed: BTreeMap<Origin, Option<Monotonic>>,
 }
 
 /// What a round has to send.
@@ -164,6 +168,12 @@ struct Questions {
 impl PartitionWaits {
     pub(super) fn postpones(&self, origin: Origin) -> bool {
         self.active.contains_key(&origin)
+    }
+
+    /// Whether this sender has answered a probe. A search has to ask it directly, because it may have
+    /// lost its neighbours.
+    pub(super) fn has_reached(&self, origin: Origin) -> bool {
+        self.probed.get(&origin).is_some_and(Option::is_some)
     }
 
     fn update(
@@ -190,8 +200,8 @@ impl PartitionWaits {
             let mut silence = Silence { times, sender, presence };
 
             if presence == Presence::Listed && times.now >= silence.doubted_from() {
-                let answered_at = answers.get(&node).copied().flatten();
-                self.probed.insert(node, answered_at);
+                let answered_at = answers.get(&sender.origin).copied().flatten();
+                self.probed.insert(sender.origin, answered_at);
                 if answered_at < Some(sender.since)
                     && let Some(address) = members.address(node)
                 {

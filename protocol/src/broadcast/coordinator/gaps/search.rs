@@ -12,7 +12,7 @@
 //!
 //! The news that a retained value is *overdue* spreads and lapses in the same way.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::early_gaps::EarlyGaps;
@@ -521,7 +521,8 @@ impl Broadcast {
     }
 
     /// Sends what is new in `step` to the live neighbours, except the one that it came `from`. A
-    /// question also goes to any other peer whose offer it has to confirm.
+    /// question also goes to any other peer whose offer it has to confirm, and to a sender that has
+    /// answered a probe.
     fn flood(&mut self, fx: &mut Effects, from: Option<NodeId>, token: u64, step: SearchStep) {
         let round = self.repeat_after(fx);
         let Search { questions, answers, tokens, .. } = &mut **self.search.get_or_insert_default();
@@ -551,10 +552,13 @@ impl Broadcast {
         let has_offered = |node| {
             sought.iter().any(|ids| self.first_offered_by(fx, *ids, |it| it == node).is_some())
         };
-        let sources = self.recovery.repair.sources.keys().copied();
-        let others = Vec::from_iter(
-            sources.filter(|node| self.links.to(*node).is_none() && has_offered(*node)),
-        );
+        let sources =
+            self.recovery.repair.sources.keys().copied().filter(|node| has_offered(*node));
+        let is_reached =
+            |origin| self.search.as_ref().is_some_and(|it| it.partition_waits.has_reached(origin));
+        let senders = sought.iter().filter(|ids| is_reached(ids.origin)).map(|ids| ids.origin.node);
+        let others =
+            BTreeSet::from_iter(sources.chain(senders).filter(|it| self.links.to(*it).is_none()));
 
         let frame = Extension::Search { token, step };
         for to in
