@@ -98,7 +98,7 @@
 //! # Strategies
 //!
 //! Messages are flooded by default. [`Builder::spreading`] selects another [`strategy`], which may be
-//! one that your program has [registered](strategy::register). All nodes must use the same one.
+//! one that your program has [registered](strategy::register). All nodes should use the same one.
 //!
 //! # Shutting down
 //!

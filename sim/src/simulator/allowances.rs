@@ -126,7 +126,7 @@ pub(super) const GAP_TIMEOUTS: u32 = 2;
 pub(super) const EXTENDED_GAP_TIMEOUTS: u32 = 60 + GAP_TIMEOUTS;
 /// protocol.md, of a message that has a holder: "5 minutes, or 60 gap timeouts if that is longer".
 pub(super) const STALL_MIN: Duration = Duration::from_secs(300);
-/// limits.md: `retained-bytes-max` covers "payloads, paths and counts". This bounds the last two
+/// `Limits::retained_bytes_max` covers payloads, paths and counts. This bounds the last two
 /// and the topic, for one message.
 const RECORD_OVERHEAD_BYTES: usize = 1_000;
 
