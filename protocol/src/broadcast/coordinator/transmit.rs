@@ -5,6 +5,7 @@
 //! a *run*; see `relay::run`.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
 use crate::ids::link::{LinkId, Sender};
+use crate::time::round_trip::SITE_RTT_MAX;
 
 mod choice;
 
@@ -42,10 +44,11 @@ impl Broadcast {
 
         // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
+        let is_one_site = OnceCell::new();
         for channel in transport.channels_mut() {
             while channel.gathers_until <= fx.now
                 && let Some(&copy) = channel.queue.front()
-                && let Some(count) = self.send_queued(fx, channel, copy)
+                && let Some(count) = self.send_queued(fx, channel, copy, &is_one_site)
             {
                 channel.queue.drain(..count);
             }
@@ -83,12 +86,13 @@ impl Broadcast {
 
     /// Sends the first queued copy with those that form a run with it, or drops it if it is
     /// obsolete. Returns how many copies to remove from the queue, or `None` if the first has to
-    /// wait.
+    /// wait. `is_one_site` caches [`Self::is_one_site`], which scans all links.
     fn send_queued(
         &mut self,
         fx: &mut Effects,
         channel: &mut Channel,
         copy: Queued,
+        is_one_site: &OnceCell<bool>,
     ) -> Option<usize> {
         const DROP_FIRST: Option<usize> = Some(1);
 
@@ -125,6 +129,8 @@ impl Broadcast {
         let bytes = rumor.payload.len();
         let is_flood_origin =
             self.recovery.acks.are_implicit && record.is_own() && on_link.sent == 1 && !has_waited;
+        let relays_stream =
+            self.recovery.acks.are_implicit && !record.is_own() && channel.queue.len() > 1;
         let situation = Situation {
             peer_has_payload: copy.is_bare || on_link.peer_has_payload(is_repair_on),
             is_parent: has_one_parent,
@@ -132,6 +138,7 @@ impl Broadcast {
             unacked: self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize),
             expects_ack,
             is_late,
+            relays_local_stream: relays_stream && *is_one_site.get_or_init(|| self.is_one_site(fx)),
         };
 
         // Some forms wait until the peer has answered a capability probe.
@@ -186,6 +193,13 @@ impl Broadcast {
         let is_first = on_link.ack == Ack::Queued;
         self.record_dequeued(fx, copy.link, slots, &lengths, has_payload, is_first);
         Some(count)
+    }
+
+    /// Returns whether every neighbour is known to be at this node's site.
+    fn is_one_site(&self, fx: &Effects) -> bool {
+        self.links.iter().all(|record| {
+            fx.sessions.rtt(record.link.node).lowest().is_some_and(|rtt| rtt < SITE_RTT_MAX)
+        })
     }
 
     /// Returns whether a copy that expects an acknowledgement is late; see [`LATE_AFTER`].

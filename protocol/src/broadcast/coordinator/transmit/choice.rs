@@ -10,12 +10,19 @@
 //! | Bare | `Bare` | The peer has the payload, is far behind, or has a full path |
 //! | In parts | `Whole` | A sole supplier has a medium message, and a clean, wide path |
 //! | Pushed chunks | `Manifest` | A sole supplier has any other medium message, and the peer keeps up |
+//! | Bare run | `Bare` | A relay of the flood has several medium messages queued, within one site |
 //! | Fetched chunks | `Manifest` | Any other medium message, and every large one |
 //! | Whole on every link | `Whole` | The strategy pushes medium messages |
+//!
+//! A manifest costs a hash of the payload and a frame of its own, and most peers of a relay already
+//! have the message. A relay therefore announces a stream in bare runs, and a peer that lacks a
+//! message requests it. But only a manifest lets a peer wait for a nearer holder, instead of
+//! fetching from the first that it hears of. So a node with a neighbour at another site keeps to
+//! manifests.
 
 use super::ANNOUNCED_ABOVE_BYTES;
 use crate::broadcast::transport::Channel;
-use crate::broadcast::transport::form::{Form, strategy_whole_bytes_max};
+use crate::broadcast::transport::form::{Form, IN_PARTS_BYTES_MAX, strategy_whole_bytes_max};
 use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Rumor;
 use crate::effects::Effects;
@@ -34,6 +41,8 @@ pub(super) struct Situation {
     pub(super) expects_ack: bool,
     /// See [`LATE_AFTER`](super::LATE_AFTER).
     pub(super) is_late: bool,
+    /// This node relays a flood, has further copies queued, and has no neighbour at another site.
+    pub(super) relays_local_stream: bool,
 }
 
 /// How the first queued copy is sent.
@@ -42,7 +51,8 @@ pub(super) struct Choice {
     pub(super) form: Form,
     /// The form that it would have if it were not announced.
     pub(super) preferred: Form,
-    /// Whether the peer is left to request payloads, because it is far behind or its path is full.
+    /// Whether the peer is left to request payloads: it is far behind, its path is full, or the
+    /// copy replaces a manifest.
     pub(super) is_announced: bool,
     /// Whether the chunks follow the manifest without a request.
     pub(super) pushes_chunks: bool,
@@ -50,6 +60,8 @@ pub(super) struct Choice {
     takes_push: bool,
     /// The longest payload that goes in one frame, even if that exceeds a packet.
     whole_bytes_max: usize,
+    /// Whether bare copies replace the manifests of medium messages.
+    skips_manifests: bool,
 }
 
 impl Choice {
@@ -67,13 +79,12 @@ impl Choice {
             unacked,
             expects_ack,
             is_late,
+            relays_local_stream,
         } = situation;
         let bytes = rumor.payload.len();
         let takes_push = (is_parent || is_flood_origin)
             && bytes <= MEDIUM_BYTES_MAX
             && fx.sessions.has_answered(channel.node);
-        let is_announced =
-            is_late || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
 
         // Only repair recovers a copy that has lost a part.
         let may_use_parts = takes_push && expects_ack && !is_late && !channel.lags(fx.now);
@@ -84,9 +95,16 @@ impl Choice {
             true => Form::Bare,
             false => Form::for_channel(fx, channel, rumor, whole_bytes_max)?,
         };
+
+        let skips_manifests = relays_local_stream && expects_ack;
+        let replaces_manifest =
+            skips_manifests && preferred == Form::Manifest && bytes <= IN_PARTS_BYTES_MAX;
+        let is_announced = is_late
+            || replaces_manifest
+            || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
         let form = match preferred {
             Form::Whole if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => Form::Bare,
-            Form::Manifest if is_late && takes_push => Form::Bare,
+            Form::Manifest if replaces_manifest || (is_late && takes_push) => Form::Bare,
             form => form,
         };
 
@@ -95,7 +113,15 @@ impl Choice {
             && takes_push
             && (is_parent || channel.keeps_up(fx.now, bytes, unacked))
             && !channel.has_bulk();
-        Some(Self { form, preferred, is_announced, pushes_chunks, takes_push, whole_bytes_max })
+        Some(Self {
+            form,
+            preferred,
+            is_announced,
+            pushes_chunks,
+            takes_push,
+            whole_bytes_max,
+            skips_manifests,
+        })
     }
 
     /// Returns whether a message of this form goes in parts instead of being pushed in chunks.
@@ -106,6 +132,7 @@ impl Choice {
     /// Returns whether a later message may have the same form, as part of a run.
     pub(super) fn suits(&self, fx: &Effects, to: NodeId, next: &Rumor<'_>) -> bool {
         !self.preferred.has_payload()
+            || (self.form == Form::Bare && self.skips_manifests)
             || next.payload.len() <= self.whole_bytes_max
             || !fx.is_medium_or_large(to, next)
     }
