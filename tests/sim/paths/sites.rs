@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use gossip_protocol::Effect;
-use gossip_sim::simulator::Checks;
+use gossip_sim::simulator::{Checks, Regions};
 
 use super::*;
 use crate::harness::on_all_links;
@@ -115,4 +115,61 @@ fn neighbours_with_a_backlog_fetch_from_each_other() {
     time_until(&mut simulation, secs(60), has_all).unwrap();
     let copies = simulation.host_traffic(1).uplink.bytes as f64 / f64::from(300 * 8_000);
     assert!(copies < 4.0, "{copies}");
+}
+
+/// Starts four nodes that are all linked, of which the last `far` are at another site.
+fn four_linked(far: usize) -> Simulation {
+    let Setup { mut options, hosts } = Setup::new(Kind::Full, 4, LAN);
+    options.spreading.healing = false;
+    options.checks = Checks::Deliveries;
+    let mut simulation = Simulation::on_hosts(options, hosts);
+    let latencies = vec![vec![LAN / 2, RTT / 2], vec![RTT / 2, LAN / 2]];
+    let sites = Vec::from_iter((0..4).map(|index| usize::from(index + far >= 4)));
+    simulation.set_regions(Some(Regions::new(latencies, sites)));
+    (1..=4).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(5)).unwrap();
+    simulation
+}
+
+/// Sends a stream of medium messages from node 1. Returns for how many of them node 2 sent fewer
+/// bytes per copy than the hash in a manifest has.
+fn relayed_without_manifests(mut simulation: Simulation) -> usize {
+    const HASH_BYTES: u64 = 32;
+
+    simulation.feed_bytes(1, 500, 1_500);
+    let has_all = |now: &Simulation| (2..=4).all(|node| delivered(now, node) == 500);
+    time_until(&mut simulation, secs(5), has_all).expect("all messages arrive");
+    simulation.run_for(secs(1)).unwrap();
+
+    let relay = simulation.node(2).unwrap();
+    let messages = (1..=500).map(|sequence| relay.message(MessageId::new(1, 1, sequence)).unwrap());
+    messages.filter(|info| info.bytes_sent < HASH_BYTES * u64::from(info.copies_sent)).count()
+}
+
+/// A simulated node flushes after each datagram, so copies queue only while the window is closed.
+#[test]
+fn relay_announces_a_stream_in_bare_runs_only_within_one_site() {
+    let [one_site, two_sites] = [0, 2].map(|far| relayed_without_manifests(four_linked(far)));
+    println!("{one_site} messages in one site, {two_sites} in two");
+    assert!(one_site >= 20 && two_sites == 0);
+}
+
+/// A bare copy would need a repair request before the fetch. The p90 includes the slow start.
+#[test]
+fn bursts_of_medium_messages_keep_their_latency_between_sites() {
+    let mut simulation = four_linked(2);
+    let mut ids = Vec::new();
+    for _ in 0..4 {
+        ids.extend((0..100).map(|_| send(&mut simulation, 1, 1_500)));
+        simulation.run_for(millis(200)).unwrap();
+    }
+    simulation.run_for(secs(1)).unwrap();
+
+    let latencies = |id: &MessageId| [2, 3, 4].map(|node| simulation.latency(*id, node).unwrap());
+    let mut latencies = Vec::from_iter(ids.iter().flat_map(latencies));
+    latencies.sort_unstable();
+    let [median, p90] = [5, 9].map(|tenths| latencies[latencies.len() * tenths / 10]);
+    println!("median {median:.0?}, p90 {p90:.0?}");
+    assert!(median < RTT && p90 < RTT * 9 / 2);
+    assert_eq!(simulation.counters().repairs_sent, 0);
 }
