@@ -402,7 +402,7 @@ const MESSAGES_PER_NODE_MIN: usize = 16;
 /// network.
 const PAYLOADS_PER_NODE_MIN: usize = 3;
 /// Minimum retention in maximum-size payloads, however small the network is.
-const PAYLOADS_MIN: usize = 16;
+const PAYLOADS_MIN: usize = Limits::SHARES;
 /// The approximate memory used by a message apart from its payload.
 const MESSAGE_OVERHEAD_BYTES: usize = 1_000;
 

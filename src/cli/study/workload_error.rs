@@ -10,9 +10,6 @@ use crate::cli::{Error, limit_options};
 use crate::experiment::error::{Unsupported, WorkloadError};
 use crate::experiment::workload::latency_matrix::MatrixError;
 
-/// A large message must fit this many times into `retained_bytes_max`.
-const RETAINED_PER_BYTE: usize = 16;
-
 impl Error {
     /// The file at `path` is not a usable latency table.
     pub(super) fn invalid_latency_table(path: &Path, error: &MatrixError) -> Self {
@@ -74,7 +71,7 @@ impl From<WorkloadError> for Error {
                 format!(
                     "lower --size, or add `--limit text-bytes-max={bytes} --limit \
                      retained-bytes-max={}`",
-                    (bytes * RETAINED_PER_BYTE).max(Limits::default().retained_bytes_max)
+                    (bytes * Limits::SHARES).max(Limits::default().retained_bytes_max)
                 ),
             ),
             WorkloadError::Script(error) => Self::usage(
