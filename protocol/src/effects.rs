@@ -178,7 +178,7 @@ impl Effects {
         self.transport_counters.get_or_insert_default()
     }
 
-    /// Returns the frame that asks a peer whether its release is recent enough; see `capabilities`.
+    /// Returns the frame that asks a peer whether its release is recent enough; see `node::releases`.
     pub(crate) fn capability_probe(&self) -> Frame<'static> {
         // Naming this node itself marks the probe as a capability probe. The address is a filler.
         let addr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
@@ -192,14 +192,14 @@ impl Effects {
 
     /// Tells a peer for how long this host held the datagram that the next frame answers.
     pub(crate) fn send_ack_delay(&mut self, to: NodeId, delay: Duration) {
-        if delay >= ACK_DELAY_MIN && self.sessions.has_answered(to) {
+        if delay >= ACK_DELAY_MIN {
             let micros = delay.as_micros().try_into().unwrap_or(u32::MAX);
             let (kind, body) = Extension::AckDelay(micros).encode();
             self.send(to, &Frame::Extension { kind, body: &body });
         }
     }
 
-    /// Sends a control frame of a transfer to a peer that has answered a capability probe.
+    /// Sends a control frame of a transfer.
     pub(crate) fn send_transfer(&mut self, to: NodeId, frame: &TransferFrame<'_>) {
         let mut body = Vec::new();
         let kind = frame.encode_into(&mut body);
@@ -322,7 +322,7 @@ impl Effects {
         })
     }
 
-    /// Like [`Effects::send_ids`], for receipts to a peer that has answered a capability probe.
+    /// Like [`Effects::send_ids`], for receipts.
     pub(crate) fn send_receipt(&mut self, to: NodeId, verdict: Verdict, mut ids: Vec<IdRange>) {
         while !ids.is_empty() {
             let rest =
@@ -332,19 +332,10 @@ impl Effects {
         }
     }
 
-    /// Sends an extension frame about messages to a peer that has answered a capability probe.
+    /// Sends an extension frame about messages.
     pub(crate) fn send_signal(&mut self, to: NodeId, extension: &Extension) {
         let (kind, body) = extension.encode();
         self.send_for(Purpose::Signal, to, &Frame::Extension { kind, body: &body });
-    }
-
-    /// Returns whether a peer has answered a capability probe, and sends it one if not.
-    pub(crate) fn has_answered_or_probe(&mut self, to: NodeId) -> bool {
-        let has_answered = self.sessions.has_answered(to);
-        if !has_answered && self.sessions.incarnation_of(to).is_some() {
-            self.send(to, &self.capability_probe());
-        }
-        has_answered
     }
 
     /// Like [`Effects::send_signal`], for a frame of anti-entropy.
@@ -369,7 +360,7 @@ impl Effects {
         self.outbox.send(to.node, Some(to.addr), frame, &mut self.counters);
     }
 
-    /// Sends an extension frame to a peer that has answered a capability probe.
+    /// Sends an extension frame to an explicit address.
     pub(crate) fn send_extension(&mut self, to: PeerAddr, extension: &Extension) {
         let (kind, body) = extension.encode();
         self.send_to(to, &Frame::Extension { kind, body: &body });

@@ -171,7 +171,6 @@
 
 mod aggregation;
 mod broadcast;
-mod capabilities;
 mod config;
 mod datagram;
 mod effects;

@@ -29,7 +29,6 @@ use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
 use crate::broadcast::{self, Broadcast, OnlyCopies, RUN_MAX, Run};
-use crate::capabilities;
 use crate::config::{Config, MEDIUM_BYTES_MAX, NodeOptions, RELAYS_MAX, StrategyChoice};
 use crate::datagram::discovery;
 use crate::datagram::extension::Pause;
@@ -64,6 +63,7 @@ mod options;
 mod persistence;
 pub(crate) mod queries;
 mod reachability;
+pub(crate) mod releases;
 mod replicas;
 mod report_once;
 mod retained;
@@ -407,11 +407,11 @@ impl Node {
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
             Frame::Unlink => membership.on_unlink(fx, from),
             Frame::Leave => membership.on_leave(fx, from),
-            Frame::Probe { on_behalf_of } if capabilities::is_probe_by(from, *on_behalf_of) => {
+            Frame::Probe { on_behalf_of } if releases::is_probe_by(from, *on_behalf_of) => {
                 self.on_capability_probe(from);
             }
             Frame::Answer { on_behalf_of }
-                if capabilities::is_probe_by(fx.config.node, *on_behalf_of) =>
+                if releases::is_probe_by(fx.config.node, *on_behalf_of) =>
             {
                 self.on_old_peer(from);
             }

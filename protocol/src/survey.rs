@@ -30,7 +30,6 @@ use std::time::Duration;
 use crawl::Crawl;
 use responder::Responder;
 
-use crate::capabilities::Capabilities;
 use crate::datagram::codec;
 use crate::datagram::extension::{Envelope, Extension, Outcome, Request, Response};
 use crate::effects::Effects;
@@ -56,8 +55,6 @@ pub(crate) type Body = (MemberInfo, QueryResult);
 /// A node's survey state: its own surveys, and those that it forwards or answers.
 #[derive(Debug, Default)]
 pub(crate) struct Surveys {
-    /// Holds back each request until its next hop is known to support queries.
-    pub(crate) capabilities: Capabilities,
     responder: Responder,
     crawls: Vec<Crawl>,
     last_id: u64,
@@ -80,7 +77,7 @@ impl Surveys {
         // increments, so ids never wrap around and repeat.
         self.last_id = (self.last_id + 1).max(fx.wall.0.min(u64::MAX / 2));
         let mut crawl = Crawl::new(fx.now, self.last_id, query, timeout, own);
-        crawl.advance(fx, &mut self.capabilities);
+        crawl.advance(fx);
         self.crawls.push(crawl);
         Ok(SurveyId(self.last_id))
     }
@@ -115,7 +112,7 @@ impl Surveys {
         self.responder.expire(fx.now);
         for crawl in &mut self.crawls {
             if crawl.deadline().is_some_and(|deadline| deadline <= fx.now) {
-                crawl.advance(fx, &mut self.capabilities);
+                crawl.advance(fx);
             }
         }
     }
@@ -157,7 +154,7 @@ impl Surveys {
     ) -> Result<(), Outcome> {
         let addr = fx.sessions.addr_of(node).ok_or(Outcome::Unreachable)?;
         let request = Extension::Request(request.clone());
-        self.capabilities.send(fx, PeerAddr { node, addr }, request);
+        fx.send_extension(PeerAddr { node, addr }, &request);
         Ok(())
     }
 
@@ -181,7 +178,6 @@ impl Surveys {
 
         if index > 0 {
             let node = route[index - 1];
-            // The previous hop sent the request, so it supports extensions.
             if let Some(addr) = fx.sessions.addr_of(node) {
                 fx.send_extension(PeerAddr { node, addr }, &Extension::Response(response));
             }
@@ -189,7 +185,7 @@ impl Surveys {
             self.crawls.iter_mut().find(|it| it.id == response.envelope.survey)
         {
             crawl.on_response(fx, response);
-            crawl.advance(fx, &mut self.capabilities);
+            crawl.advance(fx);
         }
     }
 }

@@ -49,7 +49,7 @@ const PROGRAM_LAYERS: [(&str, &[&str]); 8] = [
 
 /// The protocol's modules, and the others that each may use. Only `node` connects membership,
 /// broadcast and aggregation.
-const PROTOCOL_LAYERS: [(&str, &[&str]); 14] = [
+const PROTOCOL_LAYERS: [(&str, &[&str]); 13] = [
     ("time", &[]),
     ("ids", &["time"]),
     ("config", &["ids"]),
@@ -59,8 +59,7 @@ const PROTOCOL_LAYERS: [(&str, &[&str]); 14] = [
     ("membership", &["config", "datagram", "effects", "ids", "report", "time"]),
     ("broadcast", &["config", "datagram", "effects", "ids", "report", "time"]),
     ("subscription", &["broadcast", "ids", "report", "time"]),
-    ("capabilities", &["datagram", "effects", "ids", "time"]),
-    ("survey", &["capabilities", "datagram", "effects", "ids", "report", "time"]),
+    ("survey", &["datagram", "effects", "ids", "report", "time"]),
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),
     ("members", &["ids"]),
     ("member_table", &["config", "datagram", "effects", "ids", "members", "time"]),

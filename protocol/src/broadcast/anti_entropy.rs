@@ -189,9 +189,7 @@ impl Context<'_> {
 
     fn add_offers(&mut self, from: NodeId, ranges: &[IdRange]) -> Offered {
         let mut offers = Vec::new();
-        if let Some(downloads) = &mut self.downloads
-            && self.fx.sessions.has_answered(from)
-        {
+        if let Some(downloads) = &mut self.downloads {
             ranges.iter().for_each(|range| downloads.on_have(from, *range));
         }
 
@@ -402,7 +400,7 @@ impl AntiEntropy {
         self.comparisons.entry(to).or_default().listing = Some(Listing { resend_after, ..listing });
         cx.fx.counters.ranges_sent += 1;
         cx.fx.send(to, &Frame::Ranges(Box::new(Ranges { summary, page, held, gone })));
-        self.dates.send(cx, to, &evicted);
+        cx.send_dates(to, &evicted);
     }
 
     /// Answers a peer's listing with an offer.
@@ -450,7 +448,7 @@ impl AntiEntropy {
         let offer = Offer { summary, page: Page { end, ..theirs.page }, wanting, held };
         cx.fx.send(from, &Frame::Offer(Box::new(offer)));
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
-        self.dates.send(cx, from, &gone);
+        cx.send_dates(from, &gone);
 
         cx.on_evicted(from, &theirs.gone);
     }

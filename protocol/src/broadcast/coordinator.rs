@@ -314,9 +314,7 @@ impl Broadcast {
             ids.iter().partition(|range| cx.defer_offer(from.node, range));
         for range in ids.iter().filter(|range| range.last().is_some()) {
             self.store.ledger.on_supplied(*range);
-            if fx.sessions.has_answered(from.node) {
-                self.downloads.iter_mut().for_each(|all| all.on_have(from.node, *range));
-            }
+            self.downloads.iter_mut().for_each(|all| all.on_have(from.node, *range));
         }
         let known = coming.iter().flat_map(|range| self.store.known().common_with(*range));
         ids.extend(known.take(IDS_PER_FRAME_MAX));
@@ -360,8 +358,7 @@ impl Broadcast {
             ids,
         );
 
-        let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
-        anti_entropy.dates.on_want(&mut cx, from.node, ids);
+        self.anti_entropy_with(fx).1.send_dates_of_wanted(from.node, ids);
     }
 
     /// Handles a peer's notice that it cannot supply these messages.

@@ -68,7 +68,7 @@ impl Holders {
     ) {
         if self.counts_replicas() {
             let (receipts, cx) = self.receipts(fx, store, links);
-            receipts.on_got(fx, cx, from, ids);
+            receipts.on_got(cx, from, ids);
         }
         if let Some(handover) = &mut self.handover {
             handover.on_got(store, from, ids);

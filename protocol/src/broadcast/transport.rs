@@ -8,8 +8,7 @@
 //! A node that sends little keeps no state here and sends no extra frames.
 //!
 //! A *repair* is a copy that the peer has requested because it missed the message. A *short
-//! message* is sent whole in one frame, and a large one in *chunks*. A *capability probe* asks a
-//! peer which protocol extensions it supports, such as chunks.
+//! message* is sent whole in one frame, and a large one in *chunks*.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -53,8 +52,6 @@ const LIGHT_PERIOD: Duration = Duration::from_millis(500);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A channel to a non-neighbour is dropped after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Bounds how long messages wait for a capability probe after a long outage.
-const PROBE_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// An unchanged channel is still flushed this often, to notice that it is idle.
 const SKIP_MAX: Duration = Duration::from_millis(250);
 /// Beyond this many queued copies for one peer, repeated copies of a message are dropped.
@@ -109,9 +106,6 @@ pub(super) struct Channel {
     received_at: Monotonic,
     /// Whether a short message has found the window closed since the last flush.
     is_blocked: bool,
-    /// While a message waits for the reply to a capability probe: since when, and the
-    /// time of the next capability probe.
-    probing: Option<(Monotonic, Monotonic)>,
     used_at: Monotonic,
     /// Until when the peer counts as having a backlog; see [`Channel::keeps_up`].
     behind_until: Monotonic,
@@ -149,7 +143,6 @@ impl Transport {
                 received: Received::default(),
                 received_at: fx.now,
                 is_blocked: false,
-                probing: None,
                 used_at: fx.now,
                 behind_until: Monotonic(0),
                 deadline: None,
@@ -336,10 +329,8 @@ impl Transport {
                 let mut due = Due::default();
                 channel.flush(fx, links, payloads, &mut due);
                 lost_frames += std::mem::take(&mut channel.lost_frames);
-                // The channel is not notified of a new session or of a capability reply, so a
-                // channel that waits for either is never skipped.
-                let is_waiting = channel.probing.is_some() || !channel.has_session(fx);
-                let skip = if is_waiting { Duration::ZERO } else { SKIP_MAX };
+                // The channel is not notified of a new session, so it is never skipped before that.
+                let skip = if channel.has_session(fx) { SKIP_MAX } else { Duration::ZERO };
                 channel.deadline = due.earliest();
                 channel.skip_until =
                     channel.deadline.map_or(fx.now + skip, |at| at.min(fx.now + skip));
@@ -428,7 +419,7 @@ impl Channel {
     /// Returns the longest payload that may go in one frame, even if that exceeds a packet. Its parts
     /// leave together, and the loss of one costs all. So narrow and lossy paths keep to chunks.
     pub(super) fn whole_bytes_max(&self, fx: &Effects) -> usize {
-        if !fx.sessions.has_answered(self.node) || fx.sessions.is_lossy(fx.now, self.node) {
+        if fx.sessions.is_lossy(fx.now, self.node) {
             return 0;
         }
 
@@ -474,17 +465,8 @@ impl Channel {
 
     /// Like [`Channel::on_sent`], for a repair.
     pub(super) fn on_repair_sent(&mut self, fx: &Effects, id: MessageId, bytes: usize) {
-        self.flight.on_repair(fx, self.node, id, bytes);
+        self.flight.on_repair(fx.now, id, bytes);
         self.on_sent(fx.now, bytes);
-    }
-
-    /// Whether the peer has answered a capability probe. If not, it is probed until it does.
-    pub(super) fn has_answered(&mut self, fx: &Effects) -> bool {
-        let has_answered = fx.sessions.has_answered(self.node);
-        if !has_answered {
-            self.mark_dirty().probing.get_or_insert((fx.now, fx.now));
-        }
-        has_answered
     }
 
     /// Sends the acknowledgement, chunks and probes that are due, and sets `timer` to the channel's
@@ -540,7 +522,6 @@ impl Channel {
         if let Some(deadline) = flight.poll(fx, *node, is_blocked, initial_timeout) {
             timer.at(deadline);
         }
-        self.probe_capabilities(fx, links, timer);
     }
 
     /// Acknowledges the peer's packets, if that is due.
@@ -551,19 +532,7 @@ impl Channel {
         }
     }
 
-    /// Sends a capability probe if one is due. The interval grows to a quarter of the time waited.
-    fn probe_capabilities(&mut self, fx: &mut Effects, links: &Links, timer: &mut Due) {
-        self.probing.take_if(|_| fx.sessions.has_answered(self.node));
-        let Some((since, next)) = &mut self.probing else { return };
-        if *next <= fx.now {
-            let timeout = links.answer_timeout(fx, self.node);
-            *next = fx.now + timeout.max((fx.now.since(*since) / 4).min(PROBE_BACKOFF_MAX));
-            fx.send(self.node, &fx.capability_probe());
-        }
-        timer.at(*next);
-    }
-
-    fn has_session(&self, fx: &Effects) -> bool {
+    pub(super) fn has_session(&self, fx: &Effects) -> bool {
         fx.sessions.addr_of(self.node).is_some()
     }
 
@@ -576,7 +545,6 @@ impl Channel {
         if !self.is_sending() {
             return now.since(self.used_at) > IDLE_TIMEOUT;
         }
-        let unanswered = self.probing.map_or(Duration::ZERO, |(since, _)| now.since(since));
-        self.flight.silence(now).max(unanswered) > SILENCE_MAX && links.to(self.node).is_none()
+        self.flight.silence(now) > SILENCE_MAX && links.to(self.node).is_none()
     }
 }

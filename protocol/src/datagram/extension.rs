@@ -1,8 +1,8 @@
 //! Extension frames, with which the protocol can grow.
 //!
 //! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes after
-//! the known fields are skipped. Extensions go only to peers that have answered a capability probe;
-//! see `capabilities`.
+//! the known fields are skipped. A peer that lacks any of today's kinds is refused; see
+//! `node::releases`.
 //!
 //! Requests and responses belong to a *survey*, in which one node sends a query to every member.
 //! Each travels along a *route* of nodes, and a long answer comes back in *pages*.

@@ -29,7 +29,6 @@ pub(super) struct Path {
     pub(super) room: usize,
     /// Whether it leads to another host, which accepts run frames and padding.
     pub(super) has_bursts: bool,
-    pub(super) takes_parts: bool,
     pub(super) is_lossy: bool,
 }
 
@@ -127,12 +126,12 @@ impl<'a> Filler<'a> {
 
     /// Removes and returns the first of `frames` if its parts should begin after `used` bytes.
     fn take_to_cut(&self, frames: &mut Encoded, used: usize) -> Option<Encoded> {
-        let Path { room, takes_parts, is_lossy, .. } = self.path;
+        let Path { room, is_lossy, .. } = self.path;
         // A cut doubles a short frame's risk of loss.
         let fills_datagram = self.is_burst && !is_lossy && room == self.part_room();
         let whole_max = if fills_datagram { room.saturating_sub(used) } else { self.part_room() };
         let has_room = used + PADDING_MAX.len() < self.part_room();
-        if !takes_parts || !has_room || frames.len() <= whole_max {
+        if !has_room || frames.len() <= whole_max {
             return None;
         }
 

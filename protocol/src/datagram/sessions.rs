@@ -759,11 +759,6 @@ impl Sessions {
         Some(self.peers[self.index_of(node).ok()?].last_heard_session()?.heard)
     }
 
-    /// Whether a peer's current incarnation is known to understand all frames; see `capabilities`.
-    pub(crate) fn has_answered(&self, node: NodeId) -> bool {
-        self.release_of(node) == Some(Release::Compatible)
-    }
-
     /// A peer's reply to a capability probe, if its current incarnation has given one.
     pub(crate) fn release_of(&self, node: NodeId) -> Option<Release> {
         self.peers[self.index_of(node).ok()?].newest.as_ref()?.release

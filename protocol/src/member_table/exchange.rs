@@ -110,17 +110,15 @@ impl MemberTable {
         }
     }
 
-    /// Sends a fingerprint to a node in `peers`. Sends a capability probe instead, if that is unanswered.
-    pub(crate) fn compare_with(&mut self, fx: &mut Effects, node: NodeId) {
+    /// Sends a fingerprint to a node in `peers`.
+    pub(super) fn compare_with(&mut self, fx: &mut Effects, node: NodeId) {
         self.advance_clock(fx);
         let Some(peer) = self.peers.get(&node) else { return };
         // Request a reply unless the peer is a neighbour with a table, whose own heartbeats carry
         // its fingerprint.
         let is_request = peer.has_table.is_none() || peer.link.is_none();
-        match peer.has_table {
-            Some(false) => {}
-            None if !fx.sessions.has_answered(node) => fx.send(node, &fx.capability_probe()),
-            _ => send(fx, node, &self.fingerprint(fx, node, is_request)),
+        if peer.has_table != Some(false) {
+            send(fx, node, &self.fingerprint(fx, node, is_request));
         }
     }
 

@@ -186,8 +186,7 @@ impl MemberTable {
         self.continue_round(fx, next);
     }
 
-    /// Probes a member by requesting its fingerprint. No capability probe is needed, because only a
-    /// node that supports member tables has a record.
+    /// Probes a member by requesting its fingerprint.
     fn probe(&self, fx: &mut Effects, node: NodeId, attempt: u32) {
         let Some(&Record { addr: Some(addr), .. }) = self.records.get(node) else { return };
         let target = PeerAddr { node, addr };

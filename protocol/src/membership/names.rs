@@ -7,6 +7,7 @@ use super::Membership;
 use super::peers::{Peer, PeerName, PeerStatus};
 use crate::datagram::codec;
 use crate::datagram::extension::{Envelope, Extension, Outcome, Request};
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::{Incarnation, NodeId};
 use crate::report::survey::Query;
@@ -27,8 +28,8 @@ impl Membership {
         self.ask_names_of(fx, self.peers.iter());
     }
 
-    /// Asks a peer that has just answered a capability probe. It may not live until the next heartbeat.
-    pub(crate) fn ask_name(&self, fx: &mut Effects, node: NodeId) {
+    /// Asks a new neighbour, which may not live until the next heartbeat.
+    pub(super) fn ask_name(&self, fx: &mut Effects, node: NodeId) {
         self.ask_names_of(fx, self.peers.get(node).into_iter());
     }
 
@@ -39,15 +40,11 @@ impl Membership {
 
         let alive = peers.filter(|peer| peer.status == PeerStatus::Alive);
         for peer in alive.filter(|peer| peer.answered_name().is_none()) {
-            if !fx.sessions.has_answered(peer.addr.node) {
-                fx.send(peer.addr.node, &fx.capability_probe());
-                continue;
-            }
-
             let route = vec![fx.config.node, peer.addr.node];
             let envelope = Envelope { route, survey: NAME_SURVEY, sent_at: fx.now };
             let request = Request { envelope, offset: 0, query: codec::encode(&Query::Members) };
-            fx.send_extension(peer.addr, &Extension::Request(request));
+            let (kind, body) = Extension::Request(request).encode();
+            fx.send(peer.addr.node, &Frame::Extension { kind, body: &body });
         }
     }
 

@@ -142,9 +142,8 @@ impl Node {
         fx.counters.stamp_lead_us = micros(lead.unwrap_or_default());
     }
 
-    /// Sends a clock request to a neighbour whose link has just come up or who has just
-    /// answered a capability probe. Once the exchange has begun, this scans no other link, so a hub's links come
-    /// up in linear time.
+    /// Sends a clock request to a neighbour whose link has just come up. Once the exchange has begun,
+    /// this scans no other link, so a hub's links come up in linear time.
     pub(super) fn compare_clock_with(&mut self, node: NodeId) {
         let Some(clocks) = &mut self.clocks else { return self.compare_clocks() };
         if let Some(peer) = clocks.peers.get_mut(&node).filter(|peer| peer.sample.is_none()) {
@@ -175,12 +174,7 @@ impl Node {
         }
         let rtt = fx.sessions.likely_rtt(link.node).smoothed().unwrap_or_default();
         peer.due = fx.now + RETRY_INTERVAL + rtt;
-
-        if fx.sessions.has_answered(link.node) {
-            send_reading(fx, broadcast, PeerAddr { node: link.node, addr }, None);
-        } else {
-            fx.send(link.node, &fx.capability_probe());
-        }
+        send_reading(fx, broadcast, PeerAddr { node: link.node, addr }, None);
     }
 
     /// Handles a peer's request or reply: adopts its stamp clock if that is ahead, and answers the

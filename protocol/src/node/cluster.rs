@@ -1,6 +1,6 @@
 //! The node's interface for clusters: seeds, readiness and surveys.
 //!
-//! It also dispatches extension frames, and the replies to capability probes.
+//! It also dispatches extension frames.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,10 +9,9 @@ use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{Extension, FEATURES, Response};
+use crate::datagram::extension::{Extension, Response};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
-use crate::datagram::sessions::Release;
 use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::membership::names::NAME_SURVEY;
@@ -176,47 +175,8 @@ impl Node {
         }
     }
 
-    fn peer_addr(&self, node: NodeId) -> Option<PeerAddr> {
+    pub(super) fn peer_addr(&self, node: NodeId) -> Option<PeerAddr> {
         self.fx.sessions.addr_of(node).map(|addr| PeerAddr { node, addr })
-    }
-
-    pub(super) fn on_capability_probe(&mut self, from: NodeId) {
-        if let Some(from) = self.peer_addr(from) {
-            self.fx.send_extension(from, &Extension::Capabilities(FEATURES));
-            self.broadcast.anti_entropy.dates.on_capability_probe(&mut self.fx, from.node);
-        }
-    }
-
-    /// Reports a peer whose release is too old. Its datagrams are dropped from now on.
-    pub(super) fn on_old_peer(&mut self, from: NodeId) {
-        self.fx.sessions.set_release(from, Release::TooOld);
-        if let Some(addr) = self.fx.sessions.addr_of(from) {
-            self.report_once.on_old_peer(addr);
-        }
-    }
-
-    /// Records a peer's reply to a capability probe, and sends what was waiting for it.
-    fn on_capabilities(&mut self, from: NodeId, features: u64) {
-        if features & FEATURES != FEATURES {
-            return self.on_old_peer(from);
-        }
-
-        // The peer may answer several probes. Compare clocks and tables only after the first answer.
-        let was_unknown = !self.fx.sessions.has_answered(from);
-        self.fx.sessions.set_release(from, Release::Compatible);
-        if was_unknown {
-            self.broadcast.ask_for_voucher(&mut self.fx, from);
-            self.compare_clock_with(from);
-            self.membership.ask_name(&mut self.fx, from);
-            if let Some(table) = &mut self.member_table {
-                table.compare_with(&mut self.fx, from);
-            }
-        }
-
-        self.broadcast.anti_entropy.dates.send_waiting(&mut self.fx, from);
-        if let (Some(from), Some(surveys)) = (self.peer_addr(from), &mut self.surveys) {
-            surveys.capabilities.on_reply(&mut self.fx, from);
-        }
     }
 
     pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {

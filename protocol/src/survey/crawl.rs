@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::{ANSWER_BYTES_MAX, BURST_PAGES, Body};
-use crate::capabilities::Capabilities;
 use crate::datagram::codec;
 use crate::datagram::extension::{
     Envelope, Extension, Outcome, PAGE_BYTES, Page, ROUTE_NODES_MAX, Request, Response,
@@ -134,7 +133,7 @@ impl Crawl {
     }
 
     /// Starts queued transfers, sends the requests that are due, and handles timeouts.
-    pub(super) fn advance(&mut self, fx: &mut Effects, capabilities: &mut Capabilities) {
+    pub(super) fn advance(&mut self, fx: &mut Effects) {
         if fx.now >= self.ends_at || self.bytes > BYTES_MAX {
             self.truncated |= !self.in_flight.is_empty() || !self.queued.is_empty();
             self.in_flight.clear();
@@ -155,7 +154,7 @@ impl Crawl {
             let Some(index) = self.in_flight.iter().position(|it| it.send_at <= fx.now) else {
                 return;
             };
-            if let Err(state) = self.send(fx, capabilities, index) {
+            if let Err(state) = self.send(fx, index) {
                 self.give_up(index, state);
             }
         }
@@ -163,12 +162,7 @@ impl Crawl {
 
     /// Sends the next request of a transfer. The error is the state with which to give up on the
     /// member.
-    fn send(
-        &mut self,
-        fx: &mut Effects,
-        capabilities: &mut Capabilities,
-        index: usize,
-    ) -> Result<(), MemberState> {
+    fn send(&mut self, fx: &mut Effects, index: usize) -> Result<(), MemberState> {
         let waited = fx.now.since(self.in_flight[index].progressed_at);
         if waited >= self.timeout {
             return Err(MemberState::NoAnswer);
@@ -200,7 +194,7 @@ impl Crawl {
             offset: transfer.received.len() as u32,
             query: self.query.clone(),
         };
-        capabilities.send(fx, first_hop, Extension::Request(request));
+        fx.send_extension(first_hop, &Extension::Request(request));
         Ok(())
     }
 

@@ -204,10 +204,9 @@ fn unknown_strategy_is_reported_once() {
     assert_eq!(network.node(2).next_notice(), None);
 }
 
-/// The restarted node 2 has yet to answer a capability probe. The offer of node 1 must
-/// wait for that answer instead of being dropped.
+/// The restarted node 2 has a session from a handshake, over a long path.
 #[test]
-fn signal_waits_for_capabilities() {
+fn signal_reaches_a_restarted_peer() {
     let offering = registered("probing", OFFERING);
     let mut network = line(2, offering, Repair::Off);
     network.kill(2);
@@ -217,7 +216,6 @@ fn signal_waits_for_capabilities() {
     network.node(2).set_strategy(now, offering);
     network.latency = Duration::from_millis(150);
     network.run(5 * SECOND);
-    assert!(!network.node(1).fx.sessions.has_answered(NodeId(2)));
     network.send(1, "banana");
     network.run(2 * SECOND);
     assert_eq!((network.stored_count(2), network.count(|it| it.rumors_sent)), (1, 1));

@@ -9,7 +9,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use crate::capabilities;
 use crate::datagram::codec;
 use crate::datagram::extension::{Extension, FEATURES};
 use crate::datagram::frame::Frame;
@@ -20,6 +19,7 @@ use crate::datagram::transfer::{
 use crate::ids::{MessageId, NodeId, PeerAddr};
 use crate::inspect;
 use crate::node::Node;
+use crate::node::releases;
 use crate::testing::input::{Input, ME, NODES, addr};
 use crate::testing::transfer_input::{payload_of, put_transfer};
 
@@ -89,7 +89,7 @@ impl TransferPeers {
         for frame in &frames {
             let prompt = match frame {
                 Frame::Probe { on_behalf_of }
-                    if capabilities::is_probe_by(NodeId(ME), *on_behalf_of) =>
+                    if releases::is_probe_by(NodeId(ME), *on_behalf_of) =>
                 {
                     on_behalf_of.map(Prompt::CapabilityProbe)
                 }

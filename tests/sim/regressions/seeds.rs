@@ -100,7 +100,7 @@ fn completed_download_is_no_proof_of_a_working_link() {
     run(81, &ALL[..19]);
 }
 
-/// A sender was forgotten while its dates waited for a capability reply.
+/// A sender was forgotten before its dates were sent.
 #[test]
 #[ignore = "slow"]
 fn dates_outlast_their_forgotten_senders() {

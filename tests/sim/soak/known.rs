@@ -12,16 +12,7 @@ use gossip_protocol::NodeOptions;
 use super::scenario::run_plan;
 use crate::plan::Plan;
 
-pub(super) const KNOWN: &[Known<'static>] = &[
-    // The store holds 263 messages, and over 60 arrive while 1.23 is said to be on its way.
-    Known {
-        seed: 1_009_989,
-        violation: "node 13 after 22.175104268s: read a gap of 62 messages, 1.23 to 1.84, but has \
-                    not given up 1.71",
-        page: "docs/embed/sending.md",
-        sentence: "to hold any one burst, and all that arrives while an earlier message is on its way.",
-    },
-];
+pub(super) const KNOWN: &[Known<'static>] = &[];
 
 /// A violation in the scenario `faults` of a seed.
 #[derive(Clone, Copy, Debug)]

@@ -56,12 +56,11 @@ fn relays_annotation_with_unknown_fields() {
 /// Node 9 receives message 8.1 and sends its own at the same instant. The new message must be
 /// ordered later, so its stamp leads its send time by 1 ns.
 #[test]
-fn clock_lead_waits_for_the_capabilities() {
+fn clock_lead_needs_no_capabilities() {
     let mut fixture = Fixture::with_unknown_features();
     fixture.feed(8, RUMOR);
     fixture.node.send(at(0), b"cherry", 3).unwrap();
-    assert_sent(&fixture.flush(), 10, CAPABILITY_PROBE);
-    assert_sent(&fixture.feed(10, CAPABILITIES), 10, WITH_LEAD);
+    assert_sent(&fixture.flush(), 10, WITH_LEAD);
 }
 
 #[test]
@@ -90,7 +89,6 @@ fn annotation_follows_manifest() {
     let mut fixture = Fixture::started_separately(|config| {
         std::sync::Arc::make_mut(&mut config.spreading).repair = false;
     });
-    fixture.feed(10, CAPABILITIES);
     fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();
     assert_sent(&fixture.flush(), 10, LARGE_ON_TOPIC);
 }

@@ -9,15 +9,10 @@ const ACK_DELAY: &str = "17 1d 03 fbd007";
 const PADDING: &str = "17 1e 02 0000";
 
 #[test]
-fn late_echo_states_its_delay_to_peers_that_know_the_frame() {
+fn late_echo_states_its_delay() {
     assert!(is_documented(ACK_DELAY));
-    for (reply, wait_us, expected) in [
-        (CAPABILITIES, 2_000, &[ACK_DELAY, ECHO][..]),
-        (CAPABILITIES, 100, &[ECHO]),
-        (HEARTBEAT, 2_000, &[ECHO]),
-    ] {
+    for (wait_us, expected) in [(2_000, &[ACK_DELAY, ECHO][..]), (100, &[ECHO])] {
         let mut fixture = Fixture::with_unknown_features();
-        fixture.feed(10, reply);
         fixture.node.set_socket_wait(Duration::from_micros(wait_us));
         let expected = Vec::from_iter(expected.iter().map(|frame| (addr(10), hex(frame))));
         assert_eq!(fixture.feed(10, TIMESTAMP), expected);

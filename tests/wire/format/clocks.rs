@@ -21,14 +21,10 @@ fn replies_and_forwards_later_stamp_clock() {
     assert_sent(&sent, 10, CLOCK_FORWARDED);
 }
 
-/// Before it forwards node 8's clock, node 9 asks node 10 for its capabilities.
+/// Node 8's request begins the exchange with node 10 too.
 #[test]
-fn clock_waits_for_the_capabilities() {
-    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
-        let mut fixture = Fixture::with_unknown_features();
-        assert_sent(&fixture.feed(8, CLOCK_REQUEST), 10, CAPABILITY_PROBE);
-        let sent = [fixture.feed(10, reply), fixture.advance(1_500)].concat();
-        let is_clock = |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&[0x17, 0x0e]);
-        assert_eq!(sent.iter().any(is_clock), is_sent);
-    }
+fn clock_needs_no_capabilities() {
+    let sent = Fixture::with_unknown_features().feed(8, CLOCK_REQUEST);
+    let is_clock = |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&[0x17, 0x0e]);
+    assert!(sent.iter().any(is_clock));
 }

@@ -50,13 +50,8 @@ fn signal_carries_strategy_hash() {
     assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
 
-/// Before it sends the signal, the node asks node 10 for its capabilities.
 #[test]
-fn signal_waits_for_the_capabilities() {
-    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
-        let mut fixture = with_example(Fixture::with_unknown_features());
-        assert_sent(&fixture.feed(8, RUMOR), 10, CAPABILITY_PROBE);
-        let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
-        assert_eq!(sent.contains(&(addr(10), hex(CUSTOM_SIGNAL))), is_sent);
-    }
+fn signal_needs_no_capabilities() {
+    let mut fixture = with_example(Fixture::with_unknown_features());
+    assert_sent(&fixture.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
 }

@@ -50,7 +50,6 @@ fn head_without_value_is_passed_on() {
 fn answers_only_if_caught_up() {
     assert_sent(&with_value().feed(8, CATCHING_UP_WITH_LEAD), 8, CAUGHT_UP);
     let mut starting = Fixture::with_unknown_features();
-    starting.feed(8, CAPABILITIES);
     let sent = starting.feed(8, CATCHING_UP_WITH_LEAD);
     assert!(sent.iter().all(|(_, frame)| !frame.starts_with(&hex(CAUGHT_UP)[..2])));
 }
@@ -58,7 +57,8 @@ fn answers_only_if_caught_up() {
 #[test]
 fn answer_must_echo_the_current_attempt() {
     let mut fixture = Fixture::with_unknown_features();
-    assert_sent(&fixture.feed(8, CAPABILITIES), 8, CATCHING_UP);
+    let asking_heartbeat = HEARTBEAT.replacen("07 00", "07 01", 1);
+    assert_sent(&fixture.feed(8, &asking_heartbeat), 8, CATCHING_UP);
     fixture.feed(8, CAUGHT_UP);
     assert!(!fixture.node.knows_stamps());
     let echoes_time_0 = CAUGHT_UP.replacen(" 05 ", " 00 ", 1);
@@ -67,14 +67,12 @@ fn answer_must_echo_the_current_attempt() {
 }
 
 #[test]
-fn frames_wait_for_the_capabilities() {
-    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
-        let mut fixture = Fixture::with_unknown_features();
-        fixture.feed(8, SETS_VALUE);
-        let sent = [fixture.feed(10, reply), fixture.advance(1_000)].concat();
-        let needs_bit = |(_, frame): &Sent| matches!(frame[..], [EXTENSION_KIND, 23..=28, ..]);
-        assert_eq!(sent.iter().any(needs_bit), is_sent, "{reply}");
-    }
+fn summary_of_the_store_needs_no_capabilities() {
+    let mut fixture = Fixture::with_unknown_features();
+    fixture.feed(8, SETS_VALUE);
+    let is_summary =
+        |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&hex(STORE_SUMMARY)[..2]);
+    assert!(fixture.advance(1_000).iter().any(is_summary));
 }
 
 /// The node keeps no member table, so it lacks only the message.
@@ -82,8 +80,6 @@ fn frames_wait_for_the_capabilities() {
 fn hearsay_is_passed_on_if_the_node_lacks_it_too() {
     for has_message in [false, true] {
         let mut fixture = Fixture::with_unknown_features();
-        fixture.feed(8, CAPABILITIES);
-        fixture.feed(10, CAPABILITIES);
         if has_message {
             fixture.feed(8, RUMOR);
         }

@@ -2,45 +2,51 @@
 //!
 //! The node under test is node 9, with the neighbours 8 and 10.
 
-use std::time::Duration;
+use gossip_protocol::Notice;
 
-use gossip_protocol::{MemberState, Notice, Query};
-
+use super::large_messages::assert_sent;
 use super::*;
 
+/// Counts the datagrams to a node that have a capability probe and nothing else.
+fn probes_to(node: u32, sent: &[Sent]) -> usize {
+    sent.iter().filter(|sent| **sent == (addr(node), hex(CAPABILITY_PROBE))).count()
+}
+
 #[test]
-fn old_peer_is_reported_once_and_gets_no_extension() {
+fn old_peer_is_reported_once_and_ignored() {
     for reply in [OLD_ANSWER, WITHOUT_PARTS] {
         let mut fixture = Fixture::with_unknown_features();
-        fixture.node.send_on(at(0), &"cache".parse().unwrap(), b"banana", 3).unwrap();
-        let mut sent = [fixture.flush(), fixture.feed(10, reply)].concat();
+        assert_sent(&fixture.advance(200), 10, CAPABILITY_PROBE);
+        fixture.feed(10, reply);
         for _ in 0..50 {
-            sent.extend(fixture.advance(200));
+            assert_eq!(probes_to(10, &fixture.advance(200)), 0);
             assert_eq!(fixture.feed(10, &[HEARTBEAT, PROBE].join(" ")), []);
         }
 
-        // Kind 0 is a rumor.
-        assert!(sent.iter().all(|(_, frame)| !matches!(frame[0], 0 | EXTENSION_KIND)));
         let notices = Vec::from_iter(std::iter::from_fn(|| fixture.node.next_notice()));
         assert!(matches!(notices[..], [Notice::PeerTooOld { addr: it, .. }] if it == addr(10)));
     }
 }
 
-/// The neighbours never answer the capability probe. The node repeats it only while the survey
-/// runs.
+/// The oldest peers drop every datagram that has an extension, so the probe must travel alone,
+/// although the heartbeats of a new node with a name come with several extensions.
 #[test]
-fn probing_stops_when_survey_ends() {
-    // Without repair there is nothing to catch up with, so only the survey needs an extension.
-    let mut fixture = Fixture::started_separately(|config| {
-        std::sync::Arc::make_mut(&mut config.spreading).repair = false;
-    });
-    fixture.node.survey(at(0), Query::Members, Duration::from_secs(1)).unwrap();
-    let mut sent = fixture.flush();
-    sent.extend(fixture.advance(1_100));
-    let (_, survey) = fixture.node.next_survey().unwrap();
-    assert_eq!(survey.members[0].state, MemberState::NoAnswer);
-    assert!(sent.iter().all(|(_, frame)| frame[0] != EXTENSION_KIND));
-    let probes = sent.iter().filter(|sent| **sent == (addr(8), hex(CAPABILITY_PROBE))).count();
-    assert!((2..=10).contains(&probes), "{probes} probes");
-    assert!(fixture.advance(30_000).iter().all(|(_, frame)| *frame != hex(CAPABILITY_PROBE)));
+fn probe_travels_alone_until_it_is_answered() {
+    let mut options = ClusterOptions::default();
+    options.name = Some("nine".into());
+    let packs_frames = |config: &mut Config| {
+        config.launch = None;
+        config.limits_mut().packed_datagram_bytes_max = 1_200;
+    };
+    let mut fixture =
+        Fixture::build(packs_frames, |config| Node::with_cluster(config, &options, at(0)));
+    for node in [8, 10] {
+        fixture.complete_handshake(node);
+    }
+    let mut fixture = fixture.joined();
+
+    fixture.feed(8, CAPABILITIES);
+    let sent = fixture.advance(1_000);
+    assert_eq!(probes_to(8, &sent), 0);
+    assert!(probes_to(10, &sent) >= 2);
 }

@@ -62,12 +62,13 @@ fn outdated_wave_is_not_answered_during_a_pause() {
 }
 
 #[test]
-fn repeated_capabilities_cause_one_clock_request() {
+fn repeated_capabilities_cause_no_further_clock_request() {
     let mut fixture = Fixture::with_unknown_features();
     let clock_far_ahead = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
-    fixture.feed(8, clock_far_ahead);
-    let requests = [(); 3].map(|()| count(&fixture.feed(10, CAPABILITIES), 10, clock_far_ahead));
-    assert_eq!(requests, [1, 0, 0]);
+    assert_eq!(count(&fixture.feed(8, clock_far_ahead), 10, clock_far_ahead), 1);
+    for _ in 0..3 {
+        assert_eq!(fixture.feed(10, CAPABILITIES), []);
+    }
 }
 
 /// Node 8 requests a message that it has sent itself. At first the two may have crossed, so it gets

@@ -34,10 +34,6 @@ fn held_message_is_requested_and_passed_on_as_coming() {
 }
 
 #[test]
-fn frames_wait_for_the_capabilities() {
-    for (reply, is_sent) in [(CAPABILITIES, true), (HEARTBEAT, false)] {
-        let mut fixture = Fixture::with_unknown_features();
-        fixture.feed(10, reply);
-        assert_eq!(fixture.feed(8, SOUGHT).contains(&(addr(10), hex(SOUGHT))), is_sent, "{reply}");
-    }
+fn search_needs_no_capabilities() {
+    assert_sent(&Fixture::with_unknown_features().feed(8, SOUGHT), 10, SOUGHT);
 }

@@ -114,16 +114,12 @@ fn skips_unknown_and_invalid_extensions() {
     }
 }
 
-/// Node 9 forwards node 8's request once it knows node 10's capabilities, and passes the response
-/// back. It has no session with node 12, so it reports that node as unreachable.
+/// Node 9 forwards node 8's request, and passes the response back. It has no session with
+/// node 12, so it reports that node as unreachable.
 #[test]
 fn requests_and_responses_follow_their_route() {
     let mut fixture = Fixture::with_unknown_features();
-    assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(CAPABILITY_PROBE))]);
-    assert_eq!(
-        fixture.feed(10, CAPABILITIES),
-        [(addr(10), hex(CATCHING_UP)), (addr(10), hex(REQUEST_FOR_10))]
-    );
+    assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(REQUEST_FOR_10))]);
     assert_eq!(fixture.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
     let for_12 = REQUEST_FOR_10.replace("0a", "0c");
     assert_eq!(fixture.feed(8, &for_12), [(addr(8), hex(UNREACHABLE))]);

@@ -163,7 +163,6 @@ fn large_request_is_answered_in_batches() {
     sizes.clone().for_each(|size| _ = fixture.node.send(at(0), &vec![b'x'; size], 2).unwrap());
     fixture.flush();
     let mut fixture = fixture.joined();
-    fixture.feed(10, CAPABILITIES);
 
     // The first frame is a `Want` for a huge range of node 9's messages.
     let (mut frames, mut batches) = (String::from("03 01 09 01 01 fc00ffff00"), Vec::new());

@@ -8,11 +8,6 @@
 //! **A date is also the news of an eviction.** The peer stops waiting through a partition for that
 //! message and all earlier ones, so a node never sends the date of a message that it can supply.
 //! The date of one that it merely [declines](Unsent::Declined) is marked, and ends no wait.
-//!
-//! Dates wait until the peer has answered a capability probe. A neighbour is sent one at once. A
-//! non-neighbour is not probed,
-//! so that membership's periodic exchanges with non-neighbours stay cheap. If the non-neighbour has
-//! found a new gap, it sends a probe first, and this node then probes it in return.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,12 +20,8 @@ use crate::effects::Effects;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
 
-/// The most lists that wait for capability replies. Beyond that, the oldest is dropped.
-const WAITING_MAX: usize = 32;
-
 #[derive(Debug, Default)]
 pub(crate) struct Dates {
-    waiting: Vec<Waiting>,
     /// The dates that are passed on once their messages are given up.
     postponed: BTreeMap<Origin, SenderDate>,
 }
@@ -43,47 +34,7 @@ struct SenderDate {
     why: Unsent,
 }
 
-/// Dates that wait until a peer has answered. They are looked up when they are queued,
-/// because their senders may be forgotten meanwhile.
-#[derive(Debug)]
-struct Waiting {
-    to: NodeId,
-    dates: Vec<SenderDate>,
-}
-
 impl Dates {
-    /// Sends the dates of the ranges that were just reported to a peer as evicted.
-    pub(super) fn send(&mut self, cx: &mut Context<'_>, to: NodeId, evicted: &[IdRange]) {
-        self.send_or_queue(cx, to, dates_of(cx.store, evicted));
-    }
-
-    fn send_or_queue(&mut self, cx: &mut Context<'_>, to: NodeId, dates: Vec<SenderDate>) {
-        let Context { fx, links, .. } = cx;
-        if fx.sessions.has_answered(to) || dates.is_empty() {
-            return send_dates(fx, to, &dates);
-        }
-
-        if self.waiting.len() == WAITING_MAX {
-            self.waiting.remove(0);
-        }
-        self.waiting.push(Waiting { to, dates });
-        if links.to(to).is_some() {
-            fx.send(to, &fx.capability_probe());
-        }
-    }
-
-    /// Sends the dates of the `wanted` messages that were evicted after they had been offered.
-    pub(in crate::broadcast) fn on_want(
-        &mut self,
-        cx: &mut Context<'_>,
-        to: NodeId,
-        wanted: &[IdRange],
-    ) {
-        let evicted = wanted.iter().flat_map(|range| cx.store.held().missing_in(*range));
-        let evicted: Vec<IdRange> = evicted.take(cx.fx.config.limits.wanted_per_peer_max).collect();
-        self.send(cx, to, &evicted);
-    }
-
     /// Records the dates that a peer sent. They may overtake the frame that names their ids.
     ///
     /// A new date of a sender's last message is passed on if that message is missing. This node
@@ -116,7 +67,7 @@ impl Dates {
 
         let news = dates_of(cx.store, &news);
         if cx.store.ledger.awaits_few_senders() {
-            self.pass_on(cx, Some(from), &news);
+            pass_on(cx, Some(from), &news);
         } else {
             // The neighbours could not search for them all, and would give up on earlier messages
             // that this node is still fetching.
@@ -136,35 +87,26 @@ impl Dates {
             is_awaited
         });
         if !lost.is_empty() {
-            self.pass_on(cx, None, &lost);
-        }
-    }
-
-    fn pass_on(&mut self, cx: &mut Context<'_>, from: Option<NodeId>, news: &[SenderDate]) {
-        let links = cx.links;
-        for link in links.alive().filter(|link| Some(link.node) != from) {
-            self.send_or_queue(cx, link.node, news.to_vec());
-        }
-    }
-
-    /// Answers a peer's capability probe with one of our own, if dates are queued for that peer.
-    pub(crate) fn on_capability_probe(&self, fx: &mut Effects, from: NodeId) {
-        if self.waiting.iter().any(|waiting| waiting.to == from) {
-            fx.send(from, &fx.capability_probe());
-        }
-    }
-
-    /// Sends the dates that waited for a peer that has now answered.
-    pub(crate) fn send_waiting(&mut self, fx: &mut Effects, to: NodeId) {
-        for Waiting { dates, .. } in self.waiting.extract_if(.., |it| it.to == to) {
-            send_dates(fx, to, &dates);
+            pass_on(cx, None, &lost);
         }
     }
 }
 
 impl Context<'_> {
+    /// Sends the dates of the ranges that were just reported to a peer as evicted.
+    pub(super) fn send_dates(&mut self, to: NodeId, evicted: &[IdRange]) {
+        send_dates(self.fx, to, &dates_of(self.store, evicted));
+    }
+
+    /// Sends the dates of the `wanted` messages that were evicted after they had been offered.
+    pub(in crate::broadcast) fn send_dates_of_wanted(&mut self, to: NodeId, wanted: &[IdRange]) {
+        let evicted = wanted.iter().flat_map(|range| self.store.held().missing_in(*range));
+        let evicted = Vec::from_iter(evicted.take(self.fx.config.limits.wanted_per_peer_max));
+        self.send_dates(to, &evicted);
+    }
+
     /// Records the ids that a peer reports as evicted. If any of them needs a date and the peer is
-    /// not a neighbour, sends a capability probe, which prompts the peer to send the dates.
+    /// not a neighbour, sends a capability probe. Release 0.1.9 sends dates to such a node only then.
     pub(in crate::broadcast) fn on_evicted(&mut self, from: NodeId, ranges: &[IdRange]) {
         let ranges = self.relevant(from, ranges);
         let ledger = &mut self.store.ledger;
@@ -179,6 +121,12 @@ impl Context<'_> {
         {
             self.fx.send(from, &self.fx.capability_probe());
         }
+    }
+}
+
+fn pass_on(cx: &mut Context<'_>, from: Option<NodeId>, news: &[SenderDate]) {
+    for link in cx.links.alive().filter(|link| Some(link.node) != from) {
+        send_dates(cx.fx, link.node, news);
     }
 }
 

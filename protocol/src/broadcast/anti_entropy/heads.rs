@@ -93,7 +93,7 @@ impl Heads {
         let is_needed = summary != StoreSummary::default()
             && cx.links.to(to).is_some()
             && summary != self.peers.entry(to).or_default().acknowledged;
-        if is_needed && fx.has_answered_or_probe(to) {
+        if is_needed {
             fx.send_repair(to, &Extension::StoreSummary(summary));
         }
     }

@@ -98,14 +98,12 @@ impl Broadcast {
     }
 
     /// Tells a peer that the node is catching up, if it is.
-    pub(crate) fn ask_for_voucher(&mut self, fx: &mut Effects, to: NodeId) {
+    pub(super) fn ask_for_voucher(&mut self, fx: &mut Effects, to: NodeId) {
         let Some(attempt) = self.catch_up.attempt() else { return };
-        if fx.has_answered_or_probe(to) {
-            let lead_age_ms = attempt.lead_at.map(|at| age_ms(fx, at));
-            send(fx, to, &Extension::CatchingUp(CatchingUp { began: attempt.began, lead_age_ms }));
-            let reports = &mut self.owed.get_or_insert_default().reports;
-            reports.extend((!reports.contains(&to)).then_some(to));
-        }
+        let lead_age_ms = attempt.lead_at.map(|at| age_ms(fx, at));
+        send(fx, to, &Extension::CatchingUp(CatchingUp { began: attempt.began, lead_age_ms }));
+        let reports = &mut self.owed.get_or_insert_default().reports;
+        reports.extend((!reports.contains(&to)).then_some(to));
     }
 
     /// Sends the hearsay, which only a flush can do, because it needs the member table.
@@ -129,18 +127,12 @@ impl Broadcast {
             Vec::from_iter(report.map(|(item, at)| Fetching { age_ms: age_ms(fx, at), item }));
         report.sort_by_key(|entry| entry.age_ms);
         report.truncate(FETCHING_MAX);
-        let Some(&Fetching { age_ms, .. }) = report.first() else { return };
+        if report.is_empty() {
+            return;
+        }
 
         let frame = Extension::Fetching(report);
-        for to in peers {
-            if fx.sessions.has_answered(to) {
-                send(fx, to, &frame);
-            } else if fx.now < attempt.began + PATIENCE {
-                // A peer that has restarted gets a lead until it has answered a probe again.
-                let lead = CatchingUp { began: attempt.began, lead_age_ms: Some(age_ms) };
-                send(fx, to, &Extension::CatchingUp(lead));
-            }
-        }
+        peers.into_iter().for_each(|to| send(fx, to, &frame));
     }
 
     fn arriving(&self) -> impl Iterator<Item = IdRange> {

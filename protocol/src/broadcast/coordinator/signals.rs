@@ -5,18 +5,14 @@
 
 use std::collections::VecDeque;
 
-use custom::CustomSignals;
-
 use crate::broadcast::strategy::{Kind, SignalKind, Strategy};
-use crate::datagram::extension::CustomSignal;
+use crate::datagram::extension::{CustomSignal, Extension};
 use crate::datagram::frame::{ABOUT_MAX, About, Frame, Signal};
 use crate::datagram::purpose::Purpose;
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId};
 use crate::report::What;
 use crate::time::Monotonic;
-
-mod custom;
 
 /// The most signals kept for traces, at 40 bytes each. With the `tree` strategy, that covers a few
 /// hundred messages.
@@ -64,9 +60,6 @@ impl Signals {
     pub(super) fn flush(&mut self, fx: &mut Effects, strategy: &dyn Strategy) {
         self.response_bytes = 0;
         self.initiative_bytes = 0;
-        if let Some(sender) = &mut self.sender {
-            sender.custom.flush(fx);
-        }
 
         if self.queued.is_empty() {
             return;
@@ -106,7 +99,6 @@ impl Signals {
 /// Turns signals into frames.
 #[derive(Debug, Default)]
 struct SignalSender {
-    custom: CustomSignals,
     /// The time, message, receiver and kind of the latest signals.
     history: VecDeque<(Monotonic, MessageId, NodeId, What)>,
     /// The time of the newest entry that was dropped from the history.
@@ -141,7 +133,9 @@ impl SignalSender {
                 });
 
                 let signal = CustomSignal { strategy: tag, number, about: about.clone(), data };
-                self.custom.send(fx, to, purpose, signal);
+                let (kind, body) = Extension::Signal(signal).encode();
+                fx.counters.signals_sent += 1;
+                fx.send_for(purpose, to, &Frame::Extension { kind, body: &body });
                 self.record(fx.now, to, what, &about);
             }
         }

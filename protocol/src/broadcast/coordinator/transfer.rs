@@ -169,9 +169,7 @@ impl Broadcast {
         if is_accepted && copy.is_some() {
             // Repair has asked only one of the peers that offer the message, and that may be the slowest.
             for holder in repair.other_holders(id) {
-                if fx.sessions.has_answered(holder) {
-                    downloads.on_have(holder, IdRange::one(id));
-                }
+                downloads.on_have(holder, IdRange::one(id));
             }
             repair.on_download(fx, id);
             self.release_orphans(fx.now);
@@ -378,7 +376,7 @@ impl Broadcast {
         }) {
             if let Some(to) = source {
                 match &mut run {
-                    Some(run) if run.is_continued_by(fx, to, id) => run.ids.more += 1,
+                    Some(run) if run.is_continued_by(to, id) => run.ids.more += 1,
                     _ => {
                         let next =
                             FetchRun { to, ids: IdRange::one(id), chunks: manifest.chunks() };
@@ -418,8 +416,7 @@ impl Broadcast {
 
         let onward = links.partners_up_to(links.newest);
         for link in onward.filter(|link| strategy.handlers.relays_chunks(id, *link)) {
-            let to = links.node(link).filter(|to| !download.has_source(*to));
-            if let Some(to) = to.filter(|to| fx.sessions.has_answered(*to)) {
+            if let Some(to) = links.node(link).filter(|to| !download.has_source(*to)) {
                 fx.send_transfer(to, &TransferFrame::Announce { id, manifest });
             }
         }
@@ -444,12 +441,11 @@ struct FetchRun {
 }
 
 impl FetchRun {
-    fn is_continued_by(&self, fx: &Effects, to: NodeId, id: MessageId) -> bool {
+    fn is_continued_by(&self, to: NodeId, id: MessageId) -> bool {
         let count = self.ids.more + 1;
         (to, id.origin) == (self.to, self.ids.origin)
             && self.ids.first.checked_add(count) == Some(id.sequence)
             && count < FETCH_RUN_MAX
-            && fx.sessions.has_answered(to)
     }
 
     fn send(&self, fx: &mut Effects) {

@@ -141,8 +141,7 @@ impl Broadcast {
             relays_local_stream: relays_stream && *is_one_site.get_or_init(|| self.is_one_site(fx)),
         };
 
-        // Some forms wait until the peer has answered a capability probe.
-        let choice = Choice::new(fx, channel, &rumor, situation)?;
+        let choice = Choice::new(fx, channel, &rumor, situation);
         let Choice { form, pushes_chunks: is_pushed, .. } = choice;
 
         // `annotation_at` returns an owned annotation if it has added the message's age. Ages

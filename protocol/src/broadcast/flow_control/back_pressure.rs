@@ -144,11 +144,6 @@ impl BackPressureState {
 
     /// Sends the current wave to a peer.
     pub(super) fn send(&self, fx: &mut Effects, to: NodeId) {
-        if self.pause != Pause::Brief && !fx.sessions.has_answered(to) {
-            // This wave is an extension. Probe the peer, so that it gets the next one.
-            return fx.send(to, &fx.capability_probe());
-        }
-
         match self.pause {
             Pause::Brief => fx.send(to, &Frame::BackPressure(BackPressure { wave: self.wave })),
             Pause::Long => fx.send_signal(to, &Extension::LongBackPressure(self.wave)),

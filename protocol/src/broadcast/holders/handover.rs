@@ -244,11 +244,7 @@ impl Handover {
         let own = without(self.unshared(store), &peer.refused);
         let probed_ids: IdSet = own.chain(self.lacking(store, node)).take(RANGES_MAX).collect();
 
-        match fx.sessions.has_answered(node) {
-            _ if unkept.is_empty() => {}
-            true => fx.send_receipt(node, Verdict::Stopping, unkept),
-            false => fx.send(node, &fx.capability_probe()),
-        }
+        fx.send_receipt(node, Verdict::Stopping, unkept);
 
         if !probed_ids.is_empty() {
             fx.counters.haves_sent += 1;

@@ -26,7 +26,6 @@ use std::time::Duration;
 use super::replicas::{Context, Replicas};
 use super::watch::{self, Watch};
 use crate::broadcast::store::Store;
-use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
@@ -108,7 +107,7 @@ impl Receipts {
     }
 
     /// Counts a peer as a holder of the messages that it acknowledges.
-    pub(super) fn on_got(&mut self, fx: &Effects, cx: Context<'_>, from: NodeId, ids: &[IdRange]) {
+    pub(super) fn on_got(&mut self, cx: Context<'_>, from: NodeId, ids: &[IdRange]) {
         if cx.links.to(from).is_none() && self.replicas.stored_at(from).is_none() {
             return;
         }
@@ -118,20 +117,8 @@ impl Receipts {
         };
         let ranges = ids.iter().copied().take(IDS_MAX).filter(is_relevant);
 
-        if fx.sessions.has_answered(from) {
-            for range in ranges.flat_map(|range| cx.store.known().common_with(range)).take(IDS_MAX)
-            {
-                self.replicas.on_stored(from, range);
-            }
-            return;
-        }
-
-        // A peer that has yet to answer may be so old that it acknowledges a message that it refuses as too
-        // large, so its acknowledgement proves only that it stores a short message.
-        for id in ranges.flat_map(|range| cx.store.held().known_in(range)).take(IDS_MAX) {
-            if cx.store.get(id).is_some_and(|record| record.payload().len() <= MEDIUM_BYTES_MAX) {
-                self.replicas.on_stored(from, IdRange::one(id));
-            }
+        for range in ranges.flat_map(|range| cx.store.known().common_with(range)).take(IDS_MAX) {
+            self.replicas.on_stored(from, range);
         }
     }
 
@@ -245,8 +232,6 @@ impl Receipts {
             let ranges: Vec<IdRange> = ids.ids().iter().flat_map(open).collect();
             if !ranges.is_empty() {
                 fx.counters.haves_sent += 1;
-                // Only the acknowledgements of a peer that has answered count in full.
-                fx.send_to(holder, &fx.capability_probe());
                 for ranges in Effects::split_ids(ranges) {
                     fx.send_to(holder, &Frame::Have(ranges));
                 }

@@ -37,12 +37,7 @@ pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdR
     let refused = ids.iter().flat_map(|range| held.missing_in(*range));
     let refused: Vec<IdRange> = refused.take(IDS_PER_FRAME_MAX).collect();
     if !refused.is_empty() {
-        if fx.sessions.has_answered(to) {
-            fx.send_receipt(to, Verdict::Refused, refused);
-        } else {
-            // Once the peer has replied, its next probe can be answered.
-            fx.send(to, &fx.capability_probe());
-        }
+        fx.send_receipt(to, Verdict::Refused, refused);
         ids = ids.iter().flat_map(|it| held.common_with(*it)).take(IDS_PER_FRAME_MAX).collect();
     }
     fx.send_ids(to, Frame::Got, ids);

@@ -154,10 +154,10 @@ impl Replies {
                 {
                     let annotation = &store.annotation_at(slot, fx.now);
                     let rumor = Rumor { annotation, ..record.first_copy() };
-                    let may_send = channel.may_send(fx.now);
-                    let form = may_send.then(|| Form::for_repair(fx, channel, &rumor));
-                    // Wait if the congestion window is full or the peer has yet to answer a probe.
-                    let Some(form) = form.flatten() else { return true };
+                    if !channel.may_send(fx.now) {
+                        return true;
+                    }
+                    let form = Form::for_repair(fx, channel, &rumor);
 
                     if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
                         // The record is in the log, or else kept as the retained value of a topic.

@@ -202,16 +202,14 @@ impl Flight {
 
     /// Notes a repair. The first of a message may serve a peer that is far behind, but another
     /// shows that the one before was lost.
-    pub(super) fn on_repair(&mut self, fx: &Effects, to: NodeId, id: MessageId, bytes: usize) {
-        let now = fx.now;
+    pub(super) fn on_repair(&mut self, now: Monotonic, id: MessageId, bytes: usize) {
         if !self.repaired.insert(id) {
             // Whatever the configured room, only a frame above one packet has parts.
             let part_room = self.datagram_room.max(FRAME_BYTES_MAX);
             // A manifest is also repeated if the peer had no room for its download.
             self.has_new_loss |= bytes > part_room;
 
-            let longest = if fx.sessions.has_answered(to) { bytes.min(part_room) } else { bytes };
-            self.black_hole.on_lost(now, longest, self.datagram_room);
+            self.black_hole.on_lost(now, bytes.min(part_room), self.datagram_room);
             self.lasting_loss.on_lost(now, now, bytes, self.rtt());
         } else if self.repaired.len() > REPAIRED_MAX {
             self.repaired.clear();
@@ -456,9 +454,7 @@ impl Flight {
 
     /// Sends the next ping of a check for a black hole if it is due, and returns the next deadline.
     pub(super) fn check_path(&mut self, fx: &mut Effects, to: NodeId) -> Option<Monotonic> {
-        if let Some(frame_bytes) = self.black_hole.take_ping(fx.now, self.rtt())
-            && fx.has_answered_or_probe(to)
-        {
+        if let Some(frame_bytes) = self.black_hole.take_ping(fx.now, self.rtt()) {
             self.send_ping(fx, to, frame_bytes);
         }
         self.black_hole.ping_at

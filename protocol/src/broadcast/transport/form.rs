@@ -1,8 +1,7 @@
 //! Chooses the form in which a message is sent to a peer, by its size.
 //!
-//! The *annotation* holds a copy's topic, its age and its clock lead; see `datagram::annotation`. A
-//! *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks* that
-//! each fit one packet. Both are extensions, and so wait until the peer has answered a capability probe.
+//! A *manifest* is the length and hash of a payload, which the receiver then fetches in *chunks* that
+//! each fit one packet.
 
 use super::Channel;
 use crate::broadcast::store::{Slot, Store};
@@ -30,49 +29,29 @@ pub(in crate::broadcast) enum Form {
 }
 
 impl Form {
-    /// Returns `Whole` if the message can go in one frame now. Returns `None` if it needs chunks, or
-    /// has an annotation and the peer has yet to answer.
-    pub(in crate::broadcast) fn unchunked(
-        fx: &Effects,
-        to: NodeId,
-        rumor: &Rumor<'_>,
-    ) -> Option<Self> {
-        Self::unchunked_up_to(fx, to, rumor, strategy_whole_bytes_max(fx))
-    }
-
-    /// Like [`Form::unchunked`], but a payload of up to `whole_bytes_max` goes in one frame even if
-    /// that exceeds a packet.
-    fn unchunked_up_to(
+    /// Returns the form for a peer that lacks the payload. One of up to `whole_bytes_max` goes in one
+    /// frame even if that exceeds a packet.
+    pub(in crate::broadcast) fn with_payload(
         fx: &Effects,
         to: NodeId,
         rumor: &Rumor<'_>,
         whole_bytes_max: usize,
-    ) -> Option<Self> {
+    ) -> Self {
         if rumor.payload.len() > whole_bytes_max && fx.is_medium_or_large(to, rumor) {
-            return None;
+            Self::Manifest
+        } else {
+            Self::Whole
         }
-        (rumor.annotation.is_empty() || fx.sessions.has_answered(to)).then_some(Self::Whole)
     }
 
-    /// Returns the form for a peer that lacks the payload, or `None` until it has answered.
-    pub(in crate::broadcast) fn for_channel(
-        fx: &Effects,
-        channel: &mut Channel,
-        rumor: &Rumor<'_>,
-        whole_bytes_max: usize,
-    ) -> Option<Self> {
-        Self::unchunked_up_to(fx, channel.node, rumor, whole_bytes_max)
-            .or_else(|| channel.has_answered(fx).then_some(Self::Manifest))
-    }
-
-    /// Like [`Form::for_channel`], for a repair.
+    /// Like [`Form::with_payload`], for a repair.
     pub(in crate::broadcast) fn for_repair(
         fx: &Effects,
-        channel: &mut Channel,
+        channel: &Channel,
         rumor: &Rumor<'_>,
-    ) -> Option<Self> {
+    ) -> Self {
         let whole_bytes_max = channel.whole_bytes_max(fx).min(REPAIR_IN_PARTS_BYTES_MAX);
-        Self::for_channel(fx, channel, rumor, whole_bytes_max)
+        Self::with_payload(fx, channel.node, rumor, whole_bytes_max)
     }
 
     pub(in crate::broadcast) fn has_payload(self) -> bool {
@@ -86,6 +65,11 @@ impl Form {
             Self::Bare => Rumor { payload: &[], ..rumor.plain() },
         }
     }
+}
+
+/// Returns whether a message goes in one frame, whatever the state of the path.
+pub(in crate::broadcast) fn fits_one_frame(fx: &Effects, to: NodeId, rumor: &Rumor<'_>) -> bool {
+    Form::with_payload(fx, to, rumor, strategy_whole_bytes_max(fx)) == Form::Whole
 }
 
 /// Returns the longest payload that the strategy sends in one frame on any path.

@@ -47,12 +47,10 @@ impl Packing<'_> {
 
         // The datagrams go to the session's address, which need not be `to.addr`.
         let addr = sessions.addr_of(to.node).unwrap_or(to.addr);
-        let has_answered = sessions.has_answered(to.node);
         let path = Path {
             room: room(is_loopback(addr), config),
             // Loopback needs neither run frames nor padding, and its captures show each copy in full.
-            has_bursts: !is_loopback(addr) && has_answered,
-            takes_parts: has_answered,
+            has_bursts: !is_loopback(addr),
             is_lossy: sessions.is_lossy(*now, to.node),
         };
 

@@ -250,7 +250,7 @@ impl Broadcast {
         let unechoed = &mut self.search.get_or_insert_default().unechoed;
         let before = std::mem::take(unechoed);
         for node in self.links.alive().take(GAP_NEIGHBOURS_MAX).map(|link| link.node) {
-            if is_asking && fx.sessions.has_answered(node) {
+            if is_asking {
                 unechoed.insert(node, before.get(&node).copied().unwrap_or(fx.now));
             }
         }
@@ -564,9 +564,7 @@ impl Broadcast {
         for to in
             self.links.alive().map(|link| link.node).chain(others).filter(|to| Some(*to) != from)
         {
-            if fx.has_answered_or_probe(to) {
-                fx.send_repair(to, &frame);
-            }
+            fx.send_repair(to, &frame);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::broadcast::copies::{Ack, Copies};
 use crate::broadcast::links::{LinkRecord, Links};
 use crate::broadcast::recovery::acks::Acks;
 use crate::broadcast::strategy::Action;
-use crate::broadcast::transport::form::Form;
+use crate::broadcast::transport::form::{Form, fits_one_frame};
 use crate::broadcast::transport::{Queued, Transport};
 use crate::datagram::frame::{About, Rumor};
 use crate::datagram::outbox::Encoded;
@@ -160,9 +160,8 @@ impl<'a> Copier<'a> {
             on_link.sent_bare = on_link.sent_bare.saturating_add(u8::from(is_bare || !is_sent));
             if !is_sent {
                 // Count only the copies that congestion control holds up, and not those that need
-                // chunks or wait for a capability reply.
-                let waiting =
-                    run.iter().filter(|it| is_bare || Form::unchunked(fx, to, it).is_some());
+                // chunks.
+                let waiting = run.iter().filter(|it| is_bare || fits_one_frame(fx, to, it));
                 if let count @ 1.. = waiting.count() {
                     fx.transport_counters().copies_queued += count as u64;
                 }
@@ -197,8 +196,11 @@ impl<'a> Copier<'a> {
             return false;
         }
 
-        let form = if is_bare { Some(Form::Bare) } else { Form::unchunked(fx, to, longest) };
-        let Some(form) = form else { return false };
+        if !is_bare && !fits_one_frame(fx, to, longest) {
+            return false;
+        }
+
+        let form = if is_bare { Form::Bare } else { Form::Whole };
         let frames = match form {
             Form::Bare => &mut self.bare,
             _ => &mut self.whole,

@@ -65,13 +65,12 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// Returns `None` if the form has to wait until the peer has answered a capability probe.
     pub(super) fn new(
         fx: &Effects,
         channel: &mut Channel,
         rumor: &Rumor<'_>,
         situation: Situation,
-    ) -> Option<Self> {
+    ) -> Self {
         let Situation {
             peer_has_payload,
             is_parent,
@@ -82,9 +81,9 @@ impl Choice {
             relays_local_stream,
         } = situation;
         let bytes = rumor.payload.len();
-        let takes_push = (is_parent || is_flood_origin)
-            && bytes <= MEDIUM_BYTES_MAX
-            && fx.sessions.has_answered(channel.node);
+        // Only one packet can wait for a handshake.
+        let takes_push =
+            (is_parent || is_flood_origin) && bytes <= MEDIUM_BYTES_MAX && channel.has_session(fx);
 
         // Only repair recovers a copy that has lost a part.
         let may_use_parts = takes_push && expects_ack && !is_late && !channel.lags(fx.now);
@@ -93,7 +92,7 @@ impl Choice {
 
         let preferred = match peer_has_payload {
             true => Form::Bare,
-            false => Form::for_channel(fx, channel, rumor, whole_bytes_max)?,
+            false => Form::with_payload(fx, channel.node, rumor, whole_bytes_max),
         };
 
         let skips_manifests = relays_local_stream && expects_ack;
@@ -113,7 +112,7 @@ impl Choice {
             && takes_push
             && (is_parent || channel.keeps_up(fx.now, bytes, unacked))
             && !channel.has_bulk();
-        Some(Self {
+        Self {
             form,
             preferred,
             is_announced,
@@ -121,7 +120,7 @@ impl Choice {
             takes_push,
             whole_bytes_max,
             skips_manifests,
-        })
+        }
     }
 
     /// Returns whether a message of this form goes in parts instead of being pushed in chunks.
