@@ -49,7 +49,7 @@ use crate::datagram::outbox::is_loopback;
 use crate::effects::Effects;
 use crate::ids::link::LinkChange;
 use crate::ids::set::mix;
-use crate::ids::{Incarnation, NodeId};
+use crate::ids::{Incarnation, NodeId, same_addr};
 use crate::members::{Changes, Cursor, MEMBERS_MAX, Table, Tags};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -214,6 +214,11 @@ impl MemberTable {
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.records.iter().map(|record| record.node)
+    }
+
+    /// Whether a member, live or departed, has this address.
+    pub(crate) fn lists(&self, addr: SocketAddr) -> bool {
+        self.records.iter().any(|record| record.addr.is_some_and(|it| same_addr(it, addr)))
     }
 
     pub(crate) fn name_of(&self, node: NodeId) -> Option<String> {

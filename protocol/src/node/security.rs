@@ -69,6 +69,9 @@ impl Node {
         // After a failed attempt to link, a member tries again at its next poll of the seeds.
         let between_attempts = config.timing.first_contact_timeout + *discovery_time;
         ring.mismatches.expire(*now, between_attempts * 2);
+        if let Some(table) = &self.member_table {
+            ring.mismatches.forget_silent_members(|addr| table.lists(addr));
+        }
 
         // A node that has caught up is in its cluster, so a peer that falls silent has crashed.
         let is_caught_up = self.broadcast.catch_up.is_done();

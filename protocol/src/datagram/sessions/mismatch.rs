@@ -69,6 +69,12 @@ impl Mismatches {
         self.0.retain(|it| !same_addr(it.addr, addr));
     }
 
+    /// Forgets an unanswered key exchange if its peer is a member of this node's own group. That peer
+    /// can link with the group, so it has only crashed or lost the datagrams.
+    pub(crate) fn forget_silent_members(&mut self, is_member: impl Fn(SocketAddr) -> bool) {
+        self.0.retain(|it| it.symptom != Symptom::NoKeyExchange || !is_member(it.addr));
+    }
+
     /// Forgets the peers that have shown no symptom for this long.
     pub(crate) fn expire(&mut self, now: Monotonic, after: Duration) {
         self.0.retain(|it| now.since(it.last_seen) < after);

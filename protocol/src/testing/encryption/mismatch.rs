@@ -73,6 +73,22 @@ mod tests {
         assert_eq!([1, 2].map(|node| network.node(node).connectivity()), [CaughtUp; 2]);
     }
 
+    /// Nodes 2 and 3 complete only their handshake, and then node 3 crashes. Only the member table
+    /// shows that its encryption was not at fault.
+    #[test]
+    fn group_does_not_wait_for_its_own_member_that_fell_silent() {
+        for (has_table, expected) in [(true, CaughtUp), (false, CutOff)] {
+            let mut network = joining(&[Required; 3], 1);
+            (1..=3).for_each(|node| network.node(node).keep_member_table(has_table));
+            network.filter = Box::new(|from, to, frames| from == 1 || to == 1 || frames.is_empty());
+            network.run(SECOND * 6);
+
+            network.kill(3);
+            network.run(SECOND * 50);
+            assert_eq!([1, 2].map(|node| network.node(node).connectivity()), [expected; 2]);
+        }
+    }
+
     #[test]
     fn stray_node_disturbs_no_node_that_has_caught_up() {
         for modes in [&[Required, Off][..], &[Required, Required, Off]] {
