@@ -3,7 +3,6 @@
 //! A line ends with LF, CRLF or the end of the input. Empty lines and a leading byte order mark are
 //! skipped.
 
-use std::io::BufRead;
 use std::ops::Range;
 
 /// Some editors begin a file with this, which is not part of the text.
@@ -33,7 +32,8 @@ impl Position {
     pub(super) fn next(&mut self, input: &[u8]) -> Option<(u64, Range<usize>)> {
         loop {
             let start = self.offset;
-            self.offset += (&input[start..]).skip_until(b'\n').ok().filter(|bytes| *bytes > 0)?;
+            let rest = Some(&input[start..]).filter(|rest| !rest.is_empty())?;
+            self.offset += memchr::memchr(b'\n', rest).map_or(rest.len(), |at| at + 1);
             self.lines += 1;
 
             let text = text_of(&input[start..self.offset], self.lines);

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_node::runtime::clock;
+use memchr::{memchr, memrchr};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::tell;
 use rustix::io::Errno;
@@ -30,6 +31,8 @@ const NEARLY_FULL_DELAY: Duration = Duration::from_millis(5);
 const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
 /// The size of a write to a file, which never waits for a reader.
 const FILE_CHUNK_BYTES: usize = 64 << 10;
+/// The most of a long line that is offered to a pipe at once. Its end is searched for each write.
+const LONG_WRITE_BYTES_MAX: usize = 256 << 10;
 
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 /// The part of [`OUTPUT_TIMEOUT`] that is used up, in microseconds.
@@ -126,24 +129,41 @@ fn await_room(stream: &impl AsFd) -> io::Result<()> {
 /// Waits briefly, and writes as much of `bytes` to stdout as it takes without blocking. Returns how
 /// many that are. Up to [`CHUNK_BYTES`] go in one piece.
 pub(super) fn write_some_stdout(bytes: &[u8]) -> io::Result<usize> {
-    let stdout = io::stdout();
-    let room = match platform::pipe(stdout.as_fd()).map(certain_room) {
+    // The lock keeps the order with what std has buffered. Its buffer would split the write.
+    write_some(&io::stdout().lock(), bytes, stdout_chunk_bytes())
+}
+
+/// `chunk_bytes` is what `stream` accepts without blocking once it is writable.
+fn write_some(stream: &impl AsFd, bytes: &[u8], chunk_bytes: usize) -> io::Result<usize> {
+    let pipe_room = platform::pipe(stream.as_fd()).map(certain_room);
+    if pipe_room.is_some_and(|room| room < bytes.len())
+        && let Some(line) = long_first_line(bytes)
+        && let Some(written) = platform::fill_pipe(stream.as_fd(), line)
+    {
+        return Ok(written);
+    }
+
+    let room = match pipe_room {
         Some(room @ CHUNK_BYTES..) => room,
-        _ if poll_room(&stdout) => stdout_chunk_bytes(),
+        _ if poll_room(stream) => chunk_bytes,
         _ => return Ok(0),
     };
 
     // End with a whole line if possible, because another process may write to the same pipe.
     let chunk = match bytes.get(..room).filter(|_| bytes.len() > room) {
-        Some(start) => {
-            start.iter().rposition(|byte| *byte == b'\n').map_or(start, |at| &start[..=at])
-        }
+        Some(start) => memrchr(b'\n', start).map_or(start, |at| &start[..=at]),
         None => bytes,
     };
-
-    // std's buffer would split the write at its last newline.
-    Unbuffered(stdout.lock()).write_all(chunk)?;
+    Unbuffered(stream).write_all(chunk)?;
     Ok(chunk.len())
+}
+
+/// Returns the first line, or a long part of it, if no pipe would keep it in one piece. Such a line may
+/// be cut wherever the pipe is full.
+fn long_first_line(bytes: &[u8]) -> Option<&[u8]> {
+    let start = &bytes[..bytes.len().min(LONG_WRITE_BYTES_MAX)];
+    let line = memchr(b'\n', start).map_or(start, |at| &start[..=at]);
+    (line.len() > CHUNK_BYTES).then_some(line)
 }
 
 /// Linux keeps a pipe's content in pages, of which two in a row may be only half full, and the
@@ -191,5 +211,42 @@ impl<F: AsFd> Write for Unbuffered<F> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+
+    /// Writes to a pipe that nobody reads until it takes no more, and returns what is in it.
+    fn fill(text: &str) -> String {
+        let (mut reader, writer) = io::pipe().unwrap();
+        let mut written = 0;
+        while let count @ 1.. =
+            write_some(&writer, &text.as_bytes()[written..], CHUNK_BYTES).unwrap()
+        {
+            written += count;
+        }
+        drop(writer);
+
+        let mut content = String::new();
+        reader.read_to_string(&mut content).unwrap();
+        assert!(content == text[..written], "{written} bytes were reported");
+        content
+    }
+
+    #[test]
+    fn line_beyond_a_pipes_capacity_does_not_block() {
+        let text = "x".repeat(4 << 20);
+        assert!((1..text.len()).contains(&fill(&text).len()));
+    }
+
+    #[test]
+    fn full_pipe_cuts_no_short_line() {
+        let short = format!("{}\n", "s".repeat(CHUNK_BYTES - 8));
+        let text = format!("{}\n{}", "l".repeat(CHUNK_BYTES + 9), short.repeat(1_000));
+        assert!(fill(&text).ends_with(&short));
     }
 }

@@ -19,7 +19,7 @@ use procfs::FromRead;
 use procfs::process::Stat;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create, syncfs};
-use rustix::io::{Errno, ioctl_fionread};
+use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, pwritev2};
 use rustix::pipe::{fcntl_getpipe_size, fcntl_setpipe_size};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
@@ -120,6 +120,13 @@ pub(crate) fn pipe(descriptor: BorrowedFd<'_>) -> Option<Pipe> {
     let capacity_bytes = fcntl_getpipe_size(descriptor).ok()?;
     let unread_bytes = ioctl_fionread(descriptor).ok()?.try_into().ok()?;
     Some(Pipe { capacity_bytes, unread_bytes })
+}
+
+/// Writes as much as fits a pipe, without blocking or changing its flags. Returns `None` if nothing
+/// fits, or the kernel cannot do that, as before Linux 6.4.
+pub(crate) fn fill_pipe(descriptor: BorrowedFd<'_>, bytes: &[u8]) -> Option<usize> {
+    const CURRENT_OFFSET: u64 = u64::MAX;
+    pwritev2(descriptor, &[io::IoSlice::new(bytes)], CURRENT_OFFSET, ReadWriteFlags::NOWAIT).ok()
 }
 
 /// Tries to raise a pipe's capacity to `bytes`, and otherwise as far as the system allows.

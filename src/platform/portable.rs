@@ -174,6 +174,11 @@ pub(crate) fn pipe(_: BorrowedFd<'_>) -> Option<Pipe> {
     None
 }
 
+/// A write can avoid blocking only through a flag that other processes share.
+pub(crate) fn fill_pipe(_: BorrowedFd<'_>, _: &[u8]) -> Option<usize> {
+    None
+}
+
 /// A pipe's capacity is fixed.
 pub(crate) fn enlarge_pipe(_: BorrowedFd<'_>, _: usize) {}
 

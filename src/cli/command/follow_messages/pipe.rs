@@ -39,8 +39,8 @@ impl Pipe {
     /// Notes the positions of the whole `lines` that were written last.
     pub(super) fn on_lines(&mut self, lines: &[u8], positions: impl Iterator<Item = Position>) {
         let start = self.written - lines.len() as u64;
-        let ends = (start + 1..).zip(lines).filter(|(_, byte)| **byte == b'\n');
-        self.lines.extend(ends.map(|(end, _)| end).zip(positions));
+        let ends = memchr::memchr_iter(b'\n', lines).map(|at| start + at as u64 + 1);
+        self.lines.extend(ends.zip(positions));
     }
 
     /// Moves `cursor` past skipped messages, or else has their sender's last line do that.
