@@ -232,6 +232,11 @@ impl StateDir {
         Self(path.to_owned())
     }
 
+    /// Where it is. It need not exist.
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
     /// Starts a network and waits until every node responds. On failure, or if `interrupted`
     /// becomes true, all started processes and the state are removed. With `cluster`, the nodes use
     /// its key and join it.

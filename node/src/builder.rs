@@ -108,6 +108,8 @@ pub struct Builder {
     launched: Option<launch::Launched>,
     #[cfg(feature = "control")]
     has_control_port: bool,
+    #[cfg(feature = "control")]
+    control_socket_dir: Option<PathBuf>,
     #[cfg(feature = "metrics")]
     metrics: Option<SocketAddr>,
     #[cfg(feature = "metrics")]
@@ -149,6 +151,8 @@ impl Builder {
             launched: None,
             #[cfg(feature = "control")]
             has_control_port: false,
+            #[cfg(feature = "control")]
+            control_socket_dir: None,
             #[cfg(feature = "metrics")]
             metrics: None,
             #[cfg(feature = "metrics")]
@@ -367,6 +371,14 @@ impl Builder {
         Self { has_control_port: true, ..self }
     }
 
+    /// Lets connections to the control port move to Unix sockets, which exist briefly below this
+    /// directory. Only this user may be able to write to it. Not a stable API.
+    #[cfg(feature = "control")]
+    #[doc(hidden)]
+    pub fn control_socket_dir(self, dir: impl Into<PathBuf>) -> Self {
+        Self { control_socket_dir: Some(dir.into()), ..self }
+    }
+
     /// Serves `/metrics`, `/health`, `/ready` and `/caught-up` over HTTP, without authentication.
     #[cfg(feature = "metrics")]
     pub fn metrics(self, addr: SocketAddr) -> Self {
@@ -523,7 +535,10 @@ impl Builder {
         let servers = Servers {
             #[cfg(feature = "control")]
             _control: match self.has_control_port {
-                true => Some(bound::serve_control(&mut runtime, running.handle(), limits)?),
+                true => {
+                    let socket_dir = self.control_socket_dir.clone();
+                    Some(bound::serve_control(&mut runtime, running.handle(), limits, socket_dir)?)
+                }
                 false => None,
             },
             #[cfg(feature = "metrics")]

@@ -6,7 +6,8 @@
 //!
 //! Client and node first prove to each other that they have the [`Token`]. Requests and responses
 //! then alternate. [`Client`] makes every request, and the [`server`] turns each into a call on a
-//! [`Handle`](crate::Handle).
+//! [`Handle`](crate::Handle). A connection that carries a stream of messages moves to a Unix socket,
+//! if the node offers one.
 
 use std::fmt;
 
@@ -20,6 +21,8 @@ pub mod frame;
 pub mod fuzzing_frames;
 mod handshake;
 pub mod server;
+mod socket;
+mod unix;
 mod wire;
 
 pub use client::Client;

@@ -116,6 +116,9 @@ fn builder(spec: NodeSpec) -> Builder {
         .encryption(spec.security.encryption)
         .control_port();
 
+    if let Ok(state) = StateDir::from_env() {
+        builder = builder.control_socket_dir(state.path());
+    }
     builder = spec.security.label.into_iter().fold(builder, Builder::cluster);
     builder = spec.name.into_iter().fold(builder, Builder::name);
     builder = spec.metrics.into_iter().fold(builder, Builder::metrics);

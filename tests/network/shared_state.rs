@@ -5,8 +5,9 @@ use std::os::unix::fs::{MetadataExt, chown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
+use crate::follow::Background;
 use crate::harness::{Lab, Run, finish, make_trusted_directory};
-use rustix::process::geteuid;
+use rustix::process::{Signal, geteuid};
 
 /// The path, inode and contents of each file in a directory, except logs and the lock.
 fn files(directory: &Path) -> Vec<(PathBuf, u64, Vec<u8>)> {
@@ -142,4 +143,41 @@ fn needs_root_preserves_file_ownership() {
     lab.ok(&start);
     assert_owned_by_user();
     as_user("stop-network");
+}
+
+/// A follower's Unix socket is below the state directory, whose path may be too long for one.
+#[test]
+fn streams_leave_no_file_and_allow_any_path() {
+    for name in ["short".to_owned(), "long".repeat(40)] {
+        let lab = Lab::new();
+        let home = lab.directory().join(&name);
+        let start = |args: &str| lab.command(args).env("XDG_STATE_HOME", &home).spawn().unwrap();
+        let run = |args: &str| finish(start(args)).ok(args);
+        lab.ok("new-key my.key");
+        let port = lab.ports_origin() + 1;
+        let node = start(&format!("run-node 1 --listen 127.0.0.1:{port} --key-file my.key"));
+        let node = Background::of(node, "listens");
+
+        let mut follower = Background::of(start("follow-messages 1"), "following");
+        #[cfg(target_os = "linux")]
+        assert_eq!(unix_sockets(follower.child.id()), usize::from(name == "short"));
+        assert_eq!(fs::read_dir(home.join("gossip")).unwrap().count(), 1);
+
+        run("send-message 1 apple");
+        assert!(follower.lines().next("the message").ends_with("apple"));
+        assert_eq!(follower.end(Signal::TERM), Some(0));
+        assert_eq!(node.end(Signal::TERM), Some(0));
+    }
+}
+
+/// Counts the Unix sockets that a process has open.
+#[cfg(target_os = "linux")]
+fn unix_sockets(pid: u32) -> usize {
+    let table = fs::read_to_string("/proc/net/unix").unwrap();
+    let inodes = table.lines().filter_map(|line| line.split_whitespace().nth(6));
+    let names = Vec::from_iter(inodes.map(|inode| PathBuf::from(format!("socket:[{inode}]"))));
+
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).unwrap();
+    let targets = descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+    targets.filter(|target| names.contains(target)).count()
 }

@@ -34,8 +34,9 @@ pub(super) fn serve_control(
     runtime: &mut Runtime,
     node: Handle,
     limits: &gossip_protocol::Limits,
+    socket_dir: Option<std::path::PathBuf>,
 ) -> Result<crate::control::server::Server, runtime::Error> {
-    let server = crate::control::server::Server::open(node, limits)?;
+    let server = crate::control::server::Server::open(node, limits, socket_dir)?;
     runtime.watch_keys(server.key_setter());
     Ok(server)
 }

@@ -2,14 +2,15 @@
 //!
 //! Each direction is a series of *records*: a length, that many bytes, and a tag. The tag covers the
 //! bytes and the record's number, so whatever carries the connection cannot insert, change, repeat
-//! or reorder anything.
+//! or reorder anything. A [Unix socket](super::unix) needs no records, because nothing else carries it.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
 use std::ops::Range;
 
 use constant_time_eq::constant_time_eq;
+
+use super::socket::Socket;
 
 const LENGTH_BYTES: usize = 4;
 const TAG_BYTES: usize = 16;
@@ -20,9 +21,9 @@ const DATA_BYTES_MAX: usize = 64 << 10;
 ///
 /// A `read` reads from the socket at most once, and fails with `Interrupted` if that completes no
 /// record. A peer that trickles bytes therefore cannot evade the caller's deadline.
-pub(super) struct Channel<S = TcpStream> {
+pub(super) struct Channel<S = Socket> {
     pub(super) socket: S,
-    records: Box<Records>,
+    records: Option<Box<Records>>,
 }
 
 struct Records {
@@ -47,13 +48,18 @@ impl<S> Channel<S> {
     pub(super) fn new(socket: S, outgoing: [u8; 32], incoming: [u8; 32]) -> Self {
         let [outgoing, incoming] = [outgoing, incoming].map(|key| Direction { key, number: 0 });
         let records = Records { outgoing, incoming, buffer: Vec::new(), filled: 0, unread: 0..0 };
-        Self { socket, records: Box::new(records) }
+        Self { socket, records: Some(Box::new(records)) }
+    }
+
+    /// Uses a socket that no other user can reach.
+    pub(super) fn private(socket: S) -> Self {
+        Self { socket, records: None }
     }
 }
 
 impl<S: Read> Read for Channel<S> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let records = &mut self.records;
+        let Some(records) = &mut self.records else { return self.socket.read(out) };
         if records.unread.is_empty() {
             records.receive(&mut self.socket)?;
         }
@@ -65,12 +71,13 @@ impl<S: Read> Read for Channel<S> {
 
 impl<S: Write> Write for Channel<S> {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        let Some(records) = &mut self.records else { return self.socket.write(data) };
         if data.is_empty() {
             return Ok(0);
         }
         let data = &data[..data.len().min(DATA_BYTES_MAX)];
         let length = (data.len() as u32).to_le_bytes();
-        let tag = self.records.outgoing.next_tag(data);
+        let tag = records.outgoing.next_tag(data);
         self.socket.write_all(&[&length, data, &tag].concat()).map(|()| data.len())
     }
 

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 use super::fields::Fields;
 use super::wire::{Call, Excerpt, Reply, Request, Response, VERSION, names};
-use super::{Activity, ActivityCursor, PersistError, Token};
+use super::{Activity, ActivityCursor, PersistError, Token, unix};
 use crate::retained;
 
 mod cluster;
@@ -64,6 +64,17 @@ impl Client {
     pub fn connect(addr: SocketAddr, token: &Token, timeout: Duration) -> Result<Self, Error> {
         let connection = Connection::open(VERSION, addr, *token, timeout)?;
         Ok(Self { connection, version: Some(VERSION), token: *token, sends: Default::default() })
+    }
+
+    /// Moves the connection to a Unix socket if the node offers one that this process can reach. That
+    /// takes two round trips, and makes a stream of messages cheaper.
+    pub fn prefer_unix_socket(&mut self) -> Result<(), Error> {
+        let directory: String = match self.ask_named(names::UNIX_SOCKET, &()) {
+            Err(Error::Outdated(_)) => return Ok(()),
+            directory => directory?,
+        };
+        let Connection { stream, timeout, .. } = &mut self.connection;
+        unix::join(stream, directory.as_ref(), *timeout).map_err(self.connection.failed())
     }
 
     /// Whether the node has closed the connection, so that a request cannot reach it.

@@ -44,6 +44,7 @@ use std::time::Duration;
 use constant_time_eq::{constant_time_eq, constant_time_eq_32};
 
 use super::channel::Channel;
+use super::socket::Socket;
 use super::wire::{self, Hello, Response};
 use super::{Token, frame};
 use crate::key::random;
@@ -114,7 +115,11 @@ impl Transcript {
 
     /// Authenticates the rest of `stream` with the keys of these contexts.
     fn channel(&self, stream: TcpStream, nonce: &Nonce, outgoing: &str, incoming: &str) -> Channel {
-        Channel::new(stream, self.hash(outgoing, &[nonce]), self.hash(incoming, &[nonce]))
+        Channel::new(
+            Socket::Tcp(stream),
+            self.hash(outgoing, &[nonce]),
+            self.hash(incoming, &[nonce]),
+        )
     }
 
     fn hasher(&self, context: &str) -> blake3::Hasher {

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
@@ -58,6 +59,8 @@ struct Port {
     node: Handle,
     /// One for each of the node's keys.
     tokens: Mutex<Vec<Token>>,
+    /// Where connections may [move](super::unix) to a Unix socket.
+    socket_dir: Option<PathBuf>,
     connections_max: usize,
     message_bytes_max: usize,
     /// The permits for large payloads from clients, and to clients.
@@ -69,7 +72,11 @@ struct Port {
 impl Server {
     /// Listens on loopback TCP, on the same port number as the node's UDP socket. It admits nobody
     /// until it has [keys](Server::key_setter).
-    pub(crate) fn open(node: Handle, limits: &Limits) -> Result<Self, runtime::Error> {
+    pub(crate) fn open(
+        node: Handle,
+        limits: &Limits,
+        socket_dir: Option<PathBuf>,
+    ) -> Result<Self, runtime::Error> {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, node.local_addr().port()));
         let listener = TcpListener::bind(addr).map_err(|error| match bind_error(error, addr) {
             runtime::Error::PortTaken(addr) => runtime::Error::ControlPortTaken(addr),
@@ -81,6 +88,7 @@ impl Server {
         let port = Arc::new(Port {
             node,
             tokens: Mutex::default(),
+            socket_dir,
             connections_max: limits.control_connections_max,
             message_bytes_max: limits.message_bytes_max(),
             uploads: Permits::default(),

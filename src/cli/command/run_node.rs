@@ -206,7 +206,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
-    let bound = builder.first_number(node).rng_seed(seed).bind();
+    let bound = builder.first_number(node).rng_seed(seed).control_socket_dir(state.path()).bind();
     let mut bound = bound.map_err(|cause| error::cannot_start(node, cause))?;
     let runtime = &mut bound.runtime;
     let Origin { node, incarnation } = runtime.origin();

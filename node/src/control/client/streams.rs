@@ -2,6 +2,7 @@
 
 use std::io::BufReader;
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use gossip_protocol::{Batch, Position, StartAt, Topic, codec};
@@ -21,7 +22,11 @@ const POSITIONS_MAX: usize = 16_384;
 /// The node closes the connection after an hour without a read. Resume with a
 /// [`Cursor`](gossip_protocol::Cursor) then, as after a restart of the node.
 #[derive(Debug)]
-pub struct Follower(Connection);
+pub struct Follower {
+    connection: Connection,
+    /// Whether the node has been asked for the next batch.
+    has_asked: bool,
+}
 
 /// A stream of events from a node, with large payloads cut.
 #[derive(Debug)]
@@ -38,6 +43,8 @@ impl Client {
         start: &StartAt,
         options: FollowOptions,
     ) -> Result<Follower, Error> {
+        self.prefer_unix_socket()?;
+
         let is_retained = *start == StartAt::Retained;
         let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
         self.ask_named::<()>(names::FOLLOW_OPTIONS, &options)?;
@@ -54,7 +61,7 @@ impl Client {
                 return Err(self.connection.unexpected());
             }
         }
-        Ok(Follower(self.connection))
+        Ok(Follower { connection: self.connection, has_asked: false })
     }
 
     /// Subscribes to the node's future events.
@@ -71,9 +78,18 @@ impl Client {
 }
 
 impl Follower {
+    /// Asks for the next batch, unless that is done. The socket becomes readable when it arrives.
+    pub fn ask(&mut self) -> Result<(), Error> {
+        match std::mem::replace(&mut self.has_asked, true) {
+            true => Ok(()),
+            false => self.connection.write(&Call::Read),
+        }
+    }
+
     /// Returns the next items. The batch is empty if nothing arrived within half a second.
     pub fn read(&mut self) -> Result<Batch, Error> {
-        self.0.write(&Call::Read)?;
+        self.ask()?;
+        self.has_asked = false;
 
         let mut connectivity = None;
         let mut unknown = None;
@@ -88,21 +104,27 @@ impl Follower {
                 Reply::Named(Some(fields)) => match (fields.decode(), fields.decode()) {
                     (Some(Some(state)), _) if connectivity.is_none() => connectivity = Some(state),
                     (Some(None), Some(values)) if unknown.is_none() => unknown = Some(values),
-                    _ => return Err(self.0.unexpected()),
+                    _ => return Err(self.connection.unexpected()),
                 },
-                Reply::Busy => return Err(Error::Busy(self.0.addr)),
-                _ => return Err(self.0.unexpected()),
+                Reply::Busy => return Err(Error::Busy(self.connection.addr)),
+                _ => return Err(self.connection.unexpected()),
             }
         }
     }
 
     fn read_frame(&mut self) -> Result<Reply, Error> {
-        let bytes = self.0.read_undecoded()?;
+        let bytes = self.connection.read_undecoded()?;
         // A frame that begins with the variant number `BATCH` has its own decoder.
         match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
             Some(batch) => Ok(Reply::Batch(batch)),
-            None => codec::decode(&bytes).map_err(|_| self.0.unexpected()),
+            None => codec::decode(&bytes).map_err(|_| self.connection.unexpected()),
         }
+    }
+}
+
+impl AsFd for Follower {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.connection.stream.socket.as_fd()
     }
 }
 

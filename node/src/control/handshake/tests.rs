@@ -153,7 +153,8 @@ fn forwarder_cannot_issue_requests() {
             let (nonce, proof) = frame::read::<Challenge>(&mut client).unwrap().unwrap();
             let mut client = transcript.respond(client, nonce, proof, 13).unwrap();
             if reflects {
-                io::copy(&mut &client.socket, &mut &client.socket).unwrap();
+                let socket = socket2::SockRef::from(&client.socket);
+                io::copy(&mut &*socket, &mut &*socket).unwrap();
             } else {
                 frame::write_all(&mut client.socket, &[const { Request::Stop }; 8]).unwrap();
             }

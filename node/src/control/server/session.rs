@@ -11,12 +11,12 @@ use gossip_protocol::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{PERMIT_TIMEOUT, Port, streams};
+use super::{IDLE_TIMEOUT, PERMIT_TIMEOUT, Port, streams};
 use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::wire::{Call, Excerpt, FollowOptions, Reply, Request, Response, names};
-use crate::control::{RESPONSE_BYTES_MAX, frame};
+use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
 use crate::handle::Handle;
 use crate::retained;
@@ -117,6 +117,10 @@ impl Session<'_> {
             // The cursor is too large, or no subscription has begun.
             Call::Seek(_) | Call::Read => return Err(Exit::Close),
             Call::Get(id) => return self.download(id),
+            Call::Named { name, .. } if name == names::UNIX_SOCKET => {
+                let parent = self.port.socket_dir.as_deref();
+                return Ok(unix::offer(&mut self.stream, parent, IDLE_TIMEOUT)?);
+            }
 
             Call::Security => Reply::Security(node.security_status()?),
             Call::Delivery => Reply::Delivery(node.delivery_status()?),

@@ -14,6 +14,9 @@ pub(crate) const CATCH_UP_WAIT: &str = "catch-up-wait";
 /// Returns the node's long waits through a partition.
 pub(crate) const PARTITION_WAITS: &str = "partition-waits";
 
+/// Begins to move the connection to a [Unix socket](crate::control::unix), and returns its directory.
+pub(crate) const UNIX_SOCKET: &str = "unix-socket";
+
 /// Returns the highest stamp of the stored messages.
 pub(crate) const HIGHEST_STAMP: &str = "highest-stamp";
 /// Sets the [options](super::FollowOptions) of the subscription that this connection will begin.

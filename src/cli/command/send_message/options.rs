@@ -60,4 +60,15 @@ impl Options {
         }
         Ok(client)
     }
+
+    /// Like [`Options::connect`], for many sends.
+    pub(super) fn connect_for_stream(
+        &self,
+        record: &Record,
+        node: NodeId,
+    ) -> Result<Client, Error> {
+        let mut client = self.connect(record, node)?;
+        client.prefer_unix_socket().map_err(|error| Error::no_answer(node, &error))?;
+        Ok(client)
+    }
 }

@@ -65,7 +65,7 @@ impl Restart<'_> {
     }
 
     fn connect(&self, record: Record, node: NodeId) -> Option<Found> {
-        let mut client = self.options.connect(&record, node).ok()?;
+        let mut client = self.options.connect_for_stream(&record, node).ok()?;
         let limit = Limit::of(&mut client, node).ok()?;
         Some((record, node, client, limit))
     }

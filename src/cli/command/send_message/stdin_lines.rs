@@ -78,7 +78,7 @@ pub(super) fn run(
     options: &Options,
 ) -> Result<(), Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
-    let mut client = options.connect(&record, node)?;
+    let mut client = options.connect_for_stream(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
     let interrupt = interrupt::watch()?;
     // A short line is read to its end in any case, so that the error can give its length.
