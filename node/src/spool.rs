@@ -92,6 +92,12 @@ enum Entry {
     File(Stored),
 }
 
+/// Whether the node certainly had nothing more to read after this batch.
+#[must_use]
+pub fn is_short(batch: &Batch) -> bool {
+    record::is_short(batch, record::item_bytes(batch))
+}
+
 /// Creates the spool of a process that has only this follower.
 #[must_use]
 pub fn sole(options: Options, log: Log) -> (Writer, Spool) {
@@ -206,32 +212,35 @@ impl Writer {
         }
     }
 
-    /// Makes a waiting consumer look again, and returns whether it was waiting.
+    /// See [`Bell::ring`].
     pub(crate) fn wake(&self) -> bool {
         self.bell().ring()
     }
 
     /// Returns what wakes the consumer, for use after the writer has been handed on.
-    pub(crate) fn bell(&self) -> Bell {
+    #[must_use]
+    pub fn bell(&self) -> Bell {
         Bell { state: Arc::clone(&self.state), ready: self.ready.clone() }
     }
 
     /// Whether the consumer has taken everything and waits for more, or has gone.
-    pub(crate) fn is_idle(&self) -> bool {
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
         let state = lock(&self.state);
         state.is_awaited || state.is_closed
     }
 }
 
 /// Wakes the consumer of a spool.
-pub(crate) struct Bell {
+#[derive(Debug)]
+pub struct Bell {
     state: Arc<Mutex<State>>,
     ready: Sender<()>,
 }
 
 impl Bell {
-    /// See [`Writer::wake`].
-    pub(crate) fn ring(&self) -> bool {
+    /// Makes a waiting consumer look again, and returns whether it was waiting.
+    pub fn ring(&self) -> bool {
         let mut state = lock(&self.state);
         let was_awaited = std::mem::take(&mut state.is_awaited);
         let waker = state.waker.take();
@@ -314,7 +323,7 @@ impl Spool {
     }
 
     /// Notes that the consumer reads elsewhere, although it has found nothing here.
-    pub(crate) fn stop_waiting(&self) {
+    pub fn stop_waiting(&self) {
         lock(&self.state).is_awaited = false;
     }
 

@@ -9,6 +9,7 @@ use crossbeam_channel::{Receiver, bounded, never};
 use nix::sys::signal::Signal;
 use rustix::process::{WaitOptions, wait};
 
+use crate::cli::latch::Latch;
 use crate::cli::{Error, stopping};
 use crate::platform;
 
@@ -20,6 +21,8 @@ const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The stack size of threads that only wait.
 const STACK_BYTES: usize = 64 << 10;
+
+const CANNOT_WATCH: &str = "cannot install the signal handler";
 
 /// Reports that a termination signal was received.
 #[derive(Debug)]
@@ -67,12 +70,30 @@ pub(crate) fn watch() -> Result<Interrupt, Error> {
 
 /// Like [`watch`], for a command that may take up to `timeout` to stop.
 pub(crate) fn watch_with_timeout(timeout: Duration) -> Result<Interrupt, Error> {
+    watch_and(timeout, || {})
+}
+
+/// Like [`watch`], for a command that waits for file descriptors. A signal also sets the latch.
+pub(crate) fn watch_with_latch() -> Result<(Interrupt, Latch), Error> {
+    let latch = Latch::new().map_err(|error| {
+        Error::failed(
+            CANNOT_WATCH,
+            error.to_string(),
+            "check the limit of open files (`ulimit -n`)",
+        )
+    })?;
+    let shared = latch.clone();
+    Ok((watch_and(STOP_TIMEOUT, move || shared.set())?, latch))
+}
+
+fn watch_and(timeout: Duration, then: impl Fn() + Send + 'static) -> Result<Interrupt, Error> {
     let seen = Arc::new(AtomicBool::new(false));
     let (sender, signals) = bounded(1);
     let flag = Arc::clone(&seen);
     call(timeout, move || {
         flag.store(true, Ordering::SeqCst);
         let _ = sender.try_send(());
+        then();
     })?;
     Ok(Interrupt { seen, signals })
 }
@@ -92,7 +113,7 @@ pub(crate) fn call(
     };
     ctrlc::set_handler(on_signal).map_err(|error| {
         Error::failed(
-            "cannot install the signal handler",
+            CANNOT_WATCH,
             error.to_string(),
             "check this user's thread limit (`ulimit -u`)",
         )

@@ -301,6 +301,11 @@ fn terminal_width(stream: impl AsFd) -> Option<usize> {
 /// Notifies when the reader closes stdout (`| head`), which an idle program would not otherwise
 /// notice. Uses one thread for the rest of the process's life.
 pub(crate) fn reader_left() -> Receiver<()> {
+    reader_left_and(|| {})
+}
+
+/// Like [`reader_left`]. It calls `first` just before it notifies.
+pub(crate) fn reader_left_and(first: impl Fn() + Send + 'static) -> Receiver<()> {
     let mut has_left = false;
     interrupt::notices("reader", move || {
         while !has_left {
@@ -314,6 +319,7 @@ pub(crate) fn reader_left() -> Receiver<()> {
                 Err(Errno::INTR) => {}
                 Ok(_) if waiting[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) => {
                     has_left = true;
+                    first();
                     return true;
                 }
                 // The next write will detect it instead.

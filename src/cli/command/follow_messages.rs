@@ -19,6 +19,7 @@ use crate::cli::render::time::{self, TimeZone};
 use crate::cli::values::Unknown;
 use crate::cli::{Error, Global, output, stopping};
 
+mod connection;
 mod cursor_file;
 pub(crate) mod job;
 mod pipe;

@@ -1,6 +1,7 @@
 //! What ends a follower early: a signal, its timeout, or a reader that closes stdout.
 
 use std::cell::Cell;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvError, never, select};
@@ -8,6 +9,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::latch::{Latch, await_readable};
 use crate::cli::{Error, output};
 
 #[derive(Debug)]
@@ -15,14 +17,19 @@ pub(crate) struct Stop {
     interrupt: Interrupt,
     reader_left: Receiver<()>,
     has_reader_left: Cell<bool>,
+    /// Set by a signal, and when the reader leaves.
+    latch: Latch,
     deadline: Option<Monotonic>,
 }
 
 impl Stop {
     pub(crate) fn watch(timeout: Option<Duration>) -> Result<Self, Error> {
+        let (interrupt, latch) = interrupt::watch_with_latch()?;
+        let shared = latch.clone();
         Ok(Self {
-            interrupt: interrupt::watch()?,
-            reader_left: output::reader_left(),
+            interrupt,
+            reader_left: output::reader_left_and(move || shared.set()),
+            latch,
             has_reader_left: Cell::new(false),
             deadline: timeout.map(|timeout| clock::monotonic() + timeout),
         })
@@ -42,6 +49,22 @@ impl Stop {
         !self.is_requested()
     }
 
+    /// Returns whether `source` became readable, before `timeout` and before the command should stop.
+    pub(crate) fn await_readable(&self, source: BorrowedFd<'_>, timeout: Duration) -> bool {
+        let sources = [source, self.latch.as_fd()];
+        let [is_readable, is_latched] = await_readable(sources, self.at_most(timeout));
+        if is_latched {
+            // This ends with the notification of the cause.
+            self.sleep(timeout);
+        }
+        is_readable && !is_latched
+    }
+
+    /// Shortens a wait to the time that the command has left.
+    fn at_most(&self, time: Duration) -> Duration {
+        self.deadline.map_or(time, |deadline| time.min(deadline.since(clock::monotonic())))
+    }
+
     /// Waits for a value. Returns `None` after `timeout`, or once the command should stop.
     pub(crate) fn receive<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Option<T> {
         self.receive_or_end(channel, timeout).ok()?
@@ -56,12 +79,11 @@ impl Stop {
         if self.is_requested() {
             return Ok(None);
         }
-        let left = self.deadline.map_or(timeout, |deadline| deadline.since(clock::monotonic()));
         select! {
             recv(channel) -> value => return value.map(Some),
             recv(self.interrupt.signals) -> _ => {}
             recv(self.reader_left) -> _ => self.has_reader_left.set(true),
-            default(timeout.min(left)) => {}
+            default(self.at_most(timeout)) => {}
         }
         Ok(None)
     }

@@ -1,22 +1,29 @@
-//! A subscription that outlives its node's restarts.
+//! Reads a subscription at the node's pace, however slow the consumer is.
 //!
-//! A thread reads it at the node's pace, however slow the consumer is. After a lost connection, that
-//! thread continues after what it has read, which may be far ahead of the cursor file.
+//! A consumer that keeps up reads the connection itself, so a lone message passes no other thread. It
+//! leaves the connection in a *slot* while it handles a batch. If that takes long, or the node has more,
+//! a thread takes it from there and *reads ahead* into the spool, until the consumer has caught up.
+//! That thread also replaces a lost connection.
 
-use std::thread::{self, JoinHandle};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvError, Sender, bounded};
-use gossip_node::control::FollowOptions;
-use gossip_node::control::client::Follower;
 use gossip_node::runtime::clock;
 use gossip_node::spool::{self, Closed, Log, Spool, Writer};
 use gossip_protocol::{Batch, Connectivity, NodeId, StartAt};
 
-use super::{Args, advance};
-use crate::cli::follow::{self, RECONNECT_MAX, RECONNECT_MIN, Stop};
+use super::Args;
+use super::connection::Connection;
+use crate::cli::follow::{RECONNECT_MAX, Stop};
 use crate::cli::{Error, Global, output};
-use crate::network::{Record, StateDir};
+
+/// The longest that the connection stays in the slot.
+const TAKE_OVER_DELAY: Duration = Duration::from_millis(10);
+/// How long the consumer waits for an answer, before it leaves that to the thread. A healthy node
+/// answers within half of this.
+const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
     /// It may be empty.
@@ -29,58 +36,47 @@ pub(super) struct Source {
     /// The node that was followed first.
     node: NodeId,
     inbox: Inbox,
-    /// It ends only with an error.
-    thread: Option<JoinHandle<Result<(), Error>>>,
 }
 
 /// Retained values are not spooled, because a slow consumer should get only the latest.
 enum Inbox {
-    Messages(Spool),
+    Messages(Messages),
     Values(Receiver<Event>),
 }
 
-enum Outbox {
-    Messages(Writer),
-    Values(Sender<Event>),
+/// The consumer's side of a subscription that spools.
+struct Messages {
+    spool: Spool,
+    slot: Slot,
+    /// Makes the thread look at the slot after [`TAKE_OVER_DELAY`], or once it is unparked.
+    alarm: Sender<()>,
+    thread: Thread,
 }
 
-/// The state of the thread.
-struct Connection {
-    global: Global,
-    args: Args,
-    /// Messages sent before the host had this uptime are skipped.
-    since: Option<Duration>,
-    node: NodeId,
-    /// Where a new subscription would begin.
-    start: StartAt,
-}
+/// Empty while the thread reads ahead, and locked while the consumer reads.
+#[derive(Clone)]
+struct Slot(Arc<Mutex<Option<Connection>>>);
 
 impl Source {
-    /// Fails at once if the node is not there, because its name may be mistyped.
+    /// See [`Connection::open`].
     pub(super) fn connect(
         global: &Global,
         args: &Args,
         start: StartAt,
         since: Option<Duration>,
     ) -> Result<Self, Error> {
-        let node = args.node.local(global)?;
-        let record = StateDir::from_env()?.load(&global.network)?;
-        let (outbox, inbox) = if start == StartAt::Retained {
-            let (sender, receiver) = bounded(0);
-            (Outbox::Values(sender), Inbox::Values(receiver))
-        } else {
-            let log = Log { now: clock::monotonic, warn: output::warn };
-            let (writer, spool) = spool::sole(args.spool.options(), log);
-            (Outbox::Messages(writer), Inbox::Messages(spool))
-        };
+        let is_retained = start == StartAt::Retained;
+        let connection = Connection::open(global, args, start, since)?;
+        let node = connection.node();
 
-        let connection =
-            Connection { global: global.clone(), args: args.clone(), since, node, start };
-        let follower = connection.subscribe(&record, node)?;
-        let run = move || connection.run(follower, outbox);
-        let thread = thread::Builder::new().name("follow".into()).spawn(run);
-        let thread = thread.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
-        Ok(Self { node, inbox, thread: Some(thread) })
+        let inbox = if is_retained {
+            let (sender, events) = bounded(0);
+            spawn(node, move || forward_values(connection, &sender))?;
+            Inbox::Values(events)
+        } else {
+            Inbox::Messages(Messages::new(connection, args.spool.options())?)
+        };
+        Ok(Self { node, inbox })
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -91,106 +87,144 @@ impl Source {
     pub(super) fn next(&mut self, stop: &Stop) -> Result<Option<Event>, Error> {
         let received = match &self.inbox {
             Inbox::Values(events) => stop.receive_or_end(events, RECONNECT_MAX),
-            Inbox::Messages(spool) => match spool.take() {
-                Some(batch) => Ok(Some(Event::Batch(batch))),
-                None => stop.receive_or_end(spool.ready(), RECONNECT_MAX).map(|_| None),
-            },
+            Inbox::Messages(messages) => messages.next(stop).map(|batch| batch.map(Event::Batch)),
         };
-        received.map_err(|RecvError| self.failure())
-    }
-
-    fn failure(&mut self) -> Error {
-        let error = self.thread.take().and_then(|thread| thread.join().ok()?.err());
-        error.unwrap_or_else(|| {
+        received.map_err(|RecvError| {
             Error::failed(cannot_follow(self.node), "its thread panicked", "run the command again")
         })
     }
 }
 
-impl Outbox {
-    fn send(&mut self, event: Event) -> Result<(), Closed> {
-        match (self, event) {
-            (Self::Values(events), event) => events.send(event).map_err(|_| Closed),
-            (Self::Messages(spool), Event::Batch(batch)) => spool.push(batch),
-            (Self::Messages(spool), Event::Disconnected) => {
-                let mut batch = Batch::default();
-                batch.connectivity = Some(Connectivity::CutOff);
-                spool.push(batch)
+impl Messages {
+    fn new(connection: Connection, options: spool::Options) -> Result<Self, Error> {
+        let node = connection.node();
+        let (writer, spool) =
+            spool::sole(options, Log { now: clock::monotonic, warn: output::warn });
+        let slot = Slot(Arc::new(Mutex::new(Some(connection))));
+        let (alarm, alarms) = bounded(1);
+
+        let watched = slot.clone();
+        let thread = spawn(node, move || drop(watched.watch(&alarms, writer)))?;
+        let messages = Self { spool, slot, alarm, thread };
+        messages.take_over_soon();
+        Ok(messages)
+    }
+
+    fn next(&self, stop: &Stop) -> Result<Option<Batch>, RecvError> {
+        // The lock comes first, so that the thread cannot spool a batch and return unnoticed.
+        let mut slot = self.slot.lock();
+        let spooled = self.spool.take();
+        let connection = slot.as_mut().filter(|connection| !connection.is_lost());
+
+        let batch = match (spooled, connection) {
+            (Some(batch), _) => Some(batch),
+            (None, Some(connection)) => {
+                self.spool.stop_waiting();
+                read_directly(connection, stop)
             }
+            (None, None) => None,
+        };
+        let is_in_slot = slot.is_some();
+        drop(slot);
+
+        match &batch {
+            Some(batch) if !is_in_slot || spool::is_short(batch) => self.take_over_soon(),
+            Some(_) => self.take_over_now(),
+            None => return self.await_thread(stop),
+        }
+        Ok(batch)
+    }
+
+    /// Leaves the connection to the thread, and waits until that has spooled something.
+    fn await_thread(&self, stop: &Stop) -> Result<Option<Batch>, RecvError> {
+        if self.slot.lock().is_some() {
+            self.take_over_now();
+        }
+        if let Some(batch) = self.spool.take() {
+            self.take_over_soon();
+            return Ok(Some(batch));
+        }
+        stop.receive_or_end(self.spool.ready(), RECONNECT_MAX).map(|_| None)
+    }
+
+    /// In a steady stream the thread is rarely waiting for this, so it costs no system call.
+    fn take_over_soon(&self) {
+        // One pending alarm is enough.
+        let _ = self.alarm.try_send(());
+    }
+
+    fn take_over_now(&self) {
+        self.take_over_soon();
+        self.thread.unpark();
+    }
+}
+
+/// Returns `None` if the connection is lost, the node is slow or the command should stop.
+fn read_directly(connection: &mut Connection, stop: &Stop) -> Option<Batch> {
+    let has_answer = stop.await_readable(connection.ask()?, ANSWER_WAIT);
+    has_answer.then(|| connection.read()).flatten()
+}
+
+impl Slot {
+    fn lock(&self) -> MutexGuard<'_, Option<Connection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads ahead whenever an alarm finds the connection here, until the consumer has gone.
+    fn watch(&self, alarms: &Receiver<()>, mut writer: Writer) -> Result<(), Closed> {
+        for () in alarms {
+            thread::park_timeout(TAKE_OVER_DELAY);
+            // A consumer that holds the lock sets another alarm when it has let go.
+            let Some(mut connection) = self.0.try_lock().ok().and_then(|mut slot| slot.take())
+            else {
+                continue;
+            };
+
+            read_ahead(&mut connection, &mut writer)?;
+            *self.lock() = Some(connection);
+            writer.bell().ring();
+        }
+        Ok(())
+    }
+}
+
+/// Spools until the consumer has caught up.
+fn read_ahead(connection: &mut Connection, writer: &mut Writer) -> Result<(), Closed> {
+    loop {
+        if let Some(batch) = connection.read() {
+            let is_last = writer.is_idle() && spool::is_short(&batch);
+            writer.push(batch)?;
+            if is_last {
+                return Ok(());
+            }
+        } else {
+            connection.report_loss();
+            let mut batch = Batch::default();
+            batch.connectivity = Some(Connectivity::CutOff);
+            writer.push(batch)?;
+            connection.reconnect();
         }
     }
 }
 
-impl Connection {
-    fn run(mut self, mut follower: Follower, mut outbox: Outbox) -> Result<(), Error> {
-        while self.forward(follower, &mut outbox).is_ok() {
-            follower = self.reconnect()?;
+/// Passes on each batch when the consumer asks for it, until that has gone.
+fn forward_values(mut connection: Connection, events: &Sender<Event>) {
+    loop {
+        let event = connection.read().map_or(Event::Disconnected, Event::Batch);
+        connection.report_loss();
+        if events.send(event).is_err() {
+            return;
         }
-        Ok(())
-    }
-
-    /// Passes on batches until the connection is lost.
-    fn forward(&mut self, mut follower: Follower, outbox: &mut Outbox) -> Result<(), Closed> {
-        let error = loop {
-            match follower.read() {
-                Ok(batch) => {
-                    self.move_past(&batch);
-                    outbox.send(Event::Batch(batch))?;
-                }
-                Err(error) => break error,
-            }
-        };
-
-        output::note(&format!("lost node {}: {error}; waiting for it to return", self.node));
-        outbox.send(Event::Disconnected)
-    }
-
-    fn move_past(&mut self, batch: &Batch) {
-        if self.start == StartAt::Now {
-            self.start = StartAt::Cursor(Default::default());
-        }
-        if let StartAt::Cursor(cursor) = &mut self.start {
-            advance(cursor, &batch.items);
-            cursor.extend(batch.skipped.iter().copied());
+        if connection.is_lost() {
+            connection.reconnect();
         }
     }
+}
 
-    /// Waits for as long as the process runs.
-    fn reconnect(&mut self) -> Result<Follower, Error> {
-        let mut delay = RECONNECT_MIN;
-        loop {
-            thread::park_timeout(delay);
-            match self.find_again() {
-                Ok(Some((node, follower))) => {
-                    self.node = node;
-                    output::note(&format!("following node {node} again"));
-                    return Ok(follower);
-                }
-                Ok(None) => {}
-                Err(error) => output::detail(|| error.on_one_line()),
-            }
-            delay = (delay * 2).min(RECONNECT_MAX);
-        }
-    }
-
-    fn find_again(&self) -> Result<Option<(NodeId, Follower)>, Error> {
-        let Some((record, node)) = follow::find_again(&self.global, &self.args.node)? else {
-            return Ok(None);
-        };
-        Ok(Some((node, self.subscribe(&record, node)?)))
-    }
-
-    fn subscribe(&self, record: &Record, node: NodeId) -> Result<Follower, Error> {
-        let client = record.client(node)?;
-        let mut options = FollowOptions::default();
-        options.since = self.since;
-        options.reports_connectivity = self.args.connectivity;
-        options.reports_unknown = self.start == StartAt::Retained;
-        options.is_prefix = self.args.topics.topic_prefix.is_some();
-        client
-            .follow(self.args.topics.start().cloned(), &self.start, options)
-            .map_err(|error| Error::no_answer(node, &error))
-    }
+fn spawn(node: NodeId, run: impl FnOnce() + Send + 'static) -> Result<Thread, Error> {
+    let spawned = thread::Builder::new().name("follow".into()).spawn(run);
+    let handle = spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
+    Ok(handle.thread().clone())
 }
 
 fn cannot_follow(node: NodeId) -> String {

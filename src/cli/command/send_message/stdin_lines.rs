@@ -5,10 +5,10 @@
 //! lines of an unanswered request are *unknown*, and the rest wait for its return.
 
 use std::io::{IsTerminal, stdin, stdout};
+use std::os::fd::AsFd;
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{self as channel, Receiver};
 use gossip_node::control::EXCERPT_BYTES_MAX;
 use gossip_node::control::client::{Accepted, SendError};
 use gossip_node::control::{Request, client};
@@ -25,18 +25,23 @@ use crate::api;
 use crate::cli::args::node_choice::NodeChoice;
 use crate::cli::follow::RECONNECT_MIN;
 use crate::cli::interrupt::{self, Interrupt};
+use crate::cli::latch::Latch;
 use crate::cli::progress::Progress;
 use crate::cli::render::{self, time};
 use crate::cli::{Error, Global, output};
 use crate::network::{self, Client, Record, StateDir};
 
 mod confirming;
-mod reader;
+mod input;
+mod splitter;
 
-use reader::{Batch, FIX_AND_RESEND, LineError, read_stdin};
+use input::Input;
+use splitter::{Batch, FIX_AND_RESEND, LineError};
 
 /// The keep-alive interval while stdin is idle. Nodes disconnect clients after ten idle seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
+/// For how long stdin is read ahead while the node works on a request.
+const READ_AHEAD_TIME_MAX: Duration = Duration::from_millis(250);
 /// For how long printing may delay the next confirmation.
 const PRINT_TIME_MAX: Duration = Duration::from_millis(50);
 
@@ -51,6 +56,7 @@ struct Sending<'a> {
     warning: Option<&'static str>,
     options: &'a Options,
     interrupt: &'a Interrupt,
+    input: Input,
     progress: Progress,
     /// The lines that the node has accepted.
     accepted: u64,
@@ -80,9 +86,9 @@ pub(super) fn run(
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut client = options.connect_for_stream(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
-    let interrupt = interrupt::watch()?;
+    let (interrupt, signalled) = interrupt::watch_with_latch()?;
     // A short line is read to its end in any case, so that the error can give its length.
-    let batches = read_stdin(limit.bytes_max().max(EXCERPT_BYTES_MAX))?;
+    let input = Input::new(stdin(), limit.bytes_max().max(EXCERPT_BYTES_MAX));
 
     // A typed line or a printed id would leave a copy of the spinner on the screen.
     let shares_terminal = stdin().is_terminal() || (stdout().is_terminal() && !global.json);
@@ -97,6 +103,7 @@ pub(super) fn run(
         warning: None,
         options,
         interrupt: &interrupt,
+        input,
         progress: Progress::of_messages().hidden_if(shares_terminal),
         accepted: 0,
         count: 0,
@@ -110,7 +117,7 @@ pub(super) fn run(
         stop_at: None,
     };
 
-    let sent = sending.send_all(&mut client, &batches);
+    let sent = sending.send_all(&mut client, &signalled);
     // An unconfirmed line comes before any line that could not be sent.
     let mut result = match (sending.confirm_all(&mut client), sent) {
         (Err(first), Err(later)) if !later.is_stdout_closed() => {
@@ -172,24 +179,16 @@ pub(super) fn run(
 
 impl Sending<'_> {
     /// Sends batches until stdin ends or a signal arrives.
-    fn send_all(&mut self, client: &mut Client, batches: &Receiver<Batch>) -> Result<(), Error> {
+    fn send_all(&mut self, client: &mut Client, signalled: &Latch) -> Result<(), Error> {
         loop {
-            self.confirm_while_idle(client, batches)?;
-            channel::select! {
-                recv(batches) -> batch => match batch {
-                    Ok(batch) => self.send(client, batch, batches)?,
-                    Err(_) => return Ok(()),
-                },
-                recv(self.interrupt.signals) -> _ => {}
-                default(KEEP_ALIVE) => match client.ask(&Request::Confirm) {
-                    Err(error) if !client.is_closed() => return Err(self.unanswered(&error)),
-                    // The next line waits for the node. Only a launched network ends for good.
-                    Err(_) if self.record.kind.is_some() => {
-                        StateDir::from_env()?.load(&self.record.name)?;
-                    }
-                    _ => {}
-                },
+            self.confirm_while_idle(client)?;
+            match self.input.wait(signalled.as_fd(), KEEP_ALIVE) {
+                Some(batch) => self.send(client, batch)?,
+                None if self.interrupt.seen() => {}
+                None if self.input.has_ended() => return Ok(()),
+                None => self.keep_alive(client)?,
             }
+
             if self.interrupt.seen() {
                 return Err(Error::failed(
                     "stopped before the end of stdin",
@@ -203,13 +202,20 @@ impl Sending<'_> {
         }
     }
 
+    fn keep_alive(&self, client: &mut Client) -> Result<(), Error> {
+        match client.ask(&Request::Confirm) {
+            Err(error) if !client.is_closed() => Err(self.unanswered(&error)),
+            // The next line waits for the node. Only a launched network ends for good.
+            Err(_) if self.record.kind.is_some() => {
+                StateDir::from_env()?.load(&self.record.name)?;
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Sends `batch` and those that are available after it.
-    fn send(
-        &mut self,
-        client: &mut Client,
-        Batch { lines, mut bad }: Batch,
-        batches: &Receiver<Batch>,
-    ) -> Result<(), Error> {
+    fn send(&mut self, client: &mut Client, Batch { lines, mut bad }: Batch) -> Result<(), Error> {
         let mut backlog = Backlog::default();
         let mut began = clock::monotonic();
         backlog.extend(lines);
@@ -217,7 +223,7 @@ impl Sending<'_> {
         while !self.interrupt.seen() {
             while bad.is_none()
                 && !backlog.is_full()
-                && let Ok(batch) = batches.try_recv()
+                && let Some(batch) = self.input.take()
             {
                 backlog.extend(batch.lines);
                 bad = batch.bad;
@@ -301,7 +307,13 @@ impl Sending<'_> {
             });
             sent.map(|id| (vec![id], None))
         } else {
-            client.send_texts(&texts, self.options.relays)
+            client.offer_texts(&texts, self.options.relays).map_err(SendError::from).and_then(
+                |()| {
+                    // The next request can then be longer than stdin's pipe, and share one sync.
+                    self.input.read_ahead(client.as_fd(), READ_AHEAD_TIME_MAX);
+                    client.accepted_texts()
+                },
+            )
         };
 
         let (ids, refused) = match sent {

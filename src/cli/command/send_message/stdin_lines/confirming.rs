@@ -9,12 +9,10 @@
 
 use std::time::Duration;
 
-use crossbeam_channel::Receiver;
 use gossip_node::control::client;
 use gossip_node::runtime::clock;
 
 use super::Sending;
-use super::reader::Batch;
 use crate::cli::Error;
 use crate::cli::command::send_message::backlog::Backlog;
 use crate::cli::command::send_message::replicas;
@@ -43,12 +41,8 @@ impl Sending<'_> {
     }
 
     /// Waits until all accepted lines are confirmed, or stdin has more.
-    pub(super) fn confirm_while_idle(
-        &mut self,
-        client: &mut Client,
-        batches: &Receiver<Batch>,
-    ) -> Result<(), Error> {
-        while !self.unconfirmed.ids().is_empty() && batches.is_empty() {
+    pub(super) fn confirm_while_idle(&mut self, client: &mut Client) -> Result<(), Error> {
+        while !self.unconfirmed.ids().is_empty() && !self.input.has_lines() {
             self.confirm_some(client, IDLE_STEP)?;
         }
         Ok(())

@@ -1,0 +1,127 @@
+//! A subscription that outlives its node's restarts.
+//!
+//! After a lost connection, it continues after what it has read, which may be far ahead of the cursor
+//! file.
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::thread;
+use std::time::Duration;
+
+use gossip_node::control::FollowOptions;
+use gossip_node::control::client::{self, Follower};
+use gossip_protocol::{Batch, NodeId, StartAt};
+
+use super::{Args, advance};
+use crate::cli::follow::{self, RECONNECT_MAX, RECONNECT_MIN};
+use crate::cli::{Error, Global, output};
+use crate::network::{Record, StateDir};
+
+pub(super) struct Connection {
+    target: Target,
+    node: NodeId,
+    /// The error is kept until the connection is replaced.
+    follower: Result<Follower, client::Error>,
+}
+
+/// What a new subscription would ask for.
+struct Target {
+    global: Global,
+    args: Args,
+    /// Messages sent before the host had this uptime are skipped.
+    since: Option<Duration>,
+    start: StartAt,
+}
+
+impl Connection {
+    /// Fails at once if the node is not there, because its name may be mistyped.
+    pub(super) fn open(
+        global: &Global,
+        args: &Args,
+        start: StartAt,
+        since: Option<Duration>,
+    ) -> Result<Self, Error> {
+        let node = args.node.local(global)?;
+        let record = StateDir::from_env()?.load(&global.network)?;
+        let target = Target { global: global.clone(), args: args.clone(), since, start };
+        let follower = Ok(target.subscribe(&record, node)?);
+        Ok(Self { target, node, follower })
+    }
+
+    pub(super) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.follower.is_err()
+    }
+
+    /// Asks for the next batch, and returns the socket on which it will arrive.
+    pub(super) fn ask(&mut self) -> Option<BorrowedFd<'_>> {
+        self.attempt(Follower::ask)?;
+        self.follower.as_ref().ok().map(Follower::as_fd)
+    }
+
+    /// Waits for the next batch. Returns `None` if the connection is lost.
+    pub(super) fn read(&mut self) -> Option<Batch> {
+        self.attempt(Follower::read).inspect(|batch| self.target.move_past(batch))
+    }
+
+    fn attempt<T>(&mut self, step: fn(&mut Follower) -> Result<T, client::Error>) -> Option<T> {
+        step(self.follower.as_mut().ok()?).map_err(|error| self.follower = Err(error)).ok()
+    }
+
+    pub(super) fn report_loss(&self) {
+        if let Err(error) = &self.follower {
+            output::note(&format!("lost node {}: {error}; waiting for it to return", self.node));
+        }
+    }
+
+    /// Waits for as long as the process runs.
+    pub(super) fn reconnect(&mut self) {
+        let mut delay = RECONNECT_MIN;
+        loop {
+            thread::park_timeout(delay);
+            match self.target.find_again() {
+                Ok(Some((node, follower))) => {
+                    self.node = node;
+                    self.follower = Ok(follower);
+                    return output::note(&format!("following node {node} again"));
+                }
+                Ok(None) => {}
+                Err(error) => output::detail(|| error.on_one_line()),
+            }
+            delay = (delay * 2).min(RECONNECT_MAX);
+        }
+    }
+}
+
+impl Target {
+    fn move_past(&mut self, batch: &Batch) {
+        if self.start == StartAt::Now {
+            self.start = StartAt::Cursor(Default::default());
+        }
+        if let StartAt::Cursor(cursor) = &mut self.start {
+            advance(cursor, &batch.items);
+            cursor.extend(batch.skipped.iter().copied());
+        }
+    }
+
+    fn find_again(&self) -> Result<Option<(NodeId, Follower)>, Error> {
+        let Some((record, node)) = follow::find_again(&self.global, &self.args.node)? else {
+            return Ok(None);
+        };
+        Ok(Some((node, self.subscribe(&record, node)?)))
+    }
+
+    fn subscribe(&self, record: &Record, node: NodeId) -> Result<Follower, Error> {
+        let client = record.client(node)?;
+        let mut options = FollowOptions::default();
+        options.since = self.since;
+        options.reports_connectivity = self.args.connectivity;
+        options.reports_unknown = self.start == StartAt::Retained;
+        options.is_prefix = self.args.topics.topic_prefix.is_some();
+        client
+            .follow(self.args.topics.start().cloned(), &self.start, options)
+            .map_err(|error| Error::no_answer(node, &error))
+    }
+}
