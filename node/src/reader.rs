@@ -11,8 +11,8 @@ use std::task::{Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::bounded;
-use gossip_protocol::{Batch, Connectivity};
+use crossbeam_channel::{Sender, bounded};
+use gossip_protocol::{Batch, Connectivity, Item};
 
 use crate::payload_pool::SharedPayloads;
 use crate::runtime::caller::Caller;
@@ -80,14 +80,24 @@ impl Reader {
 
     /// Like [`Reader::read`], for a reader with a pool. Not a stable API.
     #[doc(hidden)]
-    pub fn read_shared(&mut self, mut timeout: Duration) -> Option<(Batch, SharedPayloads)> {
+    pub fn read_shared(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
+        self.read_beside(timeout, None)
+    }
+
+    /// Like [`Reader::read_shared`]. Once nothing is spooled, the loop may put lone items into `outlet`,
+    /// until this returns a batch that has items.
+    pub(crate) fn read_beside(
+        &mut self,
+        mut timeout: Duration,
+        outlet: Option<&Sender<Item>>,
+    ) -> Option<(Batch, SharedPayloads)> {
         loop {
             let mut slot = lock(&self.slot.0);
             let (mut batch, shared) = if let Some(spooled) = self.spool.take_shared(None) {
                 spooled
             } else if let Some(source) = &mut *slot {
                 self.spool.stop_waiting();
-                source.store.read(timeout)?
+                source.store.read(timeout, outlet)?
             } else {
                 drop(slot);
                 let began = clock::monotonic();
@@ -160,7 +170,7 @@ impl Slot {
     fn read_ahead(&self, mut source: Source) {
         let Source { store, writer } = &mut source;
         while !store.is_stopped()
-            && let Some((batch, shared)) = store.read(IDLE_CHECK_INTERVAL)
+            && let Some((batch, shared)) = store.read(IDLE_CHECK_INTERVAL, None)
         {
             let is_last = writer.is_idle();
             let is_closed = !batch.is_empty() && writer.push_shared(batch, shared).is_err();

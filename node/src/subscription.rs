@@ -1,7 +1,8 @@
 //! A subscription as a channel.
 //!
 //! Each subscription has a thread that fetches batches from the socket loop and forwards their
-//! items to a bounded channel. Nothing is ever sent on the `alive` channel: it disconnects when the
+//! items to a bounded channel. The loop puts a lone item there itself, if the channel is empty.
+//! Nothing is ever sent on the `alive` channel: it disconnects when the
 //! [`Subscription`] is dropped, which ends the thread.
 
 use std::collections::VecDeque;
@@ -104,7 +105,7 @@ fn forward_members(
 fn forward(mut reader: Reader, items: &Sender<Item>, alive: &Receiver<Infallible>) {
     let mut queued = Queued::default();
     while queued.wait_for_room(items, alive)
-        && let Some(batch) = reader.read(IDLE_CHECK_INTERVAL)
+        && let Some((batch, _)) = reader.read_beside(IDLE_CHECK_INTERVAL, Some(items))
     {
         for item in batch.items {
             queued.push(&item);
@@ -137,8 +138,9 @@ impl Queued {
     fn wait_for_room(&mut self, items: &Sender<Item>, alive: &Receiver<Infallible>) -> bool {
         let mut pause = PAUSE_MIN;
         loop {
-            // Forget the items that the consumer has taken out of the channel.
-            let received = self.sizes.len() - items.len();
+            // Forget the items that the consumer has taken out of the channel. The oldest one there
+            // may be from the loop, and is not listed.
+            let received = self.sizes.len().saturating_sub(items.len());
             self.bytes -= self.sizes.drain(..received).sum::<usize>();
             if self.bytes <= BYTES_MAX {
                 return alive.try_recv() == Err(TryRecvError::Empty);

@@ -3,6 +3,9 @@
 //! A [`Subscription`] is a position in the node's store, which only the socket loop may access. A
 //! [`StoreReader`] therefore lends its subscription to the loop, and the loop returns it with a batch as
 //! soon as there is something to read. Nothing is queued for a reader that does not ask.
+//!
+//! A reader that would only forward the items to a channel lends that too, as an *outlet*. The loop puts
+//! a lone item straight into an empty outlet and keeps the loan, so the reader's thread sleeps on.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +16,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use gossip_protocol::{Batch, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
+use gossip_protocol::{Batch, Item, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
 
 use super::caller::Caller;
 use super::clock;
@@ -119,11 +122,26 @@ struct Loan {
     /// The batch that is returned with the subscription.
     raw: RawBatch,
     further: VecDeque<RawBatch>,
+    outlet: Option<Sender<Item>>,
     return_to: Sender<Returned>,
     reader: Weak<Signals>,
 }
 
 impl Loan {
+    /// Moves a lone item to the outlet, and reads what follows it.
+    fn pass_lone_item(&mut self, now: Now, node: &Node) {
+        let items = &mut self.raw.batch.items;
+        if items.len() == 1
+            && let Some(outlet) = self.outlet.as_ref().filter(|outlet| outlet.is_empty())
+            && let Some(item) = items.pop()
+        {
+            match outlet.try_send(item) {
+                Ok(()) => self.raw = RawBatch::read(now, node, &mut self.subscription, None),
+                Err(refused) => items.push(refused.into_inner()),
+            }
+        }
+    }
+
     /// Reads on after the first batch, in a turn in which `arrived` messages were stored.
     fn keep_pace(&mut self, now: Now, node: &Node, arrived: usize) {
         let messages = |raw: &RawBatch| match raw.batch.skipped.is_empty() {
@@ -227,8 +245,16 @@ impl StoreReader {
     }
 
     /// See [`Reader::read_shared`](crate::Reader::read_shared).
-    pub(crate) fn read(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
-        self.read_raw(timeout, ItemFormat::Plain).map(|raw| (self.filtered(raw.batch), raw.shared))
+    /// Items that go to the `outlet` come before those of the batch, and are not in it.
+    pub(crate) fn read(
+        &mut self,
+        timeout: Duration,
+        outlet: Option<&Sender<Item>>,
+    ) -> Option<(Batch, SharedPayloads)> {
+        // Retained values have to pass the filter.
+        let outlet = outlet.filter(|_| self.seen.is_none());
+        let raw = self.read_raw(timeout, ItemFormat::Plain, outlet)?;
+        Some((self.filtered(raw.batch), raw.shared))
     }
 
     /// Like [`StoreReader::read`], for a task.
@@ -242,7 +268,7 @@ impl StoreReader {
         }
 
         *lock(&self.signals.waker) = Some(waker.clone());
-        if let Some(loan) = self.lend(ItemFormat::Plain) {
+        if let Some(loan) = self.lend(ItemFormat::Plain, None) {
             self.queue.submit_call(Box::new(|runtime| runtime.readers.loans.push(loan)));
         }
         let Ok(returned) = self.returned.try_recv() else { return Poll::Pending };
@@ -255,7 +281,7 @@ impl StoreReader {
     }
 
     /// Takes the subscription, unless it is lent already.
-    fn lend(&mut self, format: ItemFormat) -> Option<Loan> {
+    fn lend(&mut self, format: ItemFormat, outlet: Option<&Sender<Item>>) -> Option<Loan> {
         let subscription = self.subscription.take()?;
         let return_to = self.return_to.clone();
         let reader = Arc::downgrade(&self.signals);
@@ -263,18 +289,34 @@ impl StoreReader {
         let raw = RawBatch::default();
         let further = VecDeque::new();
         let pool = self.pool.clone();
-        Some(Loan { subscription, format, pool, reports_unknown, raw, further, return_to, reader })
+        let outlet = outlet.cloned();
+        Some(Loan {
+            subscription,
+            format,
+            pool,
+            reports_unknown,
+            raw,
+            further,
+            outlet,
+            return_to,
+            reader,
+        })
     }
 
     /// Like [`StoreReader::read`], with the items in `format`, which must not change between calls.
-    pub(crate) fn read_raw(&mut self, timeout: Duration, format: ItemFormat) -> Option<RawBatch> {
+    pub(crate) fn read_raw(
+        &mut self,
+        timeout: Duration,
+        format: ItemFormat,
+        outlet: Option<&Sender<Item>>,
+    ) -> Option<RawBatch> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
         }
         if let Some(raw) = self.further.pop_front() {
             return Some(raw);
         }
-        if let Some(loan) = self.lend(format) {
+        if let Some(loan) = self.lend(format, outlet) {
             // If this fails, the loan is dropped, which returns the subscription at once.
             let _ = self.queue.submit(|runtime| runtime.readers.loans.push(loan));
         }
@@ -358,6 +400,7 @@ impl Readers {
             };
             // Only a sender in this process is that fast, and a server has too many readers for it.
             if loan.format == ItemFormat::Plain && loan.pool.is_none() {
+                loan.pass_lone_item(now, node);
                 loan.keep_pace(now, node, arrived);
             }
 
@@ -378,8 +421,18 @@ mod tests {
 
     use super::*;
 
-    /// Returns how many items one turn of the loop gives a new subscription.
-    fn serve_one(readers: &mut Readers, node: &mut Node) -> usize {
+    const NOW: Now = Now { monotonic: Monotonic(0), wall: Wall(0) };
+
+    fn node() -> Node {
+        Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), NOW)
+    }
+
+    /// Lends a new subscription. The loan lasts while the signals exist.
+    fn lend(
+        readers: &mut Readers,
+        node: &mut Node,
+        outlet: Option<Sender<Item>>,
+    ) -> (Arc<Signals>, Receiver<Returned>) {
         let signals = Arc::default();
         let (return_to, returned) = bounded(1);
         readers.loans.push(Loan {
@@ -389,9 +442,37 @@ mod tests {
             reports_unknown: false,
             raw: RawBatch::default(),
             further: VecDeque::new(),
+            outlet,
             return_to,
             reader: Arc::downgrade(&signals),
         });
+        (signals, returned)
+    }
+
+    #[test]
+    fn lone_item_goes_to_the_outlet_only_while_that_is_empty() {
+        let (mut readers, mut node) = (Readers::default(), node());
+        let (outlet, items) = bounded(8);
+        let (_signals, returned) = lend(&mut readers, &mut node, Some(outlet));
+        let mut send = |payload: &[u8]| {
+            node.send_anyway(NOW, payload, 1).unwrap();
+            readers.serve(END_OF_TIME, &mut node);
+        };
+        let is = |item: &Item, text: &[u8]| matches!(item, Item::Message(it) if it.payload == text);
+
+        send(b"apple");
+        assert!(is(&items.try_recv().unwrap(), b"apple"));
+        send(b"pear");
+        assert!(returned.is_empty());
+
+        send(b"plum");
+        assert!(is(&returned.try_recv().unwrap().raw.batch.items[0], b"plum"));
+        assert!(matches!(&Vec::from_iter(items)[..], [item] if is(item, b"pear")));
+    }
+
+    /// Returns how many items one turn of the loop gives a new subscription.
+    fn serve_one(readers: &mut Readers, node: &mut Node) -> usize {
+        let (_signals, returned) = lend(readers, node, None);
         readers.serve(END_OF_TIME, node);
 
         let Returned { raw, further, .. } = returned.try_recv().unwrap();
@@ -400,10 +481,9 @@ mod tests {
 
     #[test]
     fn reader_keeps_pace_with_a_burst_but_gets_history_in_single_batches() {
-        let now = Now { monotonic: Monotonic(0), wall: Wall(0) };
-        let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
+        let mut node = node();
         for number in 0..2_000 {
-            node.send_retained(now, &number.to_string().parse().unwrap(), b"x", 1).unwrap();
+            node.send_retained(NOW, &number.to_string().parse().unwrap(), b"x", 1).unwrap();
         }
 
         let mut readers = Readers::default();

@@ -53,7 +53,7 @@ pub(super) fn follow(
     let mut start = reader.take_start().map(RawBatch::from);
     while frame::read::<Call>(stream)? == Call::Read
         && let Some(batch) =
-            start.take().or_else(|| reader.read_raw(READ_WAIT, ItemFormat::Encoded))
+            start.take().or_else(|| reader.read_raw(READ_WAIT, ItemFormat::Encoded, None))
     {
         write_batch(stream, batch)?;
     }
