@@ -62,8 +62,8 @@ pub(super) fn write(
     write!(to, r#"{before}"text":""#)?;
     let mut start = 0;
     while start < text_end {
-        let mut quoted = Vec::new();
         let end = text_end.min(start + PIECE_BYTES + CONTINUATION_BYTES_MAX);
+        let mut quoted = Vec::with_capacity(2 * (end - start));
         start += quote_piece(&mut quoted, &payload.read(start..end)?);
         to.write_all(&quoted[1..quoted.len() - 1])?;
     }
@@ -86,7 +86,11 @@ pub(super) fn write(
 fn quote_piece(to: &mut Vec<u8>, text: &[u8]) -> usize {
     let cut = text.len().min(PIECE_BYTES);
     let end = cut + text[cut..].iter().take_while(|byte| *byte & 0xc0 == 0x80).count();
-    escape::push_json_string(to, &String::from_utf8_lossy(&text[..end]));
+    // The strict check is many times faster than the lossy one.
+    match str::from_utf8(&text[..end]) {
+        Ok(piece) => escape::push_json_string(to, piece),
+        Err(_) => escape::push_json_string(to, &String::from_utf8_lossy(&text[..end])),
+    }
     end
 }
 

@@ -85,13 +85,27 @@ pub(crate) fn json(value: &Value) -> String {
     String::from_utf8(line).expect("JSON is UTF-8")
 }
 
+/// Appends the first `count` of `bytes`. A text that is JSON itself has a quote every few bytes, and
+/// copying a block of fixed size needs no call of `memcpy`.
+#[inline(always)]
+fn push_start(to: &mut Vec<u8>, bytes: &[u8], count: usize) {
+    match bytes.first_chunk::<32>() {
+        Some(block) if count <= block.len() => {
+            let end = to.len() + count;
+            to.extend_from_slice(block);
+            to.truncate(end);
+        }
+        _ => to.extend_from_slice(&bytes[..count]),
+    }
+}
+
 /// Appends `text` as [`json`] writes a string.
 pub(crate) fn push_json_string(to: &mut Vec<u8>, text: &str) {
     to.push(b'"');
 
     let mut written = 0;
     for (at, c) in Special::new(text, b'"') {
-        to.extend_from_slice(&text.as_bytes()[written..at]);
+        push_start(to, &text.as_bytes()[written..], at - written);
         written = at + c.len_utf8();
         match c {
             '"' => to.extend_from_slice(b"\\\""),

@@ -83,27 +83,38 @@ impl Lines {
 
 /// Appends an id exactly as `Display` would, but much faster.
 pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
-    // Three numbers of up to 20 digits with their separators, written from the end.
-    let mut text = [0; 63];
-    let mut start = 63;
-    let mut prepend = |separator: u8, mut number: u64| {
-        loop {
-            start -= 1;
-            text[start] = b'0' + (number % 10) as u8;
-            number /= 10;
-            if number == 0 {
-                start -= 1;
-                return text[start] = separator;
-            }
-        }
-    };
-
+    push_number(to, id.origin.node.0.into(), 1);
+    to.push(b'.');
+    push_number(to, id.sequence, 1);
     if id.origin.incarnation != 1 {
-        prepend(b'@', id.origin.incarnation);
+        to.push(b'@');
+        push_number(to, id.origin.incarnation, 1);
     }
-    prepend(b'.', id.sequence);
-    prepend(b' ', id.origin.node.0.into());
-    to.extend_from_slice(&text[start + 1..]);
+}
+
+/// Appends a decimal number, with leading zeros up to `digits_min`, which is at most 20.
+fn push_number(to: &mut Vec<u8>, mut number: u64, digits_min: usize) {
+    let mut text = [b'0'; 20];
+    let mut start = text.len();
+    while number > 0 {
+        start -= 1;
+        text[start] += (number % 10) as u8;
+        number /= 10;
+    }
+    to.extend_from_slice(&text[start.min(text.len() - digits_min)..]);
+}
+
+/// Appends [`time::rfc3339`], but much faster.
+fn push_time(to: &mut Vec<u8>, at: Wall) {
+    let utc = time::utc(at);
+    push_number(to, utc.year() as u64, 4);
+    let fields = [utc.month(), utc.day(), utc.hour(), utc.minute(), utc.second()];
+    for (separator, field) in b"--T::".iter().zip(fields) {
+        to.extend_from_slice(&[*separator, b'0' + field as u8 / 10, b'0' + field as u8 % 10]);
+    }
+    to.push(b'.');
+    push_number(to, at.0 % 1_000_000_000, 9);
+    to.push(b'Z');
 }
 
 /// Appends the [`document`]. For a text payload the JSON is written directly, which is ten times
@@ -114,19 +125,25 @@ pub(crate) fn push_json(to: &mut Vec<u8>, item: &Item) {
         && !text.is_empty()
     {
         let Message { id, topic, stamp, replayed, sent_at, received_at, .. } = message;
-        let format = api::FORMAT;
-        let bytes = text.len();
-        let origin = id.origin.node;
-        let sent_at = time::rfc3339(*sent_at);
-        let received_at = time::rfc3339(*received_at);
-
-        let _ = write!(to, r#"{{"format":{format},"event":"delivered","id":"{id}","topic":"#);
+        to.extend_from_slice(br#"{"format":"#);
+        push_number(to, api::FORMAT.into(), 1);
+        to.extend_from_slice(br#","event":"delivered","id":""#);
+        push_id(to, id);
+        to.extend_from_slice(br#"","topic":"#);
         escape::push_json_string(to, topic.as_str());
+
         to.extend_from_slice(br#","text":"#);
         escape::push_json_string(to, text);
-        let _ = write!(to, r#","text_exact":true,"payload_bytes":{bytes},"origin":{origin}"#);
-        let _ = write!(to, r#","stamp":"{stamp}","replayed":{replayed},"sent_at":"{sent_at}""#);
-        let _ = writeln!(to, r#","received_at":"{received_at}"}}"#);
+        to.extend_from_slice(br#","text_exact":true,"payload_bytes":"#);
+        push_number(to, text.len() as u64, 1);
+
+        to.extend_from_slice(br#","origin":"#);
+        push_number(to, id.origin.node.0.into(), 1);
+        let _ = write!(to, r#","stamp":"{stamp}","replayed":{replayed},"sent_at":""#);
+        push_time(to, *sent_at);
+        to.extend_from_slice(br#"","received_at":""#);
+        push_time(to, *received_at);
+        to.extend_from_slice(b"\"}\n");
     } else {
         to.extend_from_slice(escape::json(&document(item).written()).as_bytes());
     }
@@ -198,6 +215,15 @@ mod tests {
             let (id, mut text) = (MessageId::new(node, number, number), Vec::new());
             push_id(&mut text, &id);
             assert_eq!(text, id.to_string().as_bytes());
+        }
+    }
+
+    #[test]
+    fn pushed_time_matches_the_formatted_one() {
+        for at in [0, 412, 951_868_799_999_999_999, 1_785_499_402_000_000_412, u64::MAX].map(Wall) {
+            let mut text = Vec::new();
+            push_time(&mut text, at);
+            assert_eq!(text, time::rfc3339(at).as_bytes());
         }
     }
 

@@ -51,6 +51,10 @@ pub(crate) fn rfc3339(at: Wall) -> String {
     format!("{:.9}", moment(at))
 }
 
+pub(super) fn utc(at: Wall) -> jiff::civil::DateTime {
+    jiff::tz::Offset::UTC.to_datetime(moment(at))
+}
+
 fn moment(at: Wall) -> Timestamp {
     let moment = Timestamp::from_nanosecond(at.0.into());
     moment.expect("every `Wall` lies between the years 1970 and 2554")
