@@ -92,12 +92,6 @@ enum Entry {
     File(Stored),
 }
 
-/// Whether the node certainly had nothing more to read after this batch.
-#[must_use]
-pub fn is_short(batch: &Batch) -> bool {
-    record::is_short(batch, record::item_bytes(batch))
-}
-
 /// Creates the spool of a process that has only this follower.
 #[must_use]
 pub fn sole(options: Options, log: Log) -> (Writer, Spool) {

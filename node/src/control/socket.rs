@@ -33,6 +33,11 @@ impl Socket {
         Ok(Self::Unix(BufReader::new(stream)))
     }
 
+    /// Whether bytes have arrived that `poll` no longer reports.
+    pub(super) fn has_buffered(&self) -> bool {
+        matches!(self, Self::Unix(stream) if !stream.buffer().is_empty())
+    }
+
     pub(super) fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
         SockRef::from(self).set_read_timeout(timeout)
     }

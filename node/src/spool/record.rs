@@ -46,8 +46,13 @@ struct Listed {
 
 impl Loaded {
     pub(super) fn new(batch: Batch, shared: SharedPayloads) -> Self {
-        let item_bytes =
-            item_bytes(&batch) + shared.values().map(|payload| payload.bytes()).sum::<usize>();
+        let size = |item: &Item| match item {
+            Item::Message(message) => message.payload.len() + message.topic.as_str().len(),
+            Item::Gap(_) => 0,
+        };
+        let item_bytes = size_of_val(&batch.items[..])
+            + batch.items.iter().map(size).sum::<usize>()
+            + shared.values().map(|payload| payload.bytes()).sum::<usize>();
         Self { batch, shared, item_bytes }
     }
 
@@ -57,7 +62,9 @@ impl Loaded {
 
     /// Whether the node certainly had nothing more to read.
     pub(super) fn is_short(&self) -> bool {
-        is_short(&self.batch, self.item_bytes)
+        self.batch.skipped.is_empty()
+            && self.batch.items.len() < ITEMS_MAX / 2
+            && self.item_bytes < BYTES_MAX / 2
     }
 
     pub(super) fn can_absorb(&self, next: &Self) -> bool {
@@ -106,19 +113,6 @@ impl Loaded {
             connectivity: self.batch.connectivity,
         })
     }
-}
-
-/// About how much memory the items of a batch use, without shared payloads.
-pub(super) fn item_bytes(batch: &Batch) -> usize {
-    let size = |item: &Item| match item {
-        Item::Message(message) => message.payload.len() + message.topic.as_str().len(),
-        Item::Gap(_) => 0,
-    };
-    size_of_val(&batch.items[..]) + batch.items.iter().map(size).sum::<usize>()
-}
-
-pub(super) fn is_short(batch: &Batch, item_bytes: usize) -> bool {
-    batch.skipped.is_empty() && batch.items.len() < ITEMS_MAX / 2 && item_bytes < BYTES_MAX / 2
 }
 
 impl Stored {

@@ -16,6 +16,8 @@ use crate::control::{RESPONSE_BYTES_MAX, frame};
 
 /// The most positions of a cursor in one request.
 const POSITIONS_MAX: usize = 16_384;
+/// The node finds the second request when it has answered the first, and so need not wake for it.
+const ASKED_MAX: usize = 2;
 
 /// A subscription at a node; see [`Client::follow`].
 ///
@@ -24,8 +26,8 @@ const POSITIONS_MAX: usize = 16_384;
 #[derive(Debug)]
 pub struct Follower {
     connection: Connection,
-    /// Whether the node has been asked for the next batch.
-    has_asked: bool,
+    /// The batches that have been asked for, and not read.
+    asked: usize,
 }
 
 /// A stream of events from a node, with large payloads cut.
@@ -61,7 +63,7 @@ impl Client {
                 return Err(self.connection.unexpected());
             }
         }
-        Ok(Follower { connection: self.connection, has_asked: false })
+        Ok(Follower { connection: self.connection, asked: 0 })
     }
 
     /// Subscribes to the node's future events.
@@ -78,18 +80,24 @@ impl Client {
 }
 
 impl Follower {
-    /// Asks for the next batch, unless that is done. The socket becomes readable when it arrives.
-    pub fn ask(&mut self) -> Result<(), Error> {
-        match std::mem::replace(&mut self.has_asked, true) {
-            true => Ok(()),
-            false => self.connection.write(&Call::Read),
+    /// Asks for the next batches, which must then be read within seconds. Returns the socket to wait
+    /// for, or `None` if [`Follower::read`] can go on at once.
+    pub fn ask_ahead(&mut self) -> Option<BorrowedFd<'_>> {
+        while self.asked < ASKED_MAX {
+            // `read` reports the error, after the batches that have arrived.
+            self.connection.write(&Call::Read).ok()?;
+            self.asked += 1;
         }
+        let socket = &self.connection.stream.socket;
+        (!socket.has_buffered()).then(|| socket.as_fd())
     }
 
     /// Returns the next items. The batch is empty if nothing arrived within half a second.
     pub fn read(&mut self) -> Result<Batch, Error> {
-        self.ask()?;
-        self.has_asked = false;
+        match self.asked.checked_sub(1) {
+            Some(later) => self.asked = later,
+            None => self.connection.write(&Call::Read)?,
+        }
 
         let mut connectivity = None;
         let mut unknown = None;
@@ -119,12 +127,6 @@ impl Follower {
             Some(batch) => Ok(Reply::Batch(batch)),
             None => codec::decode(&bytes).map_err(|_| self.connection.unexpected()),
         }
-    }
-}
-
-impl AsFd for Follower {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.connection.stream.socket.as_fd()
     }
 }
 

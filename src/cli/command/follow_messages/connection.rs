@@ -3,7 +3,7 @@
 //! After a lost connection, it continues after what it has read, which may be far ahead of the cursor
 //! file.
 
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::BorrowedFd;
 use std::thread;
 use std::time::Duration;
 
@@ -55,19 +55,17 @@ impl Connection {
         self.follower.is_err()
     }
 
-    /// Asks for the next batch, and returns the socket on which it will arrive.
-    pub(super) fn ask(&mut self) -> Option<BorrowedFd<'_>> {
-        self.attempt(Follower::ask)?;
-        self.follower.as_ref().ok().map(Follower::as_fd)
+    /// See [`Follower::ask_ahead`].
+    pub(super) fn ask_ahead(&mut self) -> Option<BorrowedFd<'_>> {
+        self.follower.as_mut().ok()?.ask_ahead()
     }
 
     /// Waits for the next batch. Returns `None` if the connection is lost.
     pub(super) fn read(&mut self) -> Option<Batch> {
-        self.attempt(Follower::read).inspect(|batch| self.target.move_past(batch))
-    }
-
-    fn attempt<T>(&mut self, step: fn(&mut Follower) -> Result<T, client::Error>) -> Option<T> {
-        step(self.follower.as_mut().ok()?).map_err(|error| self.follower = Err(error)).ok()
+        let read = self.follower.as_mut().ok()?.read();
+        let batch = read.map_err(|error| self.follower = Err(error)).ok()?;
+        self.target.move_past(&batch);
+        Some(batch)
     }
 
     pub(super) fn report_loss(&self) {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvError, Sender, bounded};
 use gossip_node::runtime::clock;
 use gossip_node::spool::{self, Closed, Log, Spool, Writer};
-use gossip_protocol::{Batch, Connectivity, NodeId, StartAt};
+use gossip_protocol::{Batch, Connectivity, Item, NodeId, StartAt};
 
 use super::Args;
 use super::connection::Connection;
@@ -24,6 +24,9 @@ const TAKE_OVER_DELAY: Duration = Duration::from_millis(10);
 /// How long the consumer waits for an answer, before it leaves that to the thread. A healthy node
 /// answers within half of this.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// The node ends a batch at this many items, or before a message that would exceed twice these bytes.
+const FULL_ITEMS: usize = 512;
+const FULL_BYTES: usize = 512 << 10;
 
 pub(super) enum Event {
     /// It may be empty.
@@ -128,7 +131,7 @@ impl Messages {
         drop(slot);
 
         match &batch {
-            Some(batch) if !is_in_slot || spool::is_short(batch) => self.take_over_soon(),
+            Some(batch) if !is_in_slot || !may_be_full(batch) => self.take_over_soon(),
             Some(_) => self.take_over_now(),
             None => return self.await_thread(stop),
         }
@@ -161,8 +164,17 @@ impl Messages {
 
 /// Returns `None` if the connection is lost, the node is slow or the command should stop.
 fn read_directly(connection: &mut Connection, stop: &Stop) -> Option<Batch> {
-    let has_answer = stop.await_readable(connection.ask()?, ANSWER_WAIT);
+    let socket = connection.ask_ahead();
+    let has_answer = socket.is_none_or(|socket| stop.await_readable(socket, ANSWER_WAIT));
     has_answer.then(|| connection.read()).flatten()
+}
+
+/// Whether the node may have had more to read.
+fn may_be_full(batch: &Batch) -> bool {
+    let bytes = |item: &Item| if let Item::Message(it) = item { it.payload.len() } else { 0 };
+    !batch.skipped.is_empty()
+        || batch.items.len() >= FULL_ITEMS
+        || batch.items.iter().map(bytes).sum::<usize>() >= FULL_BYTES
 }
 
 impl Slot {
@@ -192,7 +204,7 @@ impl Slot {
 fn read_ahead(connection: &mut Connection, writer: &mut Writer) -> Result<(), Closed> {
     loop {
         if let Some(batch) = connection.read() {
-            let is_last = writer.is_idle() && spool::is_short(&batch);
+            let is_last = writer.is_idle() && !may_be_full(&batch);
             writer.push(batch)?;
             if is_last {
                 return Ok(());
