@@ -450,6 +450,8 @@ impl AntiEntropy {
         cx.fx.send_ids(from, Frame::Lacks, gone.clone());
         cx.send_dates(from, &gone);
 
+        // A request for these would otherwise count as a supply until its retry is refused.
+        cx.repair.on_lacks(cx.fx, cx.store, cx.links, from, &theirs.gone);
         cx.on_evicted(from, &theirs.gone);
     }
 
