@@ -22,6 +22,7 @@ use crate::broadcast::transport::{Channel, Queued};
 use crate::datagram::frame::Rumor;
 use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
+use crate::ids::MessageId;
 use crate::ids::link::{LinkId, Sender};
 use crate::time::round_trip::SITE_RTT_MAX;
 
@@ -46,9 +47,11 @@ impl Broadcast {
         let mut transport = std::mem::take(&mut self.transport);
         let is_one_site = OnceCell::new();
         for channel in transport.channels_mut() {
+            let mut bare_run_end = None;
             while channel.gathers_until <= fx.now
                 && let Some(&copy) = channel.queue.front()
-                && let Some(count) = self.send_queued(fx, channel, copy, &is_one_site)
+                && let Some(count) =
+                    self.send_queued(fx, channel, copy, &is_one_site, &mut bare_run_end)
             {
                 channel.queue.drain(..count);
             }
@@ -86,13 +89,15 @@ impl Broadcast {
 
     /// Sends the first queued copy with those that form a run with it, or drops it if it is
     /// obsolete. Returns how many copies to remove from the queue, or `None` if the first has to
-    /// wait. `is_one_site` caches [`Self::is_one_site`], which scans all links.
+    /// wait. `is_one_site` caches [`Self::is_one_site`], which scans all links. `bare_run_end` is the
+    /// id that would continue a bare run of this flush.
     fn send_queued(
         &mut self,
         fx: &mut Effects,
         channel: &mut Channel,
         copy: Queued,
         is_one_site: &OnceCell<bool>,
+        bare_run_end: &mut Option<MessageId>,
     ) -> Option<usize> {
         const DROP_FIRST: Option<usize> = Some(1);
 
@@ -139,6 +144,7 @@ impl Broadcast {
             expects_ack,
             is_late,
             relays_local_stream: relays_stream && *is_one_site.get_or_init(|| self.is_one_site(fx)),
+            follows_bare_run: *bare_run_end == Some(copy.id),
         };
 
         let choice = Choice::new(fx, channel, &rumor, situation);
@@ -172,7 +178,11 @@ impl Broadcast {
         let Some(frames) = frames else { return DROP_FIRST };
 
         let has_payload = form.has_payload() || is_pushed;
-        if choice.preferred.has_payload() && !has_payload && self.recovery.acks.are_implicit {
+        if choice.is_bare_run {
+            let sequence = copy.id.sequence.saturating_add(count as u64);
+            *bare_run_end = Some(MessageId { sequence, ..copy.id });
+        } else if choice.preferred.has_payload() && !has_payload && self.recovery.acks.are_implicit
+        {
             fx.counters.copies_announced += count as u64;
         }
         fx.outbox.put_first(to, frames.of_copies(count, form.has_payload()));

@@ -18,7 +18,8 @@
 //! have the message. A relay therefore announces a stream in bare runs, and a peer that lacks a
 //! message requests it. But only a manifest lets a peer wait for a nearer holder, instead of
 //! fetching from the first that it hears of. So a node with a neighbour at another site keeps to
-//! manifests.
+//! manifests. Short messages right behind a medium one stay in its run: no follower could read them
+//! before it.
 
 use super::ANNOUNCED_ABOVE_BYTES;
 use crate::broadcast::transport::Channel;
@@ -43,6 +44,8 @@ pub(super) struct Situation {
     pub(super) is_late: bool,
     /// This node relays a flood, has further copies queued, and has no neighbour at another site.
     pub(super) relays_local_stream: bool,
+    /// The sender's previous message has just gone in a bare run.
+    pub(super) follows_bare_run: bool,
 }
 
 /// How the first queued copy is sent.
@@ -60,8 +63,8 @@ pub(super) struct Choice {
     takes_push: bool,
     /// The longest payload that goes in one frame, even if that exceeds a packet.
     whole_bytes_max: usize,
-    /// Whether bare copies replace the manifests of medium messages.
-    skips_manifests: bool,
+    /// Whether the copy begins or continues a bare run, which replaces manifests.
+    pub(super) is_bare_run: bool,
 }
 
 impl Choice {
@@ -79,6 +82,7 @@ impl Choice {
             expects_ack,
             is_late,
             relays_local_stream,
+            follows_bare_run,
         } = situation;
         let bytes = rumor.payload.len();
         // Only one packet can wait for a handshake.
@@ -95,15 +99,16 @@ impl Choice {
             false => Form::with_payload(fx, channel.node, rumor, whole_bytes_max),
         };
 
-        let skips_manifests = relays_local_stream && expects_ack;
-        let replaces_manifest =
-            skips_manifests && preferred == Form::Manifest && bytes <= IN_PARTS_BYTES_MAX;
+        let begins_bare_run = relays_local_stream && preferred == Form::Manifest;
+        let is_bare_run =
+            (begins_bare_run || follows_bare_run) && expects_ack && bytes <= IN_PARTS_BYTES_MAX;
         let is_announced = is_late
-            || replaces_manifest
+            || is_bare_run
             || (expects_ack && channel.duplicates.announces(fx.now, rumor.id));
         let form = match preferred {
+            _ if is_bare_run => Form::Bare,
             Form::Whole if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => Form::Bare,
-            Form::Manifest if replaces_manifest || (is_late && takes_push) => Form::Bare,
+            Form::Manifest if is_late && takes_push => Form::Bare,
             form => form,
         };
 
@@ -119,7 +124,7 @@ impl Choice {
             pushes_chunks,
             takes_push,
             whole_bytes_max,
-            skips_manifests,
+            is_bare_run,
         }
     }
 
@@ -131,7 +136,7 @@ impl Choice {
     /// Returns whether a later message may have the same form, as part of a run.
     pub(super) fn suits(&self, fx: &Effects, to: NodeId, next: &Rumor<'_>) -> bool {
         !self.preferred.has_payload()
-            || (self.form == Form::Bare && self.skips_manifests)
+            || self.is_bare_run
             || next.payload.len() <= self.whole_bytes_max
             || !fx.is_medium_or_large(to, next)
     }
