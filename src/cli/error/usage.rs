@@ -334,7 +334,10 @@ fn likely(typed: &str, all: &Command, similar: &[String]) -> Option<String> {
     let alike =
         |name: &str| similar.iter().position(|other| other == name).filter(|_| words.len() > 1);
     let names = all.get_subcommands().map(Command::get_name).enumerate();
-    let (_, best) = names.max_by_key(|(at, name)| (common(name), alike(name), Reverse(*at)))?;
+    // A bare verb most likely means the network.
+    let (_, best) = names.max_by_key(|(at, name)| {
+        (common(name), alike(name), name.contains("network"), Reverse(*at))
+    })?;
 
     match common(best) {
         (0, _) => Some(
