@@ -135,6 +135,13 @@ impl Broadcast {
         run: &[Rumor<'_>],
         slot: Slot,
     ) -> Handled {
+        // A peer that had to fetch the message did not count this node's announcement as an answer.
+        let was_announced = || {
+            let copies = self.store.at(slot).and_then(|record| record.copies.get(inbound.link));
+            copies.is_some_and(|copies| copies.sent_bare > 0)
+        };
+        let needs_answer = run[0].repaired && was_announced();
+
         let onward = self.onward_for_duplicate(slot);
         let count = self.relay_and_record_paths(fx, run, slot, inbound.link, onward);
         fx.counters.rumors_duplicate += count as u64;
@@ -147,8 +154,8 @@ impl Broadcast {
         self.evict(fx);
 
         let ack = match onward {
-            Onward::Relay => Acknowledge::ByCopy,
-            Onward::Withhold => Acknowledge::Explicitly,
+            Onward::Relay if !needs_answer => Acknowledge::ByCopy,
+            _ => Acknowledge::Explicitly,
         };
         Handled { count, ack }
     }
