@@ -48,7 +48,7 @@ pub(crate) struct Options {
     /// Use fewer sizes and rounds (about three minutes)
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Measure the results in the manual, and print them as Markdown (about 17 minutes)
+    /// Measure the results in the manual, and print them as Markdown (about 15 minutes)
     #[arg(long)]
     pub(crate) headlines: bool,
     /// Run only these benchmarks, such as latency, latency/ring or latency/ring/1000
