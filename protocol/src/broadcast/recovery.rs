@@ -11,6 +11,7 @@
 use std::ops::Range;
 
 use acks::Acks;
+use announced::Announced;
 use probes::Probes;
 use repair::Repair;
 use replies::{Propagation, Replies};
@@ -30,6 +31,7 @@ use crate::ids::set::IdRange;
 use crate::time::Monotonic;
 
 pub(super) mod acks;
+mod announced;
 mod probes;
 pub(super) mod repair;
 pub(super) mod replies;
@@ -42,6 +44,7 @@ pub(super) const IDS_PER_FRAME_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     pub(super) acks: Acks,
+    pub(super) announced: Announced,
     pub(super) probes: Probes,
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
@@ -93,6 +96,15 @@ impl Recovery {
             unreached.offer_all(fx, store, links, probes, flow, Slot(slots.start));
         } else {
             unreached.offer_if_many(fx, store, links, probes, flow);
+        }
+    }
+
+    /// Lets the bare copies that arrived before these messages acknowledge this node's copies.
+    pub(super) fn settle_announced(&mut self, store: &mut Store, links: &mut Links, ids: IdRange) {
+        for (link, ids) in self.announced.take(ids) {
+            for id in ids.ids() {
+                self.acks.settle(store, links, &mut self.probes, link, AckLevel::None, id);
+            }
         }
     }
 

@@ -135,13 +135,6 @@ impl Broadcast {
         run: &[Rumor<'_>],
         slot: Slot,
     ) -> Handled {
-        // A peer that had to fetch the message did not count this node's announcement as an answer.
-        let was_announced = || {
-            let copies = self.store.at(slot).and_then(|record| record.copies.get(inbound.link));
-            copies.is_some_and(|copies| copies.sent_bare > 0)
-        };
-        let needs_answer = run[0].repaired && was_announced();
-
         let onward = self.onward_for_duplicate(slot);
         let count = self.relay_and_record_paths(fx, run, slot, inbound.link, onward);
         fx.counters.rumors_duplicate += count as u64;
@@ -154,8 +147,8 @@ impl Broadcast {
         self.evict(fx);
 
         let ack = match onward {
-            Onward::Relay if !needs_answer => Acknowledge::ByCopy,
-            _ => Acknowledge::Explicitly,
+            Onward::Relay => Acknowledge::ByCopy,
+            Onward::Withhold => Acknowledge::Explicitly,
         };
         Handled { count, ack }
     }
@@ -243,6 +236,7 @@ impl Broadcast {
         let is_backlog =
             stats.sent == 0 && recovery.repair.is_backfilling() && run[0].age() < fx.running_time();
         recovery.on_stored(fx, store, links, flow, slots, is_backlog);
+        recovery.settle_announced(store, links, run::ids(run));
     }
 
     /// Reports stored messages to the driver. Subscriptions read them from the store.

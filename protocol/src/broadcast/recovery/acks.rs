@@ -152,7 +152,7 @@ impl Acks {
     }
 
     /// Records that the peer on `link` has stored or refused a message.
-    fn settle(
+    pub(super) fn settle(
         &mut self,
         store: &mut Store,
         links: &mut Links,
@@ -235,6 +235,37 @@ mod tests {
             network.run(SHORT_WAIT);
             let probes_sent = network.count(|c| c.haves_sent);
             assert_eq!((in_flight(&mut network), probes_sent), (0, 0), "{origin} of {links:?}");
+        }
+    }
+
+    /// Node 2's bare copy reaches node 3 before the message does. Node 3 then waits for nothing, whether
+    /// it gets the message from the origin or has to fetch it from node 4.
+    #[test]
+    fn early_bare_copy_acknowledges() {
+        for (from, repaired) in [(1, false), (4, true)] {
+            let mut network = TestNetwork::with_links(4, &[(from, 3), (2, 3)]);
+            network.run(SECOND);
+            network.filter = Box::new(|_, _, _| false);
+
+            let (id, sent_at) = (MessageId::new(1, 1, 1), network.now().wall);
+            for (from, payload) in [(2, &b""[..]), (from, b"banana")] {
+                let path = if from == 1 { vec![1] } else { vec![1, from as u8] };
+                let (hops, path) = (path.len() as u32, &path[..]);
+                let repaired = repaired && from != 2;
+                let rumor = Rumor {
+                    id,
+                    sent_at,
+                    relays: 1,
+                    repaired,
+                    hops,
+                    path,
+                    payload,
+                    annotation: &[],
+                };
+                network.feed(3, from, &[Frame::Rumor(rumor)]);
+            }
+            network.flush_all();
+            assert_eq!((network.stored_count(3), network.node(3).in_flight()), (1, 0), "{from}");
         }
     }
 
