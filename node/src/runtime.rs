@@ -103,9 +103,9 @@ pub(crate) const SURVEY_TIMEOUTS: u32 = 10;
 const DATAGRAM_BUFFER_BYTES: usize = 1 << 16;
 /// The most blocking receives in a row before the loop checks again for a backlog of datagrams.
 const BLOCKING_RECEIVES_MAX: u8 = 8;
-/// The node flushes once it has received this many datagrams. With the rest of the last burst, they
-/// still fit one acknowledgement.
-const DRAIN_MAX: usize = 64;
+/// The node flushes once it has received this many datagrams. That covers the most that a peer's
+/// pacer lets leave together, so one answer serves it all.
+const DRAIN_MAX: usize = 128;
 /// The most commands served between two socket reads.
 const COMMANDS_PER_TURN: usize = 16;
 /// The longest wait if there is no deadline.
@@ -188,6 +188,8 @@ pub struct Runtime {
     timed_out: bool,
     /// Blocking receives since the last check for a backlog.
     blocking_receives: u8,
+    /// A buffer for each datagram of a burst. Allocating them takes a twentieth of a receiver's time.
+    plaintexts: Vec<Vec<u8>>,
     /// Whether this iteration relayed a lone message (one with no backlog behind it) to several
     /// peers.
     fanned_out: bool,
@@ -613,7 +615,8 @@ impl Runtime {
         let bytes = &buffer[..arrival.length];
         match (arrival.segment, relay) {
             (Some(size), _) => {
-                self.node.receive_burst(now, from, &Vec::from_iter(bytes.chunks(size)));
+                let datagrams = Vec::from_iter(bytes.chunks(size));
+                self.node.receive_burst(now, from, &datagrams, &mut self.plaintexts);
             }
             (None, Relay::AtOnce(out)) => self.on_single_datagram(now, from, bytes, out),
             (None, Relay::AtFlush) => self.node.receive(now, from, bytes),
@@ -755,6 +758,7 @@ impl Runtime {
             read_timeout: Duration::MAX,
             timed_out: false,
             blocking_receives: 0,
+            plaintexts: Vec::new(),
             fanned_out: false,
             yields: options.confirm_within.is_some(),
             state: State::Running,

@@ -22,14 +22,22 @@ impl Node {
         self.fx.socket_wait = wait;
     }
 
-    /// Like [`Node::receive`] for each datagram, but faster. Not a stable API.
+    /// Like [`Node::receive`] for each datagram, but faster. It decrypts into `plaintexts`, which a
+    /// driver may keep for the next burst. Not a stable API.
     #[doc(hidden)]
-    pub fn receive_burst(&mut self, now: Now, from: SocketAddr, datagrams: &[&[u8]]) {
-        let mut buffers = vec![(Vec::new(), Joined::default()); datagrams.len()];
+    pub fn receive_burst(
+        &mut self,
+        now: Now,
+        from: SocketAddr,
+        datagrams: &[&[u8]],
+        plaintexts: &mut Vec<Vec<u8>>,
+    ) {
+        plaintexts.resize_with(datagrams.len().max(plaintexts.len()), Vec::new);
+        let mut joined = vec![Joined::default(); datagrams.len()];
         let mut copies = Vec::new();
         let mut copies_from = None;
 
-        for (bytes, (plaintext, joined)) in datagrams.iter().zip(&mut buffers) {
+        for ((bytes, plaintext), joined) in datagrams.iter().zip(plaintexts).zip(&mut joined) {
             let Some(datagram) = self.open(now, from, bytes, plaintext, joined) else { continue };
             let sender = (datagram.sender.node, datagram.incarnation);
             if copies_from.replace(sender) != Some(sender) {

@@ -117,7 +117,9 @@ impl Simulation {
                     let from = addresses.of(NodeId(from + 1)).into();
                     let datagrams: Vec<&[u8]> = burst.iter().map(|(.., it)| &it[..]).collect();
                     node.set_socket_wait(Duration::from_nanos(at - arrived_at));
-                    let receive = |node: &mut Node| node.receive_burst(now, from, &datagrams);
+                    let receive = |node: &mut Node| {
+                        node.receive_burst(now, from, &datagrams, &mut Vec::new())
+                    };
                     if !has_eavesdropper {
                         receive(node);
                     } else if eavesdropper::receive_checked(node, bytes, receive) {

@@ -32,7 +32,7 @@ fn burst_has_the_effect_of_its_datagrams() {
         *datagrams[1].last_mut().unwrap() ^= 1;
         let (datagrams, now) = ([0, 1, 0, 2, 3].map(|it| &datagrams[it][..]), at(fixture.now_ms));
         if is_burst {
-            fixture.node.receive_burst(now, addr(8), &datagrams);
+            fixture.node.receive_burst(now, addr(8), &datagrams, &mut Vec::new());
         } else {
             datagrams.iter().for_each(|bytes| fixture.node.receive(now, addr(8), bytes));
         }
@@ -72,7 +72,7 @@ fn parts_have_the_effect_of_their_frame_in_any_order() {
         let datagrams = order.map(|index| &datagrams[index][..]);
         let now = at(fixture.now_ms);
         if is_burst {
-            fixture.node.receive_burst(now, addr(8), &datagrams);
+            fixture.node.receive_burst(now, addr(8), &datagrams, &mut Vec::new());
         } else {
             datagrams.iter().for_each(|bytes| fixture.node.receive(now, addr(8), bytes));
         }
