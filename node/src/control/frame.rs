@@ -12,6 +12,8 @@ use super::FRAME_BYTES_MAX;
 const PREFIX_BYTES: usize = 4;
 /// A frame's buffer grows by at most this much before the data has arrived.
 const READ_BYTES_MAX: usize = 128 << 10;
+/// A buffer that has grown beyond this is not used again. It holds a subscription's full batch.
+const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// Reads one frame, allocating only as data arrives.
 ///
@@ -33,11 +35,16 @@ pub(super) fn read_up_to<T: DeserializeOwned>(
     from: &mut impl Read,
     bytes_max: u32,
 ) -> io::Result<T> {
-    codec::decode(&read_bytes(from, bytes_max)?).map_err(|_| ErrorKind::InvalidData.into())
+    codec::decode(read_into(from, bytes_max, &mut Vec::new())?)
+        .map_err(|_| ErrorKind::InvalidData.into())
 }
 
-/// Like [`read_up_to`], without decoding.
-pub(super) fn read_bytes(from: &mut impl Read, bytes_max: u32) -> io::Result<Vec<u8>> {
+/// Like [`read_up_to`], without decoding. A `buffer` that is used again need not be zeroed again.
+pub(super) fn read_into<'a>(
+    from: &mut impl Read,
+    bytes_max: u32,
+    buffer: &'a mut Vec<u8>,
+) -> io::Result<&'a [u8]> {
     // `read_to_end` retries after a signal, so suspending the process (Ctrl-Z) loses nothing.
     let mut bytes = Vec::new();
     from.take(PREFIX_BYTES as u64).read_to_end(&mut bytes)?;
@@ -50,16 +57,19 @@ pub(super) fn read_bytes(from: &mut impl Read, bytes_max: u32) -> io::Result<Vec
         return Err(ErrorKind::InvalidData.into());
     }
 
-    bytes.clear();
-    while bytes.len() < length as usize {
-        let start = bytes.len();
-        bytes.resize((length as usize).min(start + READ_BYTES_MAX), 0);
-        from.read_exact(&mut bytes[start..]).map_err(|error| match error.kind() {
+    if buffer.len() > KEPT_BYTES_MAX {
+        *buffer = Vec::new();
+    }
+    let length = length as usize;
+    for start in (0..length).step_by(READ_BYTES_MAX) {
+        let end = length.min(start + READ_BYTES_MAX);
+        buffer.resize(buffer.len().max(end), 0);
+        from.read_exact(&mut buffer[start..end]).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => ErrorKind::InvalidData.into(),
             _ => error,
         })?;
     }
-    Ok(bytes)
+    Ok(&buffer[..length])
 }
 
 /// Writes one frame from a single buffer.
@@ -167,6 +177,17 @@ mod tests {
         write(&mut bytes, &"banana".to_string()).unwrap();
         let mut stream = Interrupted { bytes: &bytes, was_interrupted: false };
         assert_eq!(read::<String>(&mut stream).unwrap(), "banana");
+    }
+
+    #[test]
+    fn reused_buffer_yields_only_its_frame() {
+        let mut buffer = Vec::new();
+        for (byte, length) in (1..).zip([5, READ_BYTES_MAX + 1, 3, 0, KEPT_BYTES_MAX + 1, 2]) {
+            let (frame, mut stream) = (vec![byte; length], Vec::new());
+            write_parts(&mut stream, &[&frame], u32::MAX).unwrap();
+            assert!(read_into(&mut &stream[..], u32::MAX, &mut buffer).unwrap() == frame);
+        }
+        assert!(buffer.capacity() < READ_BYTES_MAX);
     }
 
     #[test]

@@ -99,12 +99,18 @@ impl Connection {
     }
 
     pub(super) fn read<T: DeserializeOwned>(&mut self) -> Result<T, Error> {
-        codec::decode(&self.read_undecoded()?).map_err(|_| self.unexpected())
+        codec::decode(self.read_undecoded(&mut Vec::new())?).map_err(|_| self.unexpected())
     }
 
-    pub(super) fn read_undecoded(&mut self) -> Result<Vec<u8>, Error> {
-        let bytes =
-            frame::read_bytes(&mut timed(&mut self.stream, self.timeout), RESPONSE_BYTES_MAX);
+    pub(super) fn read_undecoded<'a>(
+        &mut self,
+        buffer: &'a mut Vec<u8>,
+    ) -> Result<&'a [u8], Error> {
+        let bytes = frame::read_into(
+            &mut timed(&mut self.stream, self.timeout),
+            RESPONSE_BYTES_MAX,
+            buffer,
+        );
         bytes.map_err(self.failed())
     }
 

@@ -28,6 +28,8 @@ pub struct Follower {
     connection: Connection,
     /// The batches that have been asked for, and not read.
     asked: usize,
+    /// For the frames, so that a fast stream allocates and zeroes no memory for them.
+    buffer: Vec<u8>,
 }
 
 /// A stream of events from a node, with large payloads cut.
@@ -63,7 +65,7 @@ impl Client {
                 return Err(self.connection.unexpected());
             }
         }
-        Ok(Follower { connection: self.connection, asked: 0 })
+        Ok(Follower { connection: self.connection, asked: 0, buffer: Vec::new() })
     }
 
     /// Subscribes to the node's future events.
@@ -121,11 +123,11 @@ impl Follower {
     }
 
     fn read_frame(&mut self) -> Result<Reply, Error> {
-        let bytes = self.connection.read_undecoded()?;
+        let bytes = self.connection.read_undecoded(&mut self.buffer)?;
         // A frame that begins with the variant number `BATCH` has its own decoder.
         match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
             Some(batch) => Ok(Reply::Batch(batch)),
-            None => codec::decode(&bytes).map_err(|_| self.connection.unexpected()),
+            None => codec::decode(bytes).map_err(|_| self.connection.unexpected()),
         }
     }
 }
