@@ -5,8 +5,10 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek, Write};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
 pub(crate) mod atomic_file;
@@ -129,6 +131,14 @@ pub(crate) fn sync(file: impl AsFd) -> Result<(), Errno> {
     rustix::fs::fsync(file)
 }
 
+/// Implements [`await_readable`] with `poll`.
+fn poll_readable<const N: usize>(sources: [BorrowedFd<'_>; N], timeout: Duration) -> [bool; N] {
+    let mut polled = sources.map(|source| PollFd::from_borrowed_fd(source, PollFlags::IN));
+    // After an error, nothing is marked as ready.
+    let _ = poll(&mut polled, Timespec::try_from(timeout).ok().as_ref());
+    polled.map(|source| !source.revents().is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Read;
@@ -148,6 +158,15 @@ mod tests {
         let path = fs::read_link(format!("{DESCRIPTORS_DIRECTORY}/{}", file.as_raw_fd()));
         assert!(file.metadata().unwrap().nlink() == 0 || !path.unwrap().exists());
         assert!(descriptors().unwrap().contains(&file.as_raw_fd()));
+    }
+
+    #[test]
+    fn data_and_the_end_are_readable() {
+        let [(idle, _open), (full, mut writer), (ended, _)] = [(); 3].map(|()| io::pipe().unwrap());
+        writer.write_all(b"apple").unwrap();
+        assert_eq!(await_readable([idle.as_fd()], Duration::ZERO), [false]);
+        assert_eq!(await_readable([idle.as_fd(), full.as_fd()], Duration::MAX), [false, true]);
+        assert_eq!(await_readable([ended.as_fd(), idle.as_fd()], Duration::MAX), [true, false]);
     }
 
     #[test]

@@ -3,9 +3,6 @@
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Its descriptor is readable once it is set. Clones share the flag.
 #[derive(Clone, Debug)]
@@ -28,16 +25,4 @@ impl AsFd for Latch {
         let (reader, _) = &*self.0;
         reader.as_fd()
     }
-}
-
-/// Waits until a read from one of these would not block, and returns for which that holds. A signal may
-/// end the wait early.
-pub(crate) fn await_readable<const N: usize>(
-    sources: [BorrowedFd<'_>; N],
-    timeout: Duration,
-) -> [bool; N] {
-    let mut polled = sources.map(|source| PollFd::from_borrowed_fd(source, PollFlags::IN));
-    // After an error, nothing is marked as ready.
-    let _ = poll(&mut polled, Timespec::try_from(timeout).ok().as_ref());
-    polled.map(|source| !source.revents().is_empty())
 }

@@ -13,6 +13,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
+use std::time::Duration;
 
 use nix::sys::signal::SigSet;
 use procfs::FromRead;
@@ -113,6 +114,15 @@ pub(crate) fn pid_namespace() -> String {
 
 pub(crate) fn host_name() -> Option<String> {
     Some(fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned())
+}
+
+/// Waits until a read from one of these would not block, and returns for which that holds. A signal may
+/// end the wait early.
+pub(crate) fn await_readable<const N: usize>(
+    sources: [BorrowedFd<'_>; N],
+    timeout: Duration,
+) -> [bool; N] {
+    super::poll_readable(sources, timeout)
 }
 
 /// Returns how full a pipe is, or `None` for any other descriptor.

@@ -40,6 +40,7 @@
 //! | Received `IP_PKTINFO` has `ipi_addr`, but no `ipi_spec_dst` | `ip_savecontrol` in `bsd/netinet/ip_input.c` | Nodes fall back on `ipi_addr` |
 //! | A dual-stack socket reports IPv4 arrivals with `IPV6_PKTINFO`, but sends to IPv4 only with `IP_PKTINFO` | `ip6_savecontrol` in `bsd/netinet6/ip6_input.c`, `udp_check_pktinfo` in `bsd/netinet/udp_usrreq.c` | Replies to IPv4 peers use `IP_PKTINFO` on every system |
 //! | `poll` reports a hangup only if asked, and returns `POLLNVAL` for devices such as `/dev/tty` | `poll_nocancel` in `bsd/kern/sys_generic.c`, `bsd/man/man2/poll.2` | `POLLNVAL` does not end a command. Writes to such a device block instead |
+//! | `poll` does not report the end of a named FIFO | [golang/go 24164](https://github.com/golang/go/issues/24164) | Commands wait for input with `select` |
 //! | `PIPE_BUF` is 512 bytes | `bsd/sys/syslimits.h` | Output to a pipe is written in pieces of that size |
 //! | The boot time moves when the clock is set | `osfmk/kern/clock.c` | `kern.bootsessionuuid` identifies the boot |
 
@@ -47,12 +48,14 @@ use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use nix::sys::select::{FD_SETSIZE, FdSet, select};
+use nix::sys::time::TimeVal;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use sysinfo::{ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, UpdateKind};
@@ -64,6 +67,9 @@ pub(super) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
 
 /// How often a [`Watch`] checks for changes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The longest timeout that POSIX requires `select` to accept.
+const SELECT_TIMEOUT_MAX: Duration = Duration::from_secs(31 * 86_400);
 
 /// How often to try to list processes, and the pause after a failure.
 const LIST_ATTEMPTS_MAX: u32 = 20;
@@ -167,6 +173,23 @@ pub(crate) fn udp_port_holder(_: SocketAddr) -> Option<u32> {
 
 pub(crate) fn tcp_port_holder(_: SocketAddr) -> Option<u32> {
     None
+}
+
+/// Uses `select`, because `poll` misses the end of a FIFO, and calls `/dev/tty` readable at once.
+pub(crate) fn await_readable<const N: usize>(
+    sources: [BorrowedFd<'_>; N],
+    timeout: Duration,
+) -> [bool; N] {
+    if sources.iter().any(|source| source.as_raw_fd() as usize >= FD_SETSIZE) {
+        return super::poll_readable(sources, timeout);
+    }
+
+    let mut set = FdSet::new();
+    sources.iter().for_each(|source| set.insert(*source));
+    let timeout = timeout.min(SELECT_TIMEOUT_MAX);
+    let mut timeout = TimeVal::new(timeout.as_secs() as _, timeout.subsec_micros() as _);
+    let is_selected = select(None, &mut set, None, None, &mut timeout).is_ok();
+    sources.map(|source| is_selected && set.contains(source))
 }
 
 /// A pipe does not reveal its capacity.

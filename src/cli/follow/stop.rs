@@ -9,8 +9,9 @@ use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
 use crate::cli::interrupt::{self, Interrupt};
-use crate::cli::latch::{Latch, await_readable};
+use crate::cli::latch::Latch;
 use crate::cli::{Error, output};
+use crate::platform::await_readable;
 
 #[derive(Debug)]
 pub(crate) struct Stop {

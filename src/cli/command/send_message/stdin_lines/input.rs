@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::splitter::{Batch, LineError, Splitter};
 use crate::cli::error::reason;
-use crate::cli::latch::await_readable;
+use crate::platform::await_readable;
 
 /// The size of one read.
 const READ_BYTES: usize = 128 << 10;
