@@ -131,6 +131,13 @@ pub(crate) fn sync(file: impl AsFd) -> Result<(), Errno> {
     rustix::fs::fsync(file)
 }
 
+/// Makes the allocator keep a few megabytes of freed memory, so that a stream's next batch causes no page
+/// faults. glibc keeps twice the largest block that it has mapped and freed; see `M_MMAP_THRESHOLD` in
+/// mallopt(3).
+pub(crate) fn keep_freed_memory() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(4 << 20)));
+}
+
 /// Implements [`await_readable`] with `poll`.
 fn poll_readable<const N: usize>(sources: [BorrowedFd<'_>; N], timeout: Duration) -> [bool; N] {
     let mut polled = sources.map(|source| PollFd::from_borrowed_fd(source, PollFlags::IN));

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_node::runtime::clock;
-use memchr::{memchr, memrchr};
+use memchr::{memchr_iter, memrchr};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::tell;
 use rustix::io::Errno;
@@ -31,7 +31,7 @@ const NEARLY_FULL_DELAY: Duration = Duration::from_millis(5);
 const CHUNK_BYTES: usize = nix::libc::PIPE_BUF;
 /// The size of a write to a file, which never waits for a reader.
 const FILE_CHUNK_BYTES: usize = 64 << 10;
-/// The most of a long line that is offered to a pipe at once. Its end is searched for each write.
+/// The most of long lines that is offered to a pipe at once. Their ends are searched for each write.
 const LONG_WRITE_BYTES_MAX: usize = 256 << 10;
 
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
@@ -93,9 +93,10 @@ pub(super) fn stdout_chunk_bytes() -> usize {
     if *IS_FILE { FILE_CHUNK_BYTES } else { CHUNK_BYTES }
 }
 
-/// Like [`stdout_chunk_bytes`], but more if stdout is a pipe that has the room now.
-pub(super) fn stdout_room() -> usize {
-    let room = platform::pipe(io::stdout().as_fd()).map_or(0, certain_room);
+/// Like [`stdout_chunk_bytes`], but more for a pipe. If a stop interrupts the writing of so many bytes,
+/// the pipe is full, so its reader has seen none of them.
+pub(super) fn stdout_group_bytes() -> usize {
+    let room = platform::pipe(io::stdout().as_fd()).map_or(0, |pipe| pipe.capacity_bytes / 2);
     room.clamp(stdout_chunk_bytes(), FILE_CHUNK_BYTES)
 }
 
@@ -135,15 +136,15 @@ pub(super) fn write_some_stdout(bytes: &[u8]) -> io::Result<usize> {
 
 /// `chunk_bytes` is what `stream` accepts without blocking once it is writable.
 fn write_some(stream: &impl AsFd, bytes: &[u8], chunk_bytes: usize) -> io::Result<usize> {
-    let pipe_room = platform::pipe(stream.as_fd()).map(certain_room);
-    if pipe_room.is_some_and(|room| room < bytes.len())
-        && let Some(line) = long_first_line(bytes)
-        && let Some(written) = platform::fill_pipe(stream.as_fd(), line)
+    // Asking a pipe for its room costs as much as a write, and long lines do not need it.
+    if chunk_bytes == CHUNK_BYTES
+        && let Some(lines) = long_first_lines(bytes)
+        && let Some(written) = platform::fill_pipe(stream.as_fd(), lines)
     {
         return Ok(written);
     }
 
-    let room = match pipe_room {
+    let room = match platform::pipe(stream.as_fd()).map(certain_room) {
         Some(room @ CHUNK_BYTES..) => room,
         _ if poll_room(stream) => chunk_bytes,
         _ => return Ok(0),
@@ -158,12 +159,18 @@ fn write_some(stream: &impl AsFd, bytes: &[u8], chunk_bytes: usize) -> io::Resul
     Ok(chunk.len())
 }
 
-/// Returns the first line, or a long part of it, if no pipe would keep it in one piece. Such a line may
-/// be cut wherever the pipe is full.
-fn long_first_line(bytes: &[u8]) -> Option<&[u8]> {
+/// Returns the first lines, as far as no pipe would keep them in one piece. Such lines may be cut
+/// wherever the pipe is full.
+fn long_first_lines(bytes: &[u8]) -> Option<&[u8]> {
     let start = &bytes[..bytes.len().min(LONG_WRITE_BYTES_MAX)];
-    let line = memchr(b'\n', start).map_or(start, |at| &start[..=at]);
-    (line.len() > CHUNK_BYTES).then_some(line)
+    let mut end = 0;
+    for next in memchr_iter(b'\n', start).map(|at| at + 1).chain([start.len()]) {
+        if next - end <= CHUNK_BYTES {
+            break;
+        }
+        end = next;
+    }
+    (end > 0).then(|| &start[..end])
 }
 
 /// Linux keeps a pipe's content in pages, of which two in a row may be only half full, and the
@@ -248,5 +255,13 @@ mod tests {
         let short = format!("{}\n", "s".repeat(CHUNK_BYTES - 8));
         let text = format!("{}\n{}", "l".repeat(CHUNK_BYTES + 9), short.repeat(1_000));
         assert!(fill(&text).ends_with(&short));
+    }
+
+    #[test]
+    fn only_leading_long_lines_may_be_cut() {
+        let long = format!("{}\n", "l".repeat(CHUNK_BYTES));
+        let cuttable = |text: String| long_first_lines(text.as_bytes()).map(<[u8]>::len);
+        assert_eq!(cuttable(format!("{long}{long}s\n{long}")), Some(2 * long.len()));
+        assert_eq!(cuttable(format!("{}{long}", &long[1..])), None);
     }
 }

@@ -18,6 +18,7 @@ use crate::cli::render::item::Lines;
 use crate::cli::render::time::{self, TimeZone};
 use crate::cli::values::Unknown;
 use crate::cli::{Error, Global, output, stopping};
+use crate::platform;
 
 mod connection;
 mod cursor_file;
@@ -149,6 +150,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         None => Some(clock::uptime()),
     };
 
+    platform::keep_freed_memory();
     let stop = Stop::watch(args.timeout)?;
     let mut consumer = Consumer {
         global,
@@ -343,27 +345,25 @@ impl Consumer<'_> {
         Ok(true)
     }
 
-    /// Prints as many whole lines at a time as stdout takes in one write, so that a stop leaves no
-    /// short line half written. Returns `false` if the command was stopped first.
+    /// Prints groups of whole lines. A stop leaves no short line half written, and the cursor before
+    /// the group that it interrupts. Returns `false` if the command was stopped first.
     fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
         let mut text = Vec::with_capacity(2 * chunk_bytes);
-        let mut room = chunk_bytes;
+        let mut group_bytes = None;
         let mut first = 0;
         for (at, item) in items.iter().enumerate() {
             let before = text.len();
             self.lines.push(&mut text, item);
 
-            // Asking for the room takes system calls, which a short batch does without.
-            if text.len() > room {
-                room = room.max(stopping::stdout_room());
-            }
-            if text.len() > room {
+            // Asking for the size of a group takes system calls, which a short batch does without.
+            if text.len() > chunk_bytes
+                && text.len() > *group_bytes.get_or_insert_with(stopping::stdout_group_bytes)
+            {
                 if self.stop.is_requested() || !self.write(&text[..before], &items[first..at])? {
                     return Ok(false);
                 }
                 text.drain(..before);
-                room = chunk_bytes;
                 first = at;
             }
         }

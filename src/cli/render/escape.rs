@@ -23,6 +23,14 @@ pub(crate) fn text(text: &str) -> String {
     String::from_utf8(escaped).expect("escaping keeps characters whole")
 }
 
+/// Returns whether `bytes` are ASCII that [`text`] leaves as it is. That takes half the time of
+/// validating and escaping them.
+pub(super) fn is_plain_ascii(bytes: &[u8]) -> bool {
+    let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) & (*byte != b'\\');
+    // Without an early exit inside a block, the compiler uses vector instructions.
+    bytes.chunks(256).all(|block| block.iter().fold(true, |all, byte| all & is_plain(byte)))
+}
+
 /// Appends the escaped [`text`].
 pub(super) fn push_text(to: &mut Vec<u8>, text: &str) {
     let mut written = 0;
@@ -208,6 +216,18 @@ mod tests {
     use serde_json::json;
 
     use super::{json as json_line, *};
+
+    #[test]
+    fn plain_ascii_is_exactly_the_ascii_that_needs_no_escape() {
+        for byte in 0..=u8::MAX {
+            for at in [0, 255, 256, 299] {
+                let mut bytes = vec![b'x'; 300];
+                bytes[at] = byte;
+                let is_unchanged = str::from_utf8(&bytes).is_ok_and(|it| text(it) == it);
+                assert_eq!(is_plain_ascii(&bytes), is_unchanged, "{byte} at {at}");
+            }
+        }
+    }
 
     #[test]
     fn letters_and_emoji_pass() {

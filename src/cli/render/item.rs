@@ -66,7 +66,9 @@ impl Lines {
             let _ = write!(to, "[{}]  ", escape::text(topic.as_str()));
         }
 
-        if let Ok(text) = std::str::from_utf8(payload) {
+        if escape::is_plain_ascii(payload) {
+            to.extend_from_slice(payload);
+        } else if let Ok(text) = std::str::from_utf8(payload) {
             escape::push_text(to, text);
         } else {
             to.extend_from_slice(Payload::whole(payload).label().as_bytes());

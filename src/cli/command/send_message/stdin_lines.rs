@@ -30,6 +30,7 @@ use crate::cli::progress::Progress;
 use crate::cli::render::{self, time};
 use crate::cli::{Error, Global, output};
 use crate::network::{self, Client, Record, StateDir};
+use crate::platform;
 
 mod confirming;
 mod input;
@@ -87,6 +88,7 @@ pub(super) fn run(
     let mut client = options.connect_for_stream(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
     let (interrupt, signalled) = interrupt::watch_with_latch()?;
+    platform::keep_freed_memory();
     // A short line is read to its end in any case, so that the error can give its length.
     let input = Input::new(stdin(), limit.bytes_max().max(EXCERPT_BYTES_MAX));
 
