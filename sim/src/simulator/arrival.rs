@@ -10,7 +10,7 @@ use gossip_protocol::{Node, NodeId, inspect};
 use super::{Event, Life, Simulation, eavesdropper, log_event, secrecy};
 use crate::analysis::misses::Cause;
 
-/// The maximum number of datagrams read between flushes, as in the socket loop.
+/// The maximum number of datagrams read between flushes, and so in one burst.
 const DRAIN_MAX: usize = 64;
 
 impl Simulation {
