@@ -93,8 +93,7 @@ pub(super) fn stdout_chunk_bytes() -> usize {
     if *IS_FILE { FILE_CHUNK_BYTES } else { CHUNK_BYTES }
 }
 
-/// Like [`stdout_chunk_bytes`], but more for a pipe. If a stop interrupts the writing of so many bytes,
-/// the pipe is full, so its reader has seen none of them.
+/// Like [`stdout_chunk_bytes`], but more for a pipe. A write of so many bytes may have to wait.
 pub(super) fn stdout_group_bytes() -> usize {
     let room = platform::pipe(io::stdout().as_fd()).map_or(0, |pipe| pipe.capacity_bytes / 2);
     room.clamp(stdout_chunk_bytes(), FILE_CHUNK_BYTES)

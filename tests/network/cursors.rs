@@ -71,6 +71,21 @@ fn cursor_stays_behind_the_reader_of_a_pipe() {
     assert_eq!(first("-n 1"), resumed + 5);
 }
 
+/// The pipe fills, and its reader begins only after the follower has gone.
+#[test]
+fn timeout_saves_every_line_in_a_full_pipe() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=2_000);
+
+    let mut follower = Background::follow(&lab, "1 --cursor cursor --timeout 1s");
+    wait_for("the timeout", || follower.child.try_wait().unwrap().is_some());
+    let printed = follower.lines().rest().len();
+
+    let next = followed(&lab, "1 --cursor cursor -n 1");
+    assert_eq!(texts(&next), [(printed + 1).to_string()]);
+}
+
 /// The node keeps 1,000 messages, so 1,800 messages on topic `b` evict many of the first 900. The
 /// cursor has already moved past those, so a follower of topic `a` must see no gap.
 #[test]

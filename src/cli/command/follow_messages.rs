@@ -7,6 +7,7 @@ use std::time::Duration;
 use gossip_node::SeenValues;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt, Topic};
+use memchr::memchr_iter;
 
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::spool::SpoolChoice;
@@ -345,8 +346,8 @@ impl Consumer<'_> {
         Ok(true)
     }
 
-    /// Prints groups of whole lines. A stop leaves no short line half written, and the cursor before
-    /// the group that it interrupts. Returns `false` if the command was stopped first.
+    /// Prints groups of whole lines. A stop leaves no short line half written.
+    /// Returns `false` if the command was stopped first.
     fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
         let mut text = Vec::with_capacity(2 * chunk_bytes);
@@ -372,10 +373,10 @@ impl Consumer<'_> {
     }
 
     /// Writes the lines of `items`, and then moves the cursor past them or leaves that to the pipe.
+    /// Returns `false` if the command was stopped before the last line was written.
     fn write(&mut self, lines: &[u8], items: &[Item]) -> Result<bool, Error> {
-        if !self.write_bytes(lines)? {
-            return Ok(false);
-        }
+        let (lines, unwritten) = lines.split_at(self.write_bytes(lines)?);
+        let items = &items[..items.len() - memchr_iter(b'\n', unwritten).count()];
 
         if let Some(pipe) = &mut self.pipe {
             pipe.on_lines(lines, items.iter().map(Position::after));
@@ -383,24 +384,25 @@ impl Consumer<'_> {
             advance(self.cursor.get_or_insert_default(), items);
         }
         self.delivered += items.iter().filter(|item| is_message(item)).count() as u64;
-        Ok(true)
+        Ok(unwritten.is_empty())
     }
 
-    /// Returns `false` if the command was stopped while stdout was blocked.
-    fn write_bytes(&mut self, mut bytes: &[u8]) -> Result<bool, Error> {
-        while !bytes.is_empty() {
+    /// Returns how many bytes it wrote: all, unless the command was stopped while stdout was blocked.
+    fn write_bytes(&mut self, bytes: &[u8]) -> Result<usize, Error> {
+        let mut total = 0;
+        while total < bytes.len() {
             self.look_at_pipe();
-            let written = output::result_in_part(bytes)?;
+            let written = output::result_in_part(&bytes[total..])?;
             if written == 0 && self.stop.is_requested() {
-                return Ok(false);
+                break;
             }
 
             if let Some(pipe) = &mut self.pipe {
                 pipe.on_written(written);
             }
-            bytes = &bytes[written..];
+            total += written;
         }
-        Ok(true)
+        Ok(total)
     }
 
     fn look_at_pipe(&mut self) {

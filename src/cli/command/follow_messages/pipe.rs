@@ -36,7 +36,7 @@ impl Pipe {
         self.written += bytes as u64;
     }
 
-    /// Notes the positions of the whole `lines` that were written last.
+    /// Notes the positions of the whole lines among the bytes that were written last.
     pub(super) fn on_lines(&mut self, lines: &[u8], positions: impl Iterator<Item = Position>) {
         let start = self.written - lines.len() as u64;
         let ends = memchr::memchr_iter(b'\n', lines).map(|at| start + at as u64 + 1);
