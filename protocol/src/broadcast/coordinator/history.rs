@@ -68,6 +68,12 @@ impl Broadcast {
             self.history.end_wait();
         }
 
+        if self.history.began.is_none() && self.has_contact(fx) {
+            self.history.began = Some((fx.now, self.store.next()));
+            self.history.has_compared = self.history.is_open();
+        }
+
+        // This includes a wait that has just begun, because a small store is crowded at once.
         if let Some((_, start)) = self.history.began {
             // A store that was empty has a whole retention of room. Any other is only sure to keep
             // its recent arrivals. Half of either remains as a margin, and at least room for the
@@ -81,9 +87,6 @@ impl Broadcast {
 
             self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
                 || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
-        } else if self.has_contact(fx) {
-            self.history.began = Some((fx.now, self.store.next()));
-            self.history.has_compared = self.history.is_open();
         }
     }
 
