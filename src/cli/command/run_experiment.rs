@@ -151,6 +151,14 @@ fn print_plan(
     runner: Runner,
 ) -> Result<(), Error> {
     let duration = runner.estimate(&file.cases, runs)?;
+    if runner.observer.is_cancelled() {
+        return Err(Error::failed(
+            "the check was interrupted",
+            "the file is valid, but a signal arrived before the trial runs had ended",
+            "run the same command again for the estimate",
+        ));
+    }
+
     let document = api::Plan {
         title: escape::lines(&file.title),
         case_count: file.cases.len(),
