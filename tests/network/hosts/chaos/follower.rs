@@ -1,6 +1,8 @@
 //! A `follow-messages` process with a cursor file, and what it has read.
 
 use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::process::{Child, Stdio};
 
 use rustix::process::Signal;
@@ -23,8 +25,12 @@ pub(super) struct Follower<'a> {
 impl<'a> Follower<'a> {
     pub(super) fn start(host: &'a Host<'a>) -> Self {
         let arguments = format!("follow-messages local -q --json --cursor {}.cursor", host.number);
-        let mut child = host.command(&arguments).stderr(Stdio::inherit()).spawn().unwrap();
-        let output = Lines::of(child.stdout.take().unwrap());
+        // Behind a pipe, the cursor would stay before the last lines, and a restart would repeat them.
+        let (reader, writer) = UnixStream::pair().unwrap();
+        let stdout = OwnedFd::from(writer);
+        let child =
+            host.command(&arguments).stdout(stdout).stderr(Stdio::inherit()).spawn().unwrap();
+        let output = Lines::of(reader);
         Self { host, child, output, parsed_count: 0, reads: Vec::new() }
     }
 
