@@ -34,9 +34,12 @@ struct Duplicate {
     /// Whether this node has sent as many copies on the link as the limit allows.
     is_link_full: bool,
     acknowledges_our_copy: bool,
-    /// Whether the message came in one frame. A transfer's time, even for one chunk, does not predict
-    /// the RTT of short messages.
-    is_short: bool,
+}
+
+/// A message of a run that came in one frame. A transfer's time, even for one chunk, does not predict
+/// the RTT of short messages.
+struct Short {
+    index: usize,
     /// When this node's copy left, if the time since then is a sample of the acknowledgement time.
     timed_since: Option<Monotonic>,
 }
@@ -63,6 +66,7 @@ impl Broadcast {
         let mut output = Output::default();
         let Some(duplicate) = self.assess(fx, &run[0], slot, from, &mut output) else { return 1 };
         let run = &run[..=more_in_same_state(&self.store, slot, run)];
+        let mut shorts = first_shorts(&self.store, slot, run, from);
 
         // Take the state of the links out of the first record, update it once, and write it to all.
         let copies = self.store.update_at(slot, |record| {
@@ -78,7 +82,8 @@ impl Broadcast {
         let count = update.stats.messages();
         let bytes = self.update_records(fx, &run[0], &duplicate, &mut update);
 
-        self.take_as_ack(fx, &duplicate, count, bytes);
+        shorts.retain(|short| short.index < count);
+        self.take_as_ack(fx, &duplicate, &shorts, count, bytes);
         self.on_first_copies(fx, slot.0..slot.0 + count as u64, &mut update.first_links);
         if !output.is_only_about_subject() {
             self.execute(fx, Cause::Initiative, &mut output);
@@ -135,16 +140,12 @@ impl Broadcast {
         strategy.handlers.on_copy(cx, &message, from, kind);
         output.remove_repeats();
 
-        let is_short = record.payload().len() <= CHUNK_BYTES && !store.is_arriving(rumor.id);
-        let is_timed = is_short && record.is_timing_sample(from, rumor.repaired);
         Some(Duplicate {
             slot,
             from,
             is_within_limit,
             is_link_full,
             acknowledges_our_copy: record.awaits_ack_from(from),
-            is_short,
-            timed_since: is_timed.then_some(record.arrived),
         })
     }
 
@@ -222,18 +223,27 @@ impl Broadcast {
     }
 
     /// Lets `count` duplicates acknowledge the copies that this node has sent on their link.
-    fn take_as_ack(&mut self, fx: &Effects, duplicate: &Duplicate, count: usize, bytes: u64) {
-        let Duplicate { from, acknowledges_our_copy, is_short, timed_since, .. } = *duplicate;
+    fn take_as_ack(
+        &mut self,
+        fx: &Effects,
+        duplicate: &Duplicate,
+        shorts: &[Short],
+        count: usize,
+        bytes: u64,
+    ) {
+        let Duplicate { from, acknowledges_our_copy, .. } = *duplicate;
 
         // Only a flood returns copies without a delay of its own, so only it gives RTT samples.
-        if let Some(timed_since) = timed_since.filter(|_| self.recovery.acks.are_implicit) {
-            self.links.on_ack_rtt(from, fx.now, fx.now.since(timed_since));
+        if self.recovery.acks.are_implicit {
+            for timed_since in shorts.iter().filter_map(|short| short.timed_since) {
+                self.links.on_ack_rtt(from, fx.now, fx.now.since(timed_since));
+            }
         }
 
         if acknowledges_our_copy {
             self.recovery.probes.on_acked(&mut self.links, from, count as u32, bytes);
             // The copy of a large message may have arrived long before its payload was complete.
-            if is_short {
+            if !shorts.is_empty() {
                 self.links.on_progress(from, fx.now);
             }
         }
@@ -252,6 +262,24 @@ impl Broadcast {
             self.recovery.probes.on_copies_sent(fx, &self.store, &mut self.links, slots, is_first);
         }
     }
+}
+
+/// Returns the first two short messages of a run of duplicates, which are stored from `slot` on. Only the
+/// largest sample of a period counts: the first may end one, and the second is then the largest of the next.
+fn first_shorts(
+    store: &Store,
+    slot: Slot,
+    run: &[Rumor<'_>],
+    from: LinkId,
+) -> SmallVec<[Short; 2]> {
+    let records = store.messages.iter_from(slot).take(run.len()).enumerate();
+    let shorts =
+        records.filter(|(_, it)| it.payload().len() <= CHUNK_BYTES && !store.is_arriving(it.id));
+    let describe = |(index, record): (usize, &Record)| {
+        let is_timed = record.is_timing_sample(from, run[index].repaired);
+        Short { index, timed_since: is_timed.then_some(record.arrived) }
+    };
+    shorts.take(2).map(describe).collect()
 }
 
 /// Returns how many of the messages after the first one of a run are stored directly after `slot`,
