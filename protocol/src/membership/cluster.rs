@@ -43,6 +43,8 @@ const WALK_WARM_UP: u8 = 2;
 const WALK_FINAL_STEPS: u8 = 4;
 /// The time between the shuffles of a walk.
 const WALK_INTERVAL: Duration = Duration::from_millis(100);
+/// Chance keeps a surplus link for at most this many rounds.
+const SHEDS_DEFERRED_MAX: u8 = 8;
 /// How long to wait before requesting a link again from a node that refused or dropped one.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// How long a random neighbour is remembered after it died or left. A node with a randomly drawn
@@ -63,6 +65,8 @@ pub(crate) struct Cluster {
     walk_steps_left: u8,
     /// When the walk's next shuffle is due.
     next_step: Monotonic,
+    /// The rounds since the last shedding in which chance has kept a surplus link.
+    sheds_deferred: u8,
     pub(super) near: NearLinks,
 }
 
@@ -469,12 +473,17 @@ impl Membership {
                 && !self.must_keep(peer.addr.node)
         });
         let busiest = droppable.max_by_key(|peer| peer.neighbours.len()).map(|peer| peer.addr.node);
+        let Some((node, cluster)) = busiest.zip(self.cluster.as_mut()) else { return };
+
         // Shed the link only half the time, or all neighbours of a node could shed their links to
         // it at once.
-        if let Some(node) = busiest.filter(|_| fx.rng.random_bool(0.5)) {
-            self.unlink(fx, node);
-            self.reset_trickle(fx);
+        if !fx.rng.random_bool(0.5) && cluster.sheds_deferred < SHEDS_DEFERRED_MAX {
+            cluster.sheds_deferred += 1;
+            return;
         }
+        cluster.sheds_deferred = 0;
+        self.unlink(fx, node);
+        self.reset_trickle(fx);
     }
 
     /// Probes the fixed peers that are not linked, so that they are found after a restart.
