@@ -17,7 +17,9 @@ use futures_util::{FutureExt, StreamExt};
 use gossip_node::{Builder, Handle, Item, MessageId, StartAt, Update};
 use harness::*;
 
-const RETENTION: usize = 2_000;
+const RETENTION: usize = 6_000;
+/// More messages than a follower holds in memory.
+const IN_MEMORY: usize = 2_500;
 const PAYLOAD: [u8; 4_000] = [b'x'; 4_000];
 const MIB: u64 = 1 << 20;
 
@@ -33,14 +35,29 @@ fn spooling(directory: &Path) -> Builder {
     builder().limits(retaining(RETENTION)).spool_dir(directory)
 }
 
-/// Sends `count` messages, and lets a subscription that keeps up read each burst.
-fn import(node: &Handle, topic: &str, count: usize) -> Vec<MessageId> {
+/// Sends `count` messages, and lets a subscription that keeps up read each burst. A sender never waits
+/// for followers, so this waits until the threads of that many `spools` have had their turn.
+fn import(
+    node: &Handle,
+    topic: &str,
+    count: usize,
+    spools: usize,
+    directory: &Path,
+) -> Vec<MessageId> {
     let live = node.subscribe_from(Some(topic), StartAt::Now).unwrap();
+    let spooled = spooled_bytes(directory);
     let mut ids = Vec::new();
     while ids.len() < count {
         let before = ids.len();
         node.send_all(topic, &[PAYLOAD; 20], &mut ids).unwrap();
         assert!(ids[before..].iter().all(|id| next_message(&live).id == *id));
+
+        let due = spools * ids.len().saturating_sub(IN_MEMORY) * PAYLOAD.len();
+        wait_until("the spools keep up", || {
+            // The loop checks on its followers only while it is awake.
+            node.info().unwrap();
+            spooled_bytes(directory) >= spooled + due as u64
+        });
     }
     ids
 }
@@ -65,8 +82,8 @@ fn slow_subscriptions_spool() {
 fn keeping_up(directory: &Path) {
     let node = spooling(directory).spawn().unwrap();
     let subscription = node.subscribe("t").unwrap();
-    for _ in 0..30 {
-        let ids = import(&node, "t", 100);
+    for _ in 0..90 {
+        let ids = import(&node, "t", 100, 0, directory);
         assert_eq!(spooled_bytes(directory), 0);
         assert!(ids.iter().all(|id| next_message(&subscription).id == *id));
     }
@@ -79,7 +96,7 @@ fn blocking(directory: &Path) {
 
     // The second round begins after they have caught up.
     for _ in 0..2 {
-        let ids = import(&node, "t", 4 * RETENTION);
+        let ids = import(&node, "t", 2 * RETENTION, 2, directory);
         assert!(spooled_bytes(directory) > 0);
         assert_eq!(fs::read_dir(directory).unwrap().count(), 0, "the files have no name");
 
@@ -90,7 +107,7 @@ fn blocking(directory: &Path) {
     }
 
     // A spool outlives its node.
-    let ids = import(&node, "t", 4 * RETENTION);
+    let ids = import(&node, "t", 2 * RETENTION, 2, directory);
     node.shutdown().unwrap();
     assert!(subscription.map(id_of).eq(ids));
 }
@@ -111,7 +128,7 @@ fn asynchronous(directory: &Path) {
         for _ in 0..2 {
             // This leaves a read in progress, as the losing branch of a `select!` does.
             assert_eq!(ids.next().now_or_never(), None);
-            for id in import(node.blocking(), "t", 4 * RETENTION) {
+            for id in import(node.blocking(), "t", 2 * RETENTION, 1, directory) {
                 assert_eq!(tokio::time::timeout(TIMEOUT, ids.next()).await, Ok(Some(id)));
             }
         }
@@ -121,13 +138,15 @@ fn asynchronous(directory: &Path) {
 
 /// It stops at its share of the limit, and leaves room for a slow one.
 fn never_reading(directory: &Path) {
-    let node = spooling(directory).spool_bytes_max(48 * MIB).spawn().unwrap();
+    let node = spooling(directory).spool_bytes_max(128 * MIB).spawn().unwrap();
     let mut stalled = node.subscribe("t").unwrap();
-    import(&node, "t", 10 * RETENTION);
-    assert!((20 * MIB..=24 * MIB).contains(&spooled_bytes(directory)));
+    import(&node, "t", 3 * RETENTION, 1, directory);
+    import(&node, "t", 2 * RETENTION, 0, directory);
+    wait_until("the spool is full", || spooled_bytes(directory) >= 60 * MIB);
+    assert!(spooled_bytes(directory) <= 64 * MIB);
 
     let slow = node.subscribe_from(Some("other"), StartAt::Now).unwrap();
-    let ids = import(&node, "other", 5_000);
+    let ids = import(&node, "other", RETENTION + 3_000, 1, directory);
     assert!(ids.iter().all(|id| next_message(&slow).id == *id));
 
     node.shutdown().unwrap();
