@@ -76,11 +76,17 @@ fn cursor_stays_behind_the_reader_of_a_pipe() {
 fn timeout_saves_every_line_in_a_full_pipe() {
     let lab = Lab::new();
     lab.start("circular -n 1");
-    send_numbers(&lab, "1", 1..=2_000);
+    send_numbers(&lab, "1", 1..=20_000);
 
-    let mut follower = Background::follow(&lab, "1 --cursor cursor --timeout 1s");
-    wait_for("the timeout", || follower.child.try_wait().unwrap().is_some());
-    let printed = follower.lines().rest().len();
+    // On a busy host, the time can run out before the first line.
+    let mut printed = 0;
+    wait_for("a follower to print", || {
+        let mut follower = Background::follow(&lab, "1 --cursor cursor --timeout 1s");
+        wait_for("the timeout", || follower.child.try_wait().unwrap().is_some());
+        printed = follower.lines().rest().len();
+        printed > 0
+    });
+    assert!(printed < 20_000, "the pipe never filled");
 
     let next = followed(&lab, "1 --cursor cursor -n 1");
     assert_eq!(texts(&next), [(printed + 1).to_string()]);

@@ -406,6 +406,22 @@ fn ctrl_c_stops_the_processes() {
     lab.until_empty();
 }
 
+/// The trial run cannot end by itself, because its second message is an hour away.
+#[test]
+#[ignore = "needs Linux"]
+fn interrupted_check_gives_no_estimate() {
+    let lab = Lab::new();
+    let text = "num-nodes = 4\nworld = 'processes'\nmessages = 2\ninterval = '1h'\nseeds = 1";
+    write(&lab, "a.toml", text);
+    let line = format!("run-experiment a.toml --check --ports-origin {}", lab.ports_origin());
+    let child = lab.command(&line).spawn().unwrap();
+    wait_for("the trial run", || lab.processes().len() > 4);
+    signal(i32::try_from(child.id()).unwrap(), Signal::INT);
+
+    assert_mentions(&finish(child).fails("an interrupted check"), &["interrupted"]);
+    lab.until_empty();
+}
+
 #[test]
 #[ignore = "slow"]
 fn the_bundled_experiments_meet_expectations() {
