@@ -102,7 +102,8 @@ impl Node {
     ///
     /// Each sender's messages come in order, and each id is either delivered once or inside a gap.
     /// Messages that are stored together come in stamp order. If a node that is catching up has
-    /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds.
+    /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds,
+    /// or until its store is about to evict unread messages.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         self.read_with(now, subscription, |_, payload| payload.to_vec())
     }

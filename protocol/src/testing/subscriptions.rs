@@ -177,6 +177,34 @@ fn start_now_skips_late_history_whatever_its_clock() {
     }
 }
 
+/// Node 2 restarts and sends at once, while its older message is still on the way. A low retention
+/// also lowers the largest message, so the store has room to wait.
+#[test]
+fn low_retention_keeps_history_in_order() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |config| {
+        config.limits_mut().retained_bytes_max = 2 << 20;
+    });
+    network.run(SECOND);
+    network.send(2, "old");
+    network.run(SECOND);
+
+    network.start(2, 2, &[1]);
+    network.filter =
+        Box::new(|_, to, frames| to != 2 || frames.iter().all(|it| it.copy(NodeId(1)).is_none()));
+    network.run(SECOND / 2);
+    network.send(2, "new");
+    assert_eq!(network.stored_count(2), 1);
+    let (mut subscription, now) =
+        (network.node(2).subscribe(None, StartAt::Beginning), network.now());
+    let mut items = network.node(2).read(now, &mut subscription).items;
+
+    network.filter = Box::new(|_, _, _| true);
+    network.run(SECOND * 3);
+    let now = network.now();
+    items.extend(network.node(2).read(now, &mut subscription).items);
+    assert_eq!(describe(&items), ["old", "new"]);
+}
+
 /// Node 1 holds only one message, so it has evicted those of 38 incarnations of node 2. The
 /// restarted node 2 counts them as gaps, but they precede its subscription, which must not yield
 /// them. This also holds if node 1 has restarted from saved state.

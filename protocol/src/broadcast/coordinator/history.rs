@@ -86,7 +86,7 @@ impl Broadcast {
             };
 
             self.history.is_crowded = fills(messages, BURST_MESSAGES, limits.messages_max)
-                || fills(bytes, limits.text_bytes_max as u64, limits.retained_bytes_max);
+                || fills(bytes, limits.message_bytes_max() as u64, limits.retained_bytes_max);
         }
     }
 
