@@ -545,3 +545,11 @@ fn refused_message_is_dated() {
 fn key_exchanges_do_not_prolong_the_wait_of_a_new_cluster() {
     run(9_100_000_003, &[&ALL, &BUSY[..13]].concat());
 }
+
+/// A neighbour had evicted a message that it had offered, and did not answer the request. The offer
+/// kept the hole open while the store evicted the messages behind it.
+#[test]
+#[ignore = "slow"]
+fn lapsed_offer_costs_nothing_behind_it() {
+    run(2_000_708, &[&ALL, &BUSY[..13]].concat());
+}

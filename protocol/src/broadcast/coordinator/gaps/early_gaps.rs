@@ -188,15 +188,22 @@ impl Broadcast {
 
     /// Returns a sender's holes that hold back a stored message, as far as the first missing message
     /// that a peer offers.
+    ///
+    /// A live neighbour's offer lapses as in the search, because its retraction can be lost. The short
+    /// silence of an inquiry says too little about any other peer.
     fn unoffered_holes(&self, fx: &Effects, origin: Origin) -> Vec<IdRange> {
         let ledger = &self.store.ledger;
         let last_held = ledger.entry(origin).and_then(Entry::last_held).unwrap_or(0);
 
         let mut holes = Vec::new();
         for hole in ledger.awaited(origin, 1, last_held) {
-            if let Some(offered) =
-                self.first_offered_by(fx, hole, |node| self.may_be_reachable(fx, node))
-            {
+            let id = hole.first_id();
+            let has_lapsed = self.lapsed_offers(fx, id, self.last_progress(id), 0);
+            let is_trusted = |node| match self.links.alive().any(|link| link.node == node) {
+                true => !has_lapsed(node),
+                false => self.may_be_reachable(fx, node),
+            };
+            if let Some(offered) = self.first_offered_by(fx, hole, is_trusted) {
                 holes.extend(IdRange::between(hole.first - 1, offered.first_id()));
                 break;
             }
