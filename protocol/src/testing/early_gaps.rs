@@ -124,3 +124,16 @@ fn declined_message_is_sought_again_in_the_same_round() {
     network.send(1, "other");
     assert!(asks_within(&mut network, 50));
 }
+
+/// The inquiry has long failed when the offer comes. Another message then overtakes the reply.
+#[test]
+fn late_offer_ends_a_failed_inquiry() {
+    let mut network = with_holes(1, RETENTION as u64 - 1);
+    network.run(SECOND * 40);
+    network.feed(2, 1, &[Frame::Have(vec![IdRange::one(MessageId::new(9, 1, 1))])]);
+    network.filter = Box::new(|from, _, _| from == 1);
+
+    network.send(1, "other");
+    network.run(SECOND / 50);
+    assert_eq!(network.node(2).broadcast.store.ledger.gap_count(), 0);
+}

@@ -105,7 +105,7 @@ pub(in crate::broadcast) enum Requested {
 #[derive(Debug)]
 pub(crate) struct Wanted {
     /// The peer that got the latest request, or [`NO_SOURCE`].
-    asked: NodeId,
+    pub(in crate::broadcast) asked: NodeId,
     /// When it was first requested.
     pub(in crate::broadcast) first_requested: Monotonic,
     /// When it was last requested.

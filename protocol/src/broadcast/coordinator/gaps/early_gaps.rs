@@ -16,6 +16,7 @@ use crate::broadcast::ledger::Entry;
 use crate::broadcast::store::{Usage, held_back_share};
 use crate::config::NodeOptions;
 use crate::effects::Effects;
+use crate::ids::link::LinkState;
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::time::Monotonic;
@@ -188,28 +189,44 @@ impl Broadcast {
 
     /// Returns a sender's holes that hold back a stored message, as far as the first missing message
     /// that a peer offers.
-    ///
-    /// A live neighbour's offer lapses as in the search, because its retraction can be lost. The short
-    /// silence of an inquiry says too little about any other peer.
     fn unoffered_holes(&self, fx: &Effects, origin: Origin) -> Vec<IdRange> {
         let ledger = &self.store.ledger;
         let last_held = ledger.entry(origin).and_then(Entry::last_held).unwrap_or(0);
 
         let mut holes = Vec::new();
         for hole in ledger.awaited(origin, 1, last_held) {
-            let id = hole.first_id();
-            let has_lapsed = self.lapsed_offers(fx, id, self.last_progress(id), 0);
-            let is_trusted = |node| match self.links.alive().any(|link| link.node == node) {
-                true => !has_lapsed(node),
-                false => self.may_be_reachable(fx, node),
-            };
-            if let Some(offered) = self.first_offered_by(fx, hole, is_trusted) {
-                holes.extend(IdRange::between(hole.first - 1, offered.first_id()));
+            if let Some(offered) = self.first_valid_offer(fx, hole) {
+                holes.extend(IdRange::between(hole.first - 1, offered));
                 break;
             }
             holes.push(hole);
         }
         holes
+    }
+
+    /// Returns the first id in `range` that a peer offers, unless the request for it is ignored.
+    fn first_valid_offer(&self, fx: &Effects, mut range: IdRange) -> Option<MessageId> {
+        loop {
+            let offered =
+                self.first_offered_by(fx, range, |node| self.may_be_reachable(fx, node))?;
+            if !self.is_request_ignored(fx, offered.first_id()) {
+                return Some(offered.first_id());
+            }
+
+            let more = range.more.checked_sub(offered.first - range.first + 1)?;
+            range = IdRange { first: offered.first + 1, more, ..range };
+        }
+    }
+
+    /// Whether a live neighbour has neither answered a request nor confirmed its offer for half a gap
+    /// timeout. It may have evicted the message, and its refusal may have been lost.
+    fn is_request_ignored(&self, fx: &Effects, id: MessageId) -> bool {
+        let Some(wanted) = self.recovery.repair.wanted.get(&id) else { return false };
+        let confirmed_at = self.confirmed_at(wanted.asked, id).unwrap_or_default();
+
+        fx.now.since(wanted.first_requested.max(confirmed_at)) > self.search_time(fx) / 2
+            && self.links.to(wanted.asked).is_some_and(|it| it.link.state == LinkState::Alive)
+            && !self.store.is_arriving(id)
     }
 
     /// Returns up to which sequence number the inquiry about a sender has failed so far.

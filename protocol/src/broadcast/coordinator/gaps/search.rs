@@ -139,7 +139,7 @@ impl Broadcast {
         (timeout.max(self.gap_timeout_min(fx)) / ROUNDS).max(ROUND_MIN)
     }
 
-    fn search_time(&self, fx: &Effects) -> Duration {
+    pub(super) fn search_time(&self, fx: &Effects) -> Duration {
         self.gap_timeout(fx).saturating_sub(self.strategy_delay(fx))
     }
 
@@ -285,7 +285,10 @@ impl Broadcast {
         }
     }
 
-    /// Returns the first ids in `range` that a live peer is sending, or offers without having lapsed.
+    /// Returns the first ids in `range` that a live peer has offered or is sending.
+    ///
+    /// The peer may have evicted them since. So after half a gap timeout and `extra_rtts` without
+    /// progress since `progress_at`, the offer *lapses* if a search can confirm it.
     fn first_offered(
         &self,
         fx: &Effects,
@@ -294,33 +297,21 @@ impl Broadcast {
         extra_rtts: u32,
     ) -> Option<IdRange> {
         let is_recent = |at| fx.now.since(at) < fx.config.timing.suspect_after;
-        let has_lapsed = self.lapsed_offers(fx, range.first_id(), progress_at, extra_rtts);
+
+        let may_lapse = self.store.ledger.awaits_few_senders();
+        let lapses_at = progress_at.map(|at| at + self.search_time(fx) / 2);
+        let has_lapsed = |node| {
+            let extra = fx.sessions.rtt(node).smoothed().unwrap_or_default() * extra_rtts;
+            let until = lapses_at.max(self.confirmed_at(node, range.first_id()));
+            may_lapse && until.is_none_or(|at| fx.now > at + extra)
+        };
+
         let is_trusted = |node| match self.links.to(node) {
-            _ if has_lapsed(node) => false,
+            _ if has_lapsed(node) && fx.config.spreading.repair => false,
             Some(record) => record.link.state == LinkState::Alive,
             None => fx.sessions.heard_at(node).is_some_and(is_recent),
         };
         self.first_offered_by(fx, range, is_trusted)
-    }
-
-    /// Returns a test of whether a peer's offer of `id` has *lapsed*.
-    ///
-    /// The peer may have evicted the message since. So an offer lapses after half a gap timeout and
-    /// `extra_rtts` without progress since `progress_at`, if a search can confirm it.
-    pub(super) fn lapsed_offers(
-        &self,
-        fx: &Effects,
-        id: MessageId,
-        progress_at: Option<Monotonic>,
-        extra_rtts: u32,
-    ) -> impl Fn(NodeId) -> bool + Copy {
-        let may_lapse = fx.config.spreading.repair && self.store.ledger.awaits_few_senders();
-        let lapses_at = progress_at.map(|at| at + self.search_time(fx) / 2);
-        move |node| {
-            let extra = fx.sessions.rtt(node).smoothed().unwrap_or_default() * extra_rtts;
-            let until = lapses_at.max(self.confirmed_at(node, id));
-            may_lapse && until.is_none_or(|at| fx.now > at + extra)
-        }
     }
 
     pub(super) fn first_offered_by(
@@ -356,7 +347,7 @@ impl Broadcast {
     }
 
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
-    fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
+    pub(super) fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
         let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
         held.iter().any(|ids| ids.first_id() <= id && Some(id) <= ids.last_id()).then_some(*at)
     }
@@ -375,7 +366,7 @@ impl Broadcast {
     }
 
     /// Returns when the wait for a message began, or last advanced.
-    pub(super) fn last_progress(&self, id: MessageId) -> Option<Monotonic> {
+    fn last_progress(&self, id: MessageId) -> Option<Monotonic> {
         let downloads = self.downloads.as_ref();
         match self.stalled_since(id) {
             // The gap timer outlives requests and downloads, so repeating those is no progress.
