@@ -86,9 +86,8 @@ impl Wan {
                 break;
             }
             let now = clock::monotonic();
-            while let Some((_, to, packet)) = queue.front().filter(|(due, ..)| *due <= now) {
-                raw.send_to(packet, &(*to).into())?;
-                queue.pop_front();
+            while let Some((_, to, packet)) = queue.pop_front_if(|(due, ..)| *due <= now) {
+                raw.send_to(&packet, &to.into())?;
             }
             if !has_packet {
                 continue;

@@ -470,7 +470,6 @@ fn words_before_separator(arguments: &[OsString]) -> impl Iterator<Item = &str> 
 }
 
 /// Reports that the help or version could not be written. A broken pipe is not an error.
-#[must_use]
 pub(crate) fn unwritten(error: &io::Error) -> ExitCode {
     let error = Error::output(error);
     error.print(false);

@@ -5,12 +5,6 @@
 //! Messages are flooded through a small complete graph, and one node is measured. The store grows
 //! in ever larger steps, so its allocations are averaged over many messages.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test may panic, and prints its measurements"
-)]
-
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 

@@ -2,8 +2,6 @@
 //! browser. `scripts/test-playground` builds the file and runs these tests. They are separate from
 //! the other page tests because the build needs a WebAssembly toolchain.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "study/page/browser.rs"]
 #[expect(dead_code, reason = "the tests of the other pages use the rest")]
 mod browser;

@@ -134,7 +134,7 @@ impl Files {
         let left_free = if self.share == Share::Half { held + bytes } else { 0 };
 
         let add = |used: u64| Some(used + bytes).filter(|used| used + left_free <= max);
-        let added = USED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let added = USED_BYTES.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         added.map_err(|_| SpoolError::Limit { held, max })?;
         self.held.fetch_add(bytes, Ordering::Relaxed);
         Ok(())

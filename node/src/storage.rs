@@ -39,16 +39,12 @@ use self::device::Device;
 use self::directory::{Directory, State};
 use self::error::ErrorCause;
 pub use self::error::StorageError;
-use self::header::Header;
 pub(crate) use self::identity::{Identity, SavedTags};
 use self::overlay::Overlay;
 
 /// The size of redb's page cache. It can be small, because commits touch only the ends of each
 /// table, and the kernel caches the file anyway.
 const CACHE_BYTES: usize = 2 << 20;
-/// The database is reopened after this many commits. Before redb 4.4, the eviction queue of the
-/// page cache grows with each commit, and only closing the database frees it.
-const COMMITS_PER_OPEN: u32 = 10_000;
 
 /// Everything that a data directory holds.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -107,8 +103,6 @@ pub(crate) struct DataDir {
     directory: Directory,
     /// The size of the last batch that failed.
     failed_bytes: usize,
-    /// The commits since the database was opened.
-    commits: u32,
 }
 
 impl DataDir {
@@ -148,7 +142,7 @@ impl DataDir {
         let open = || {
             let directory = Directory::lock(path)?;
             let state = directory.inspect()?;
-            let device = Device::new(wrap(FileBackend::new(directory.open_database(state)?)?));
+            let device = Device::lock(wrap(FileBackend::new(directory.open_database(state)?)))?;
 
             let (database, contents) = match state {
                 State::Vacant => (create(&directory, &device)?, Contents::default()),
@@ -163,12 +157,12 @@ impl DataDir {
                     // The process that created the database may have been killed after renaming the
                     // file into place, but before syncing the directory.
                     directory.sync()?;
-                    (open_database(device.backend())?, contents)
+                    (open_database(&device)?, contents)
                 }
             };
 
             let database = Some(database);
-            Ok((Self { database, device, directory, failed_bytes: 0, commits: 0 }, contents))
+            Ok((Self { database, device, directory, failed_bytes: 0 }, contents))
         };
         open().map_err(|cause: ErrorCause| cause.at(path))
     }
@@ -188,44 +182,35 @@ impl DataDir {
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {
-        // Close the database periodically. It is reopened below.
-        if self.commits >= COMMITS_PER_OPEN {
-            self.database = None;
-        }
         // Reopening after a failure scans the whole file, so first check that space has been
         // freed. Skip the check for a smaller batch, which may fit where the last one did not.
         if self.database.is_none() && batch.bytes() >= self.failed_bytes {
             self.device.check_space()?;
         }
 
+        self.device.forget_failure();
         let database = self.database.take().map_or_else(|| self.reopen(), Ok);
         let result = database.and_then(|database| {
-            // Before redb 4.2, closing a database commits once more, even if a failed commit has
-            // left its state in memory inconsistent. So block writes after a failure. The close
-            // then looks like a crash, which reopening repairs.
-            transact(&database, |transaction| tables::apply(transaction, batch))
-                .inspect_err(|_| self.device.block_writes())?;
+            transact(&database, |transaction| tables::apply(transaction, batch))?;
             self.database = Some(database);
-            self.commits += 1;
             Ok(())
         });
         result.inspect_err(|_| self.failed_bytes = batch.bytes())
     }
 
-    /// Opens the database again, after a failure or after [`COMMITS_PER_OPEN`] commits. This needs
-    /// no [`verify`], because redb's own repair checks the pages if anything was committed.
-    fn reopen(&mut self) -> Result<Database, ErrorCause> {
-        self.commits = 0;
+    /// Opens the database again after a failure. This needs no [`verify`], because redb's own repair
+    /// checks the pages if anything was committed.
+    fn reopen(&self) -> Result<Database, ErrorCause> {
         tracing::debug!(path = %self.directory.path().display(), "reopening the database");
-        Header::read(self.device.file().as_ref())?;
-        open_database(self.device.backend())
+        header::check(self.device.file().as_ref())?;
+        open_database(&self.device)
     }
 }
 
 fn create(directory: &Directory, device: &Device) -> Result<Database, ErrorCause> {
     // Discards what an interrupted creation left.
     device.file().set_len(0)?;
-    let database = open_database(device.backend())?;
+    let database = open_database(device)?;
     transact(&database, tables::create)?;
     directory.publish()?;
     Ok(database)
@@ -233,15 +218,19 @@ fn create(directory: &Directory, device: &Device) -> Result<Database, ErrorCause
 
 /// Checks every page that the last commit refers to and reads the contents, without writing.
 fn verify(device: &Device) -> Result<Contents, ErrorCause> {
-    let header = Header::read(device.file().as_ref())?;
-    let overlay = Overlay::new(Arc::clone(device.file()))?;
-    overlay.write(0, &header.forcing_verification())?;
-    let database = open_database(overlay)?;
+    header::check(device.file().as_ref())?;
+    let database = Database::builder()
+        .set_cache_size(CACHE_BYTES)
+        .set_check_integrity_on_open(true)
+        .create_with_backend(Overlay::new(Arc::clone(device.file()))?)?;
     tables::load(&database.begin_read()?)
 }
 
-fn open_database(backend: impl StorageBackend) -> Result<Database, ErrorCause> {
-    Ok(Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend)?)
+fn open_database(device: &Device) -> Result<Database, ErrorCause> {
+    // redb writes the file's length into the header without syncing it first. If the file has just
+    // grown, a power failure could then make it look truncated.
+    device.file().sync_data()?;
+    Ok(Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(device.backend())?)
 }
 
 fn transact(

@@ -147,7 +147,6 @@ impl Error {
     }
 
     /// Returns 1 for a failure, 2 for a usage error, and 0 if the reader closed stdout.
-    #[must_use]
     pub(crate) fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.kind as u8)
     }

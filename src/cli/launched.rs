@@ -40,7 +40,6 @@ pub(crate) fn is_meant_by(arguments: &[OsString]) -> bool {
 }
 
 /// Runs the node until it exits.
-#[must_use]
 pub(crate) fn run() -> ExitCode {
     detach();
     let bound = match read_spec().and_then(start) {

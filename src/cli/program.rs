@@ -24,7 +24,6 @@ use crate::cli::{self, Error, launched};
 ///     gossip::main_with([my_strategy()])
 /// }
 /// ```
-#[must_use]
 pub fn main_with(strategies: impl IntoIterator<Item = Factory>) -> ExitCode {
     run(strategies.into_iter().collect())
 }

@@ -1,7 +1,5 @@
 //! The command line: help, usage errors, output, JSON, completions and packages.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

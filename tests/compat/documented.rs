@@ -214,8 +214,8 @@ mod simulator {
     }
 
     fn network_model(hosts: Hosts, host: Host) {
-        let Hosts { mtu: _, drop_fragments: _, packet_loss: _, .. } = hosts;
-        let Host { uplink: _, downlink: _, delay: _, jitter: _, wander: _, .. } = host;
+        let _ = (hosts.mtu, hosts.drop_fragments, hosts.packet_loss);
+        let _ = (host.uplink, host.downlink, host.delay, host.jitter, host.wander);
         exist!(Simulation::on_hosts, Simulation::host_traffic);
         exist!(Simulation::set_security, Simulation::set_keys);
     }

@@ -1,7 +1,5 @@
 //! Programs written against a release keep working, and the files it stored still open.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

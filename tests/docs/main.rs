@@ -1,7 +1,5 @@
 //! The documentation and the source layout match the program.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

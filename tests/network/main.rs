@@ -1,7 +1,5 @@
 //! Networks of real processes: starting, messaging, tracing, faults and stopping.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

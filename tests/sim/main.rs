@@ -9,11 +9,6 @@
 //! `Action::Partition` separates inclusive ranges of nodes from all others.
 
 #![allow(missing_docs, reason = "test names describe the tests")]
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test may panic, and prints its measurements"
-)]
 
 mod aggregates;
 mod batching;

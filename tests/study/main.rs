@@ -3,8 +3,6 @@
 //! A backend (`--world`) is where an experiment runs: in the simulator or on node processes. A case
 //! is one combination of an experiment's parameter values, and `figures` are its metrics.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

@@ -1,7 +1,5 @@
 //! The wire format, its fuzz targets and the Wireshark dissector.
 
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
-
 #[path = "../harness/mod.rs"]
 mod harness;
 

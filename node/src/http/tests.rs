@@ -68,7 +68,7 @@ fn persistent_server() -> Server {
     let limits = Limits { connections_max: 1_000, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
     let echo = |mut request: Request| {
         let body = if request.path == "/ignore" { None } else { request.body(3)? };
-        let body = body.map_or("-".into(), |it| String::from_utf8_lossy(&it).into_owned());
+        let body = body.map_or("-".into(), String::from_utf8_lossy_owned);
         let echo = format!("<{} {body}>", request.path);
         request.respond("200 OK", &[], &echo)
     };

@@ -4,25 +4,21 @@
 //! is closed after an I/O error.
 
 use std::io;
+use std::ops::Bound::Unbounded;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
-use super::error::is_full;
+use super::error::{ErrorCause, is_full};
 use super::header;
 
 /// An open, locked database file.
 #[derive(Debug)]
 pub(super) struct Device {
     backend: Backend,
-    /// Holds the first operation that ran out of space since the database was opened.
+    /// Holds the first operation that ran out of space since the last commit began.
     no_space: Receiver<NoSpace>,
-    /// Whether writes are blocked. The flag is shared with the backend of the open database. The
-    /// `backend` field has a separate flag that is never set, so that [`Device::check_space`] can
-    /// still write.
-    is_blocked: Arc<AtomicBool>,
 }
 
 /// Adds a checksum to each header that redb writes, and records where space ran out.
@@ -30,7 +26,6 @@ pub(super) struct Device {
 struct Backend {
     file: Arc<dyn StorageBackend>,
     no_space: Sender<NoSpace>,
-    is_blocked: Arc<AtomicBool>,
 }
 
 /// An operation that failed for lack of space.
@@ -43,10 +38,15 @@ enum NoSpace {
 }
 
 impl Device {
-    pub(super) fn new(file: Arc<dyn StorageBackend>) -> Self {
+    /// Locks the file. Unlike the directory's lock, this one also holds between the clients of NFS.
+    pub(super) fn lock(file: Arc<dyn StorageBackend>) -> Result<Self, ErrorCause> {
+        match file.try_lock_range(Unbounded, Unbounded) {
+            Ok(true) | Err(BackendError::Unsupported) => {}
+            Ok(false) => return Err(ErrorCause::Locked),
+            Err(error) => return Err(error.into()),
+        }
         let (sender, no_space) = bounded(1);
-        let backend = Backend { file, no_space: sender, is_blocked: Arc::default() };
-        Self { backend, no_space, is_blocked: Arc::default() }
+        Ok(Self { backend: Backend { file, no_space: sender }, no_space })
     }
 
     pub(super) fn file(&self) -> &Arc<dyn StorageBackend> {
@@ -55,22 +55,20 @@ impl Device {
 
     /// Returns the backend for a new database handle. The previous one must have been dropped.
     pub(super) fn backend(&self) -> impl StorageBackend {
-        // The new database starts with no recorded failure, and may write.
-        let _ = self.no_space.try_recv();
-        self.is_blocked.store(false, Ordering::Relaxed);
-        Backend { is_blocked: Arc::clone(&self.is_blocked), ..self.backend.clone() }
+        self.backend.clone()
     }
 
-    /// Keeps the open database from changing the file any more.
-    pub(super) fn block_writes(&self) {
-        self.is_blocked.store(true, Ordering::Relaxed);
+    /// Call this before each commit. redb ignores some failed writes, so an earlier one that succeeded
+    /// may have left a record, too.
+    pub(super) fn forget_failure(&self) {
+        let _ = self.no_space.try_recv();
     }
 
     /// Retries the operation that ran out of space, and fails if there is still none. No stored
     /// data changes.
-    pub(super) fn check_space(&self) -> io::Result<()> {
+    pub(super) fn check_space(&self) -> Result<(), BackendError> {
         let Ok(no_space) = self.no_space.try_recv() else { return Ok(()) };
-        // Put the record back: it is needed until a new database is opened.
+        // Put the record back: it is needed until the next commit begins.
         let _ = self.backend.no_space.try_send(no_space);
         match no_space {
             NoSpace::Grow { len } => self.backend.set_len(len),
@@ -92,51 +90,41 @@ impl Drop for Device {
 }
 
 impl Backend {
-    fn check_writable(&self) -> io::Result<()> {
-        if self.is_blocked.load(Ordering::Relaxed) {
-            return Err(io::Error::other("an earlier commit failed"));
-        }
-        Ok(())
-    }
-
-    fn on_error(&self, error: &io::Error, operation: NoSpace) {
-        if is_full(error) {
+    fn on_error(&self, error: &BackendError, operation: NoSpace) {
+        if matches!(error, BackendError::Io(error) if is_full(error)) {
             let _ = self.no_space.try_send(operation);
         }
     }
 }
 
 impl StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.check_writable()?;
-        if len <= self.file.len()? {
-            return self.file.set_len(len);
-        }
-        self.file.set_len(len).inspect_err(|error| self.on_error(error, NoSpace::Grow { len }))?;
-        // Sync the new length before a header can refer to it. Otherwise the file could look
-        // truncated after a power failure.
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        let is_growing = len > self.file.len()?;
+        self.file.set_len(len).inspect_err(|error| {
+            if is_growing {
+                self.on_error(error, NoSpace::Grow { len });
+            }
+        })
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data()
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.check_writable()?;
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         // A write at offset 0 is the header, which gets a checksum.
         let result = match (offset, data.try_into()) {
             (0, Ok(header)) => self.file.write(0, &header::seal(header)),
             // Fail now rather than leave a file that the next start refuses.
-            (0, Err(_)) => Err(io::Error::other("redb wrote a header of unknown size")),
+            (0, Err(_)) => Err(io::Error::other("redb wrote a header of unknown size").into()),
             _ => self.file.write(offset, data),
         };
         let last_offset = (offset + data.len() as u64).saturating_sub(1);

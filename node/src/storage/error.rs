@@ -117,7 +117,6 @@ impl From<io::Error> for ErrorCause {
 impl From<redb::Error> for ErrorCause {
     fn from(error: redb::Error) -> Self {
         match error {
-            redb::Error::DatabaseAlreadyOpen => Self::Locked,
             redb::Error::Io(error) => error.into(),
             // redb's wording is about its repair, which means nothing to an operator.
             redb::Error::Corrupted(reason) => {
@@ -142,4 +141,4 @@ macro_rules! from_redb {
     )*};
 }
 
-from_redb!(CommitError, DatabaseError, StorageError, TableError, TransactionError);
+from_redb!(BackendError, CommitError, DatabaseError, StorageError, TableError, TransactionError);

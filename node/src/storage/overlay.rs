@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::iter;
 use std::sync::{Arc, OnceLock};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 #[derive(Debug)]
 pub(super) struct Overlay {
@@ -52,23 +52,23 @@ impl Log {
 }
 
 impl Overlay {
-    pub(super) fn new(file: Arc<dyn StorageBackend>) -> io::Result<Self> {
+    pub(super) fn new(file: Arc<dyn StorageBackend>) -> Result<Self, BackendError> {
         Ok(Self { file_len: file.len()?, file, log: Log::default() })
     }
 }
 
 impl StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.log.iter().fold(self.file_len, |len, change| match change {
             Change::SetLen(new) => *new,
             Change::Write { .. } => len,
         }))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let wanted = out.len();
         if bytes_below(self.len()?, offset, wanted) < wanted {
-            return Err(ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(ErrorKind::UnexpectedEof).into());
         }
 
         // Start from the real file, padded with zeros, and then replay the changes in order.
@@ -92,16 +92,16 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.log.push(Change::SetLen(len));
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.log.push(Change::Write { offset, data: data.to_vec() });
         Ok(())
     }

@@ -17,7 +17,7 @@
 //! stays, and its messages below the first index in `meta` are ignored when loading.
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::ops::{Bound, Range, RangeBounds};
+use std::ops::{Bound, Range};
 
 use redb::{ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
@@ -154,8 +154,8 @@ impl Log<'_> {
         let first = self.bounds.start.max(below);
         self.bounds = first..self.bounds.end.max(first);
         // The range is inclusive, because a row's key is the index after its last message.
-        remove(&mut self.messages, ..=first)?;
-        remove(&mut self.marks, ..first / MARKS_PER_ROW)
+        self.messages.retain_in(..=first, |_, _| false)?;
+        Ok(self.marks.retain_in(..first / MARKS_PER_ROW, |_, _| false)?)
     }
 
     /// Stores `messages` from the index `first` on, replacing any that are stored from there.
@@ -188,7 +188,7 @@ impl Log<'_> {
     fn truncate(&mut self, end: u64) -> Result<(), ErrorCause> {
         // Find the row that holds message `end`. It is keyed by the index after its last message.
         let after = (Bound::Excluded(end), Bound::Unbounded);
-        let split = self.messages.range::<u64>(after)?.next().transpose()?.map(|row| row.0.value());
+        let split = self.messages.range(after)?.next().transpose()?.map(|row| row.0.value());
         let Some(split_end) = split else { return Ok(()) };
         let body = row::get(&self.messages, split_end)?.ok_or_else(not_contiguous)?;
         let packed = row::unpack(&body)?;
@@ -196,7 +196,7 @@ impl Log<'_> {
         let start = start.ok_or_else(not_contiguous)?;
 
         // Delete that row and all later ones, then put back its messages before `end`.
-        remove(&mut self.messages, after)?;
+        self.messages.retain_in(after, |_, _| false)?;
         self.bounds.end = start.max(self.bounds.start);
         self.append(&packed[(self.bounds.end - start) as usize..(end - start) as usize])?;
 
@@ -206,7 +206,7 @@ impl Log<'_> {
         for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(mark_position) {
             bitmap[byte] &= !mask;
         }
-        remove(&mut self.marks, key..)?;
+        self.marks.retain_in(key.., |_, _| false)?;
         row::put(&mut self.marks, key, bitmap.to_vec())
     }
 
@@ -224,16 +224,6 @@ impl Log<'_> {
         }
         changed.into_iter().try_for_each(|(key, map)| row::put(&mut self.marks, key, map.to_vec()))
     }
-}
-
-/// Deletes the rows with these keys. Unlike redb's `retain_in`, this does not allocate a copy of
-/// the tree's path for every row.
-fn remove(table: &mut Rows<'_>, keys: impl RangeBounds<u64>) -> Result<(), ErrorCause> {
-    let keys = table.range(keys)?.map(|entry| entry.map(|(key, _)| key.value()));
-    for key in keys.collect::<Result<Vec<_>, _>>()? {
-        table.remove(key)?;
-    }
-    Ok(())
 }
 
 fn get_bounds(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Range<u64>, ErrorCause> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,8 +12,8 @@ use std::{env, fs, io, process};
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt};
-use redb::StorageBackend;
 use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
 use rustix::io::Errno;
 
 use super::{Batch, Contents, DataDir, StorageError};
@@ -124,10 +125,10 @@ impl Disk {
     }
 
     /// Counts one write, resize or sync, and returns the injected error if it is due.
-    fn on_operation(&self) -> io::Result<()> {
+    fn on_operation(&self) -> Result<(), BackendError> {
         match (self.0.errno.load(Relaxed), self.operations_left()) {
             (0, _) => {}
-            (errno, 0) => return Err(io::Error::from_raw_os_error(errno)),
+            (errno, 0) => return Err(io::Error::from_raw_os_error(errno).into()),
             (_, left) => self.0.operations_left.store(left - 1, Relaxed),
         }
         Ok(())
@@ -141,21 +142,21 @@ struct FaultyFile {
 }
 
 impl StorageBackend for FaultyFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.disk.0.bytes_read.fetch_add(out.len(), Relaxed);
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.disk.on_operation()?;
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         for hang in self.disk.0.hangs.receiver.try_iter() {
             // Nothing is ever sent, so this blocks until the sender is dropped.
             let _ = hang.recv();
@@ -164,7 +165,7 @@ impl StorageBackend for FaultyFile {
         self.disk.on_operation()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let result = self.disk.on_operation();
         // A failed write is torn: it stores its first half, rounded down to whole sectors.
         let len =
@@ -173,7 +174,11 @@ impl StorageBackend for FaultyFile {
         result
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.file.try_lock_range(start, end)
+    }
+
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 }

@@ -161,6 +161,19 @@ fn refuses_a_locked_directory() {
     dir.open().unwrap();
 }
 
+/// On NFS, another host sees only the lock on the file. A hard link has the same effect.
+#[test]
+fn refuses_a_locked_database_in_an_unlocked_directory() {
+    let (dir, other) = (TempDir::new(), TempDir::new());
+    let holder = dir.open().unwrap();
+    for name in [MARKER, DATABASE] {
+        fs::hard_link(dir.0.join(name), other.0.join(name)).unwrap();
+    }
+    assert!(matches!(other.open(), Err(StorageError::Locked { .. })));
+    drop(holder);
+    other.open().unwrap();
+}
+
 #[test]
 fn refuses_a_newer_format_before_reading_anything() {
     let newer = files(&[(MARKER, b""), ("gossip-format-12", b""), (DATABASE, b"unknown")]);
@@ -404,48 +417,4 @@ fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
     // The store is full from the second round on, and the file then stops growing.
     assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
     assert_eq!(u64::from(disk.take_syncs()), 2 * RETAINED / BATCH);
-}
-
-#[test]
-fn closing_after_a_failed_commit_writes_nothing() {
-    let dir = TempDir::new();
-    let (mut data, mut contents) = dir.open().unwrap();
-    let before = dir.files();
-    // This fails without an I/O error, so redb still considers the database writable.
-    data.commit(&Batch { first: 7, messages: vec![vec![1]], ..Batch::default() }).unwrap_err();
-    assert!(dir.files() == before);
-
-    let batch = appending(&mut rng(1), &contents, 10);
-    data.commit(&batch).unwrap();
-    contents.apply(&batch);
-    assert!(open_copy(&dir.files()).unwrap() == contents);
-}
-
-/// The first commit reaches `COMMITS_PER_OPEN`, so the second reopens the database. Whichever of
-/// its disk operations fails, the second commit must be atomic and succeed when retried.
-#[test]
-#[ignore = "slow"]
-fn periodic_reopening_survives_a_failure_at_any_step() {
-    for operations in 0.. {
-        let (dir, disk) = (TempDir::new(), Disk::default());
-        let (mut data, mut contents) = disk.open(&dir.0).unwrap();
-        data.commits = super::COMMITS_PER_OPEN - 1;
-        let first = appending(&mut rng(1), &contents, 10);
-        data.commit(&first).unwrap();
-        contents.apply(&first);
-        let (second, before) = (appending(&mut rng(2), &contents, 10), contents.clone());
-        contents.apply(&second);
-
-        disk.fail_after(operations, Errno::IO);
-        let result = data.commit(&second);
-        let recovered = open_copy(&dir.files()).unwrap();
-        assert!(recovered == contents || (result.is_err() && recovered == before), "{operations}");
-        if result.is_ok() {
-            assert_eq!(data.commits, 1);
-            break;
-        }
-        disk.heal();
-        data.commit(&second).unwrap();
-        assert!(open_copy(&dir.files()).unwrap() == contents, "{operations}");
-    }
 }

@@ -72,13 +72,15 @@ impl LinkCopies {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Copies {
     /// In the order of link ids.
-    links: SmallVec<[LinkCopies; 4]>,
+    links: SmallVec<LinkCopies, 4>,
 }
 
 /// Written by hand to copy the entries in bulk, because `SmallVec` would clone them one by one.
 impl Clone for Copies {
     fn clone(&self) -> Self {
-        Self { links: SmallVec::from_slice(&self.links) }
+        let mut links = SmallVec::with_capacity(self.links.len());
+        links.extend_from_slice_copy(&self.links);
+        Self { links }
     }
 
     fn clone_from(&mut self, other: &Self) {

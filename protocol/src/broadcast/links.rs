@@ -437,9 +437,7 @@ impl Links {
         let not_alive = self.list.iter_mut().filter(|record| record.link.state != LinkState::Alive);
         for record in not_alive {
             let pending = &mut record.in_flight.pending;
-            while pending.front().is_some_and(|(_, slot)| is_evicted(*slot)) {
-                pending.pop_front();
-            }
+            while pending.pop_front_if(|(_, slot)| is_evicted(*slot)).is_some() {}
         }
     }
 }

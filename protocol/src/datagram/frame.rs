@@ -278,7 +278,7 @@ pub(crate) struct Page {
 
 /// The frames of one datagram. Two frames, typically a copy and a timestamp, fit without
 /// allocation.
-pub(crate) type Frames<'a> = SmallVec<[Frame<'a>; 2]>;
+pub(crate) type Frames<'a> = SmallVec<Frame<'a>, 2>;
 
 /// Decodes and validates all frames of a datagram from `sender`. Returns `None` if any is invalid.
 ///

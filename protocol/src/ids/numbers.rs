@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 /// Each range is an inclusive `(first, last)` pair. There is usually only one, which is stored
 /// inline.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Numbers(SmallVec<[(u64, u64); 1]>);
+pub(crate) struct Numbers(SmallVec<(u64, u64), 1>);
 
 impl Numbers {
     /// The inclusive ranges, in ascending order.

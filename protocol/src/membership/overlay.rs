@@ -91,8 +91,8 @@ impl Overlay {
 /// Sorts neighbours, each given with its degree, into the order of the advertised list.
 pub(super) fn ordered_for_healing(
     links: impl Iterator<Item = (usize, PeerAddr)>,
-) -> SmallVec<[(usize, PeerAddr); 8]> {
-    let mut links: SmallVec<[_; 8]> = links.collect();
+) -> SmallVec<(usize, PeerAddr), 8> {
+    let mut links: SmallVec<_, 8> = links.collect();
     // Highest degree first. Node numbers break ties, so that the list is stable.
     links.sort_by_key(|(degree, peer)| (std::cmp::Reverse(*degree), peer.node));
     // The two with the highest degree go at the ends, where healing does not raise a node's degree.

@@ -33,7 +33,7 @@ impl Default for PeerList {
 impl FromIterator<PeerAddr> for PeerList {
     fn from_iter<T: IntoIterator<Item = PeerAddr>>(peers: T) -> Self {
         let mut peers = peers.into_iter();
-        let mut v4 = SmallVec::<[V4Peer; 16]>::new();
+        let mut v4 = SmallVec::<V4Peer, 16>::new();
         while let Some(peer) = peers.next() {
             let SocketAddr::V4(addr) = peer.addr else {
                 return Self::Mixed(v4.iter().map(from_v4).chain([peer]).chain(peers).collect());

@@ -104,7 +104,7 @@ fn ip_header(from: Ipv4Addr, to: Ipv4Addr, length: usize) -> [u8; IP_HEADER_BYTE
     // Version 4 with a 20-byte header, "don't fragment", and a TTL of 64.
     let mut header = [0x45, 0, high, low, 0, 0, 0x40, 0, 64, UDP, 0, 0, a, b, c, d, e, f, g, h];
     // The checksum is the complement of the ones' complement sum of all 16-bit words (RFC 1071).
-    let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
+    let words = header.as_chunks().0.iter().map(|&word| u32::from(u16::from_be_bytes(word)));
     let sum: u32 = words.sum();
     let folded = (sum & 0xffff) + (sum >> 16);
     let checksum = !((folded & 0xffff) + (folded >> 16)) as u16;

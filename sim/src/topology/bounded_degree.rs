@@ -75,8 +75,8 @@ fn add_random_links(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: 
 
     // Used only for lookups, so hash order cannot affect the result.
     let mut present: HashSet<Link> = links.iter().copied().map(ordered).collect();
-    for pair in stubs.chunks_exact(2) {
-        let link = ordered((pair[0], pair[1]));
+    for &[a, b] in stubs.as_chunks().0 {
+        let link = ordered((a, b));
         if link.0 != link.1 && present.insert(link) {
             links.push(link);
         }

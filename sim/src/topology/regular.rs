@@ -76,8 +76,8 @@ fn pair(stubs: &[u32], rng: &mut Generator) -> Option<Vec<Link>> {
     // Used only for lookups, so hash order cannot affect the result.
     let mut present = HashSet::with_capacity(stubs.len() / 2);
     let mut invalid = Vec::new();
-    for pair in stubs.chunks_exact(2) {
-        let link = (pair[0], pair[1]);
+    for &[a, b] in stubs.as_chunks().0 {
+        let link = (a, b);
         if link.0 != link.1 && present.insert(ordered(link)) {
             links.push(link);
         } else {

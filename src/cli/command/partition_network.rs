@@ -40,7 +40,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 fn in_two_groups(groups: &[NodeRanges]) -> Option<u32> {
     let mut ranges: Vec<(u32, u32)> = groups.iter().flatten().copied().collect();
     ranges.sort_unstable();
-    ranges.windows(2).find(|pair| pair[1].0 <= pair[0].1).map(|pair| pair[1].0)
+    ranges.array_windows().find(|[before, after]| after.0 <= before.1).map(|[_, after]| after.0)
 }
 
 #[cfg(test)]

@@ -38,12 +38,12 @@ pub(crate) fn local(at: Wall, zone: &TimeZone, detail: Detail) -> String {
         Detail::TimeAndDate => "%H:%M:%S %Y-%m-%d",
         Detail::DateFirst => "%Y-%m-%d %H:%M:%S %:z",
     };
-    moment(at).to_zoned(zone.clone()).strftime(form).to_string()
+    moment(at).to_zoned_datetime(zone.clone()).strftime(form).to_string()
 }
 
 /// `14:03:22.041273`.
 pub(crate) fn precise(at: Wall, zone: &TimeZone) -> String {
-    moment(at).to_zoned(zone.clone()).strftime("%H:%M:%S%.6f").to_string()
+    moment(at).to_zoned_datetime(zone.clone()).strftime("%H:%M:%S%.6f").to_string()
 }
 
 /// RFC 3339 in UTC, with nanoseconds.

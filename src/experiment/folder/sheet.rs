@@ -16,7 +16,7 @@ use crate::experiment::text::{Text, line_at};
 
 /// Spreadsheets keep 15 digits. Larger numbers are decimals that lost their separator.
 pub(super) const NUMBER_MAX: f64 = 1e15;
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 /// The header is among this many first lines, and is at most this long.
 const HEADER_LINES_MAX: usize = 50;
 const HEADER_BYTES_MAX: usize = 2 << 20;

@@ -12,7 +12,7 @@ impl Fields {
     /// A file that cannot be read has no fields.
     pub(super) fn read(path: &str) -> Self {
         // The name of a process may be invalid UTF-8.
-        Self(String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned())
+        Self(String::from_utf8_lossy_owned(fs::read(path).unwrap_or_default()))
     }
 
     /// The decimal number with which a field begins.

@@ -33,10 +33,9 @@ fn replayed_datagrams_have_no_effect() {
         let before = lab.counters();
         let mut eavesdropper = Eavesdropper::new();
         // Replay each datagram from a foreign address, to its destination and to another node.
-        for index in 0..sniffer.captured.len() {
-            let (bytes, to) = (&sniffer.captured[index].bytes, sniffer.captured[index].to);
-            eavesdropper.send(bytes, to);
-            eavesdropper.send(bytes, lab.addr(1 + index as u32 % 8));
+        for (index, datagram) in sniffer.captured.iter().enumerate() {
+            eavesdropper.send(&datagram.bytes, datagram.to);
+            eavesdropper.send(&datagram.bytes, lab.addr(1 + index as u32 % 8));
         }
         ids.push(lab.send(1, "apple"));
         lab.until_all_hold(9);

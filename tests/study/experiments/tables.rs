@@ -49,7 +49,7 @@ fn delete_column(rows: &mut Rows, name: &str) {
 fn csv_dialect_and_order_do_not_matter() {
     let lab = lab_with_results();
     let expected = results(&lab, "out");
-    for delimiter in [b';', b',', b'\t'] {
+    for delimiter in *b";,\t" {
         for table in [RUNS_CSV, MESSAGES_CSV] {
             edit(&lab, table, delimiter, |rows| {
                 // Reverse the rows and the columns, and use decimal commas.

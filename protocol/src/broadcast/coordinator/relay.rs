@@ -275,7 +275,7 @@ impl Broadcast {
     pub(crate) fn on_rumors(&mut self, fx: &mut Effects, from: Sender, mut rumors: &[Rumor<'_>]) {
         while !rumors.is_empty() {
             let continuing =
-                rumors.windows(2).take_while(|pair| self.extends_run(fx, &pair[0], &pair[1]));
+                rumors.array_windows().take_while(|[last, next]| self.extends_run(fx, last, next));
             let (mut run, later) = rumors.split_at(1 + continuing.count());
 
             while !run.is_empty() {

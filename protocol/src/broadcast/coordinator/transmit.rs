@@ -168,7 +168,7 @@ impl Broadcast {
 
         // Encode the run, or else the single copy, and send it.
         let count = run.len().max(1);
-        let mut lengths = SmallVec::<[usize; RUN_MAX]>::new();
+        let mut lengths = SmallVec::<usize, RUN_MAX>::new();
         let frames = (count > 1).then(|| {
             fx.encode_onward(run.iter().map(|rumor| form.of(rumor)), |length| lengths.push(length))
         });

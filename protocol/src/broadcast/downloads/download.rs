@@ -23,7 +23,7 @@ pub(in crate::broadcast) struct Download {
     pub(in crate::broadcast) manifest: Manifest,
     /// The peer whose quota this download uses: usually the first to announce the message.
     pub(super) owner: NodeId,
-    pub(super) sources: SmallVec<[Source; 2]>,
+    pub(super) sources: SmallVec<Source, 2>,
     /// The copies that arrived. They take effect once the payload is complete.
     pub(in crate::broadcast) copies: Vec<PendingCopy>,
     /// `None` while the download waits for memory or a push.
@@ -60,7 +60,7 @@ pub(in crate::broadcast) struct PendingCopy {
     arrived: Monotonic,
     /// The fixed-size fields of the copy. Its slices are empty; the next two fields own that data.
     fields: Rumor<'static>,
-    path: SmallVec<[u8; 16]>,
+    path: SmallVec<u8, 16>,
     annotation: Box<[u8]>,
 }
 

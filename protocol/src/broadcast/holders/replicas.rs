@@ -72,7 +72,7 @@ impl Replicas {
     fn acknowledged(&self, ids: IdRange, wanted: usize) -> Option<Confirmed> {
         let parts = self.stored.values().filter_map(|stored| stored.ids().common_with(ids).next());
         let starts = parts.filter(|part| part.first == ids.first);
-        let mut lengths: SmallVec<[u64; 8]> = starts.map(|part| part.more + 1).collect();
+        let mut lengths: SmallVec<u64, 8> = starts.map(|part| part.more + 1).collect();
         lengths.sort_unstable();
 
         let messages = *lengths.get(lengths.len().checked_sub(wanted)?)?;
@@ -83,7 +83,7 @@ impl Replicas {
     /// Counts the replicas of one message. Each node on one of its paths has relayed and stored it.
     pub(super) fn count(&self, cx: Context<'_>, id: MessageId) -> usize {
         let peers = self.stored.iter().filter(|(_, stored)| stored.ids().contains(id));
-        let mut holders: SmallVec<[NodeId; 16]> = peers.map(|(peer, _)| *peer).collect();
+        let mut holders: SmallVec<NodeId, 16> = peers.map(|(peer, _)| *peer).collect();
         let acknowledged = holders.len();
 
         // A distant holder may be a node on a path that has restarted under another number.

@@ -32,7 +32,7 @@ impl Horizon {
         let ranges = self.incarnations.ranges();
         if ranges.len() > RANGES_MAX {
             // Join the two ranges that are closest together.
-            let between = ranges.windows(2).map(|pair| (pair[0].1, pair[1].0));
+            let between = ranges.array_windows().map(|[before, after]| (before.1, after.0));
             let (low, high) = between.min_by_key(|(low, high)| high - low).unwrap_or((low, high));
             self.incarnations.insert_range(low, high);
         }

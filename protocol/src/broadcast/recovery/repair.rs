@@ -118,7 +118,7 @@ pub(crate) struct Wanted {
     /// The payload for which the window had room; `None` once the reply has begun a download.
     pub(in crate::broadcast) reserved_bytes: Option<usize>,
     /// Other peers that have the message.
-    other_sources: SmallVec<[NodeId; 2]>,
+    other_sources: SmallVec<NodeId, 2>,
 }
 
 impl Wanted {

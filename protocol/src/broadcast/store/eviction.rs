@@ -73,8 +73,7 @@ impl Stamps {
 
     /// Drops the blocks that have left the log, and adds its new messages.
     fn follow(&mut self, log: &Log, limits: &Limits) {
-        while self.blocks.front().is_some_and(|block| block.end <= log.first) {
-            self.blocks.pop_front();
+        while self.blocks.pop_front_if(|block| block.end <= log.first).is_some() {
             self.quartile = None;
         }
         let next = self.blocks.back().map_or(log.first, |block| block.end);

@@ -89,10 +89,8 @@ impl Store {
     /// Drops the oldest entry of `offsets` if its message has left the log. Call this for each
     /// message that leaves the log.
     pub(super) fn trim_large_offsets(&mut self) {
-        if let Some(large) = &mut self.large
-            && large.offsets.front().is_some_and(|(index, _)| *index < self.messages.first)
-        {
-            large.offsets.pop_front();
+        if let Some(large) = &mut self.large {
+            large.offsets.pop_front_if(|(index, _)| *index < self.messages.first);
         }
     }
 }

@@ -76,7 +76,7 @@ pub(crate) enum AckLevel {
 /// The inline capacity: enough for a few words and three paths. A separate allocation would add
 /// about half as much again for its pointer and length.
 const BODY_BYTES: usize = 64;
-type Body = SmallVec<[u8; BODY_BYTES]>;
+type Body = SmallVec<u8, BODY_BYTES>;
 
 /// The size of a path's header: the hop count (4 bytes) and the length of its nodes (2 bytes, which
 /// is enough for any datagram).
@@ -124,8 +124,8 @@ impl Record {
         // Allocate once for the payload, the first path and the expected later paths.
         let mut body =
             Body::with_capacity(payload.len() + annotation.len() + first.bytes() + spare_bytes);
-        body.extend_from_slice(payload);
-        body.extend_from_slice(annotation);
+        body.extend_from_slice_copy(payload);
+        body.extend_from_slice_copy(annotation);
         first.append_to(&mut body);
 
         Self {
@@ -159,7 +159,7 @@ impl Record {
     pub(crate) fn share_payload(&mut self, shared: SharedPayload) {
         let start = self.annotation_start();
         let mut body = Body::with_capacity(self.body.capacity() - start);
-        body.extend_from_slice(&self.body[start..]);
+        body.extend_from_slice_copy(&self.body[start..]);
         self.body = body;
         self.shared = Some(shared);
     }
@@ -301,7 +301,7 @@ impl Record {
             let mut new = Body::with_capacity(stored.bytes());
             stored.append_to(&mut new);
             self.body.drain(start..end);
-            self.body.insert_from_slice(start, &new);
+            self.body.insert_from_slice_copy(start, &new);
         }
         false
     }
@@ -423,8 +423,8 @@ impl<'a> StoredPath<'a> {
         debug_assert!(self.nodes.len() <= UDP_PAYLOAD_BYTES_MAX, "a path fits a datagram");
         let length = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
         let header = u64::from(self.hops) | u64::from(length) << u32::BITS;
-        body.extend_from_slice(&header.to_le_bytes()[..PATH_HEADER_BYTES]);
-        body.extend_from_slice(self.nodes);
+        body.extend_from_slice_copy(&header.to_le_bytes()[..PATH_HEADER_BYTES]);
+        body.extend_from_slice_copy(self.nodes);
     }
 
     /// Decodes the first path in `bytes`, and returns it with the remaining bytes.

@@ -100,7 +100,7 @@ impl<'a> Context<'a> {
 
     /// Returns `count` distinct links at random, or all if there are fewer. A few are drawn without
     /// visiting the others, by Floyd's algorithm.
-    pub(super) fn random_links(&mut self, count: usize) -> SmallVec<[LinkId; 4]> {
+    pub(super) fn random_links(&mut self, count: usize) -> SmallVec<LinkId, 4> {
         let total = self.peers.count();
         if count * count > total {
             let links = self.links();
@@ -328,7 +328,7 @@ impl Action {
 pub(crate) struct Output {
     /// Actions on the message that the handler was called for. Heap-allocated only for very many
     /// links.
-    pub(crate) subject: SmallVec<[Action; 16]>,
+    pub(crate) subject: SmallVec<Action, 16>,
     /// Actions on other messages.
     pub(crate) stored: Vec<(MessageId, Action)>,
     /// Signals that get a frame of their own, each with its list and its data.

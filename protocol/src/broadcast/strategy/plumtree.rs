@@ -128,7 +128,7 @@ struct Tree {
 #[derive(Debug)]
 struct Announcements {
     /// The link and hop count of each announcement, in the order in which to graft.
-    announcers: SmallVec<[(LinkId, u32); 2]>,
+    announcers: SmallVec<(LinkId, u32), 2>,
     /// When to graft the next link.
     due: Monotonic,
 }

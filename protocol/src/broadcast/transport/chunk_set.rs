@@ -1,12 +1,12 @@
 //! A set of the chunks of one message, as a bitmap.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::datagram::transfer::{ChunkRange, FETCH_RANGES_MAX};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChunkSet {
-    words: SmallVec<[u64; 2]>,
+    words: SmallVec<u64, 2>,
     /// The number of chunks in the message.
     total: u32,
     /// The number of chunks in the set.
@@ -16,7 +16,8 @@ pub(crate) struct ChunkSet {
 impl ChunkSet {
     /// The chunks of `ranges` that exist in a message of `total` chunks.
     pub(in crate::broadcast) fn of(total: u32, ranges: &[ChunkRange]) -> Self {
-        let mut set = Self { words: smallvec![0; total.div_ceil(64) as usize], total, len: 0 };
+        let words = std::iter::repeat_n(0, total.div_ceil(64) as usize).collect();
+        let mut set = Self { words, total, len: 0 };
         ranges.iter().for_each(|range| set.insert_range(*range));
         set
     }

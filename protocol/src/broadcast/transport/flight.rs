@@ -272,8 +272,7 @@ impl Flight {
         }
         self.newest_echoed = self.newest_echoed.max(now - age);
 
-        while let Some(&sent) = self.batches.front().filter(|sent| age_of(sent) >= age) {
-            self.batches.pop_front();
+        while let Some(sent) = self.batches.pop_front_if(|sent| age_of(sent) >= age) {
             self.batch_bytes -= sent.bytes;
             if age_of(&sent) == age {
                 self.controller.on_rtt(now, sent, host_wait, fx.sessions.rtt(from));

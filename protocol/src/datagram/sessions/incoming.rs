@@ -194,12 +194,7 @@ impl<'a> Incoming<'a, '_> {
     }
 
     /// Derives one candidate session secret for each network key.
-    fn secrets(
-        &self,
-        initiator: Origin,
-        responder: Origin,
-        nonces: Nonces,
-    ) -> SmallVec<[Secret; 2]> {
+    fn secrets(&self, initiator: Origin, responder: Origin, nonces: Nonces) -> SmallVec<Secret, 2> {
         let session_secret = |(serial, key)| Secret {
             serial,
             ..handshake::session_secret(key, initiator, responder, nonces)
@@ -208,7 +203,7 @@ impl<'a> Incoming<'a, '_> {
     }
 
     /// Returns the secret that verifies the datagram's tag.
-    fn matching_secret(&self, secrets: SmallVec<[Secret; 2]>) -> Result<Secret, Dropped> {
+    fn matching_secret(&self, secrets: SmallVec<Secret, 2>) -> Result<Secret, Dropped> {
         secrets
             .into_iter()
             .find(|secret| self.datagram.is_tagged(&secret.key.0.0))

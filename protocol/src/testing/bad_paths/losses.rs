@@ -21,7 +21,7 @@ const MS: Duration = Duration::from_millis(1);
 fn random_links(nodes: u32, seed: u64) -> Vec<(u32, u32)> {
     let mut all: Vec<u32> = (1..=nodes).collect();
     all.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(seed));
-    let chords = all.chunks_exact(2).map(|pair| (pair[0].min(pair[1]), pair[0].max(pair[1])));
+    let chords = all.as_chunks().0.iter().map(|&[a, b]| (a.min(b), a.max(b)));
     let is_new = |&(a, b): &(u32, u32)| b - a > 1 && (a, b) != (1, nodes);
     chords.filter(is_new).chain((1..=nodes).map(|node| (node, node % nodes + 1))).collect()
 }

@@ -81,8 +81,7 @@ impl ChurnSchedule {
     pub(super) fn next(&mut self, until: Duration, nodes: u32) -> Option<(Duration, Step)> {
         // Restarts that precede the next crash come first.
         let limit = self.crash_at.map_or(until, |at| at.min(until));
-        while let Some((at, node)) = self.restarts.front().copied().filter(|(at, _)| *at <= limit) {
-            self.restarts.pop_front();
+        while let Some((at, node)) = self.restarts.pop_front_if(|(at, _)| *at <= limit) {
             if self.down.get(&node) == Some(&at) {
                 self.down.remove(&node);
                 return Some((at, Step::Restart(node)));

@@ -206,7 +206,7 @@ impl Builder {
         if !options.is_legacy {
             // What is wrong outside the largest component does not matter.
             let is_kept = |node: u32| components[node as usize] == components[kept[0] as usize];
-            let text = Some(text).filter(|_| dialect.format != FileFormat::NodeLinkJson);
+            let text = (dialect.format != FileFormat::NodeLinkJson).then_some(text);
             self.check_spelling(kept.len(), options)?;
             self.check_properties(&conflicts, is_kept, text)?;
             gaps = self.gaps(is_kept, text);

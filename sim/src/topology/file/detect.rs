@@ -41,8 +41,7 @@ const SIGNATURES: [(&str, &str); 20] = [
 /// Returns the format of `text`, which comes from the file `name`.
 pub(super) fn format(text: &str, name: &str) -> Result<FileFormat, ImportError> {
     let content = without_leading_comments(text);
-    let end = (0..=HEAD_BYTES.min(content.len())).rfind(|end| content.is_char_boundary(*end));
-    let head = content[..end.unwrap_or(0)].to_lowercase();
+    let head = content[..content.floor_char_boundary(HEAD_BYTES)].to_lowercase();
 
     if let Some(format) = unsupported(text, &head, name) {
         return Err(ImportError::Unsupported(format.into()));

@@ -66,8 +66,8 @@ pub(super) fn read(text: &str, builder: &mut Builder) -> Result<(), ReadError> {
 fn count_edge_operators(text: &str) -> u64 {
     // The byte before the operator must not be `-`, so that a run of hyphens counts once.
     let is_operator =
-        |bytes: &&[u8]| bytes[1] == b'-' && bytes[0] != b'-' && matches!(bytes[2], b'-' | b'>');
-    text.as_bytes().windows(3).filter(is_operator).take(LINKS_MAX as usize + 1).count() as u64
+        |bytes: &&[u8; 3]| matches!(bytes, [before, b'-', b'-' | b'>'] if *before != b'-');
+    text.as_bytes().array_windows().filter(is_operator).take(LINKS_MAX as usize + 1).count() as u64
 }
 
 /// Skips the keywords and the graph's name before the opening brace.

@@ -99,9 +99,9 @@ fn check_row_count(text: &str) -> Result<(), GraphError> {
     const SHORTEST_ROW: &str = "1 2\n";
     let rows_max = LINKS_MAX as usize + PREAMBLE_ROWS_MAX + 1;
     let starts_row =
-        |pair: &[u8]| pair[0] == b'\n' && !matches!(pair[1], b'\n' | b'\r' | b'#' | b'%');
+        |&&[last, next]: &&[u8; 2]| last == b'\n' && !matches!(next, b'\n' | b'\r' | b'#' | b'%');
     if text.len() > rows_max * SHORTEST_ROW.len()
-        && text.as_bytes().windows(2).filter(|pair| starts_row(pair)).nth(rows_max).is_some()
+        && text.as_bytes().array_windows().filter(starts_row).nth(rows_max).is_some()
     {
         return Err(GraphError::TooManyLinks);
     }

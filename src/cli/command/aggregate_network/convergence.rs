@@ -85,7 +85,7 @@ impl Convergence {
         // Estimates converge to the aggregate of the participants. If that is unknown, any node's
         // final estimate is the reference.
         let (limit, within) = aggregate(task.aggregate, &own);
-        let limit = Some(limit).filter(|_| setup.is_complete);
+        let limit = setup.is_complete.then_some(limit);
         let right = limit.or_else(|| reports.first()?.holds.estimate()).unwrap_or_default();
         let estimates = |of: &dyn Fn(&AggregationInfo) -> Mass| {
             let held = reports.iter().map(of).map(|mass| (mass.value, mass.weight));

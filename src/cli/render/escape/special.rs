@@ -76,7 +76,7 @@ impl Iterator for Special<'_> {
 /// Returns one bit for each byte that is special, or begins a character beyond ASCII.
 #[inline(always)]
 fn candidates_in(block: [u8; BLOCK_BYTES], quote: u8) -> u32 {
-    let block = u8x16::new(block);
+    let block = u8x16::from_array(block);
     let is_control = block.simd_lt(u8x16::splat(b' ')) | block.simd_eq(u8x16::splat(0x7f));
     let is_syntax = block.simd_eq(u8x16::splat(b'\\')) | block.simd_eq(u8x16::splat(quote));
     let is_multibyte = block.simd_ge(u8x16::splat(MULTIBYTE_FROM));

@@ -1,7 +1,7 @@
 //! Sends the copies of a [run](super::run), a batch of consecutive messages. The run is encoded
 //! once, and its frames are shared by all links. A *signal* is a control message of the strategy.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::run;
 use crate::broadcast::coordinator::signals::Signals;
@@ -42,7 +42,7 @@ pub(in crate::broadcast) struct Copier<'a> {
 }
 
 /// The frames of a run, and the length of each.
-type Frames = (Encoded, SmallVec<[u32; 4]>);
+type Frames = (Encoded, SmallVec<u32, 4>);
 
 /// How a run is copied on one link.
 struct CopyFlags {
@@ -59,13 +59,13 @@ pub(in crate::broadcast) struct SendStats {
     /// The copies of each message that were sent or queued.
     pub(in crate::broadcast) sent: u32,
     /// For each message, the bytes of the copies that were sent.
-    pub(in crate::broadcast) bytes: SmallVec<[u64; 2]>,
+    pub(in crate::broadcast) bytes: SmallVec<u64, 2>,
 }
 
 impl SendStats {
     /// Returns the statistics of a run of `messages` for which nothing was sent.
     pub(super) fn none(messages: usize) -> Self {
-        Self { sent: 0, bytes: smallvec![0; messages] }
+        Self { sent: 0, bytes: std::iter::repeat_n(0, messages).collect() }
     }
 
     /// Returns how many messages of the run were handled.

@@ -49,7 +49,7 @@ struct Update {
     copies: Copies,
     stats: SendStats,
     /// The links that got their first copy of these messages, as when a backfill had withheld it.
-    first_links: SmallVec<[LinkId; 4]>,
+    first_links: SmallVec<LinkId, 4>,
 }
 
 impl Broadcast {
@@ -266,12 +266,7 @@ impl Broadcast {
 
 /// Returns the first two short messages of a run of duplicates, which are stored from `slot` on. Only the
 /// largest sample of a period counts: the first may end one, and the second is then the largest of the next.
-fn first_shorts(
-    store: &Store,
-    slot: Slot,
-    run: &[Rumor<'_>],
-    from: LinkId,
-) -> SmallVec<[Short; 2]> {
+fn first_shorts(store: &Store, slot: Slot, run: &[Rumor<'_>], from: LinkId) -> SmallVec<Short, 2> {
     let records = store.messages.iter_from(slot).take(run.len()).enumerate();
     let shorts =
         records.filter(|(_, it)| it.payload().len() <= CHUNK_BYTES && !store.is_arriving(it.id));

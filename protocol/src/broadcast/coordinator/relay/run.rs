@@ -17,7 +17,7 @@ use crate::ids::set::IdRange;
 pub(crate) const RUN_MAX: usize = 64;
 
 /// A run, stored on the stack.
-pub(crate) type Run<'a> = SmallVec<[Rumor<'a>; RUN_MAX]>;
+pub(crate) type Run<'a> = SmallVec<Rumor<'a>, RUN_MAX>;
 
 /// Returns whether `next` may follow `last` in a run. Both must be short enough for parts, and
 /// within the node's limit. A long path is cut to suit each payload, so it allows no run.
