@@ -65,6 +65,17 @@ fn full_store_waits_until_something_arrives() {
     assert_eq!(read_under_load(&mut network), RETENTION as u64 - 1);
 }
 
+/// The burst evicts one of the waiting messages, after which the others fit the protected share.
+#[test]
+fn burst_between_two_flushes_ends_the_wait() {
+    let mut network = with_holes(1, PROTECTED + 1);
+    for _ in 0..RETENTION {
+        network.send(2, "other");
+    }
+    network.run(SECOND / 100);
+    assert_eq!(network.node(2).broadcast.store.ledger.gap_count(), 1);
+}
+
 /// The answer names messages 1 and 2, and the first then arrives.
 #[test]
 fn message_that_is_coming_is_not_given_up() {

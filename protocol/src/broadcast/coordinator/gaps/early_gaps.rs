@@ -111,6 +111,19 @@ impl Broadcast {
         }
     }
 
+    /// Call this before evicting. Between two flushes, a burst can fill the store and evict all but the
+    /// protected messages. The next check would find no danger, and their wait would go on.
+    pub(in crate::broadcast) fn check_room_in_burst(&mut self, fx: &mut Effects) {
+        if self.store.ledger.waiting_since().is_none() {
+            return;
+        }
+
+        let arrived = self.store.arrived() - self.search.get_or_insert_default().early_gaps.checked;
+        if arrived.exceeds(held_back_share(&fx.config.limits)) {
+            self.give_up_costly_holes(fx);
+        }
+    }
+
     /// Gives up the lost messages that hold back endangered ones. Call this in each round of the search.
     pub(super) fn give_up_costly_holes(&mut self, fx: &mut Effects) {
         let lost = self.inquire(fx);
