@@ -437,6 +437,8 @@ fn ordered((a, b): Link) -> Link {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -458,6 +460,6 @@ mod tests {
         let complete = Kind::Random { degree: Some(65_533) };
         let refused = build(complete, 65_534, 1).map(|_| ());
         assert_eq!(refused, Err(Error::TooManyLinks { links: 2_147_319_811 }));
-        assert!(matches!(build(Kind::Circular, u32::MAX, 1), Err(Error::TooManyLinks { .. })));
+        assert_matches!(build(Kind::Circular, u32::MAX, 1), Err(Error::TooManyLinks { .. }));
     }
 }

@@ -36,6 +36,8 @@ impl Changes {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::ProcessId;
     use super::super::test_support::{TempDir, record, write_record};
     use super::*;
@@ -44,7 +46,7 @@ mod tests {
     fn reports_changes_and_removal() {
         let temp = TempDir::new();
         let state = temp.state();
-        assert!(matches!(state.changes("default"), Err(Error::NotRunning(..))));
+        assert_matches!(state.changes("default"), Err(Error::NotRunning(..)));
         let record = record("default", &[ProcessId::current().unwrap()]);
         write_record(&state, &record);
         let mut changes = state.changes("default").unwrap();

@@ -295,6 +295,7 @@ impl StateDir {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use super::super::test_support::{Helper, TempDir, record, write_record};
@@ -372,7 +373,7 @@ mod tests {
             (vec![cut.clone()], vec![true, true, true, false])
         );
         let unknown = state.heal("default", second);
-        assert!(matches!(unknown, Err(Error::UnknownFault(_, 1))), "{unknown:?}");
+        assert_matches!(unknown, Err(Error::UnknownFault(_, 1)), "{unknown:?}");
         let (healed, _) = state.heal("default", None).unwrap();
         assert_eq!(healed, faults[..1]);
         assert_eq!(ongoing_flags(&state), [true, true, false, false]);
@@ -381,7 +382,7 @@ mod tests {
             state.inject_fault("default", cut.clone()).unwrap();
         }
         let more = state.inject_fault("default", cut);
-        assert!(matches!(more, Err(Error::TooManyFaults(_))), "{more:?}");
+        assert_matches!(more, Err(Error::TooManyFaults(_)), "{more:?}");
     }
 
     #[test]
@@ -404,7 +405,7 @@ mod tests {
         let helper = Helper::idle();
         write_record(&state, &record("default", &[helper.process()]));
         let unknown = state.inject_fault("default", partition(&[&[(1, 1)], &[(2, 2)]]));
-        assert!(matches!(unknown, Err(Error::UnknownNode(NodeId(2), _))), "{unknown:?}");
+        assert_matches!(unknown, Err(Error::UnknownNode(NodeId(2), _)), "{unknown:?}");
         assert!(state.load("default").unwrap().faults.is_empty());
     }
 

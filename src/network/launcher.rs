@@ -358,6 +358,7 @@ impl Drop for Children {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use gossip_protocol::testing::start;
@@ -440,7 +441,7 @@ mod tests {
             interrupted.store(progress.done >= 3, Ordering::Relaxed);
         };
         let launched = launch(&temp, READY, 9, &mut interrupt);
-        assert!(matches!(launched, Err(Error::Interrupted)), "{launched:?}");
+        assert_matches!(launched, Err(Error::Interrupted), "{launched:?}");
         assert_none_left(&temp);
     }
 
@@ -469,7 +470,7 @@ mod tests {
         let temp = TempDir::new();
         let text = r"echo $$ >&2; printf '\377\377'; exec 1>&-; kill -STOP $$";
         let launched = launch(&temp, text, 2, &mut |_, _| {});
-        assert!(matches!(launched, Err(Error::NodeDied(..))), "{launched:?}");
+        assert_matches!(launched, Err(Error::NodeDied(..)), "{launched:?}");
         assert_none_left(&temp);
     }
 
@@ -511,7 +512,7 @@ mod tests {
         );
         let addr = SocketAddr::from(([127, 0, 0, 1], 1));
         let launched = launcher.launch(&[PlannedNode { config, addr }]);
-        assert!(matches!(launched, Err(Error::Spawn(named, _)) if named == program));
+        assert_matches!(launched, Err(Error::Spawn(named, _)) if named == program);
     }
 
     #[test]

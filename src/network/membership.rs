@@ -292,6 +292,7 @@ fn registered(dir: &NetworkDir, node: NodeId) -> Result<Option<Record>, Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::super::test_support::{Helper, TempDir, record, script, write_record};
@@ -350,7 +351,7 @@ mod tests {
         fs::create_dir(dir.path.join("network.json.gossip-new")).unwrap();
         let program = script(&temp, "echo started >&2");
         let added = state.add_node("default", None, &program);
-        assert!(matches!(added, Err(Error::State { .. })), "{added:?}");
+        assert_matches!(added, Err(Error::State { .. }), "{added:?}");
         assert!(!dir.log_file(NodeId(2)).exists(), "the others have met it");
     }
 
@@ -361,9 +362,9 @@ mod tests {
         let other = Helper::idle();
         write_record(&state, &record("default", &[other.process()]));
         let twice = state.register("default", &KEY.into(), me(1));
-        assert!(matches!(twice, Err(Error::NodeUp(NodeId(1), _))), "{twice:?}");
+        assert_matches!(twice, Err(Error::NodeUp(NodeId(1), _)), "{twice:?}");
         let foreign = state.register("default", &Key([8; 32]).into(), me(2));
-        assert!(matches!(foreign, Err(Error::OtherKey(_))), "{foreign:?}");
+        assert_matches!(foreign, Err(Error::OtherKey(_)), "{foreign:?}");
         // Node 1 runs in another process, so this one cannot unregister it.
         state.unregister("default", NodeId(1)).unwrap();
         assert_eq!(state.load("default").unwrap().nodes.len(), 1);
@@ -407,13 +408,13 @@ mod tests {
         record.nodes[0].addr.set_port(7_008);
         let (node, addr) = record.next_node(|addr| addr.port() == 7_007).unwrap();
         assert_eq!((node, addr.port()), (NodeId(7), 7_009));
-        assert!(matches!(record.next_node(|_| true), Err(Error::Ports(..))));
+        assert_matches!(record.next_node(|_| true), Err(Error::Ports(..)));
         let peers = record.choose_peers(node, 1, &[]).unwrap();
         assert_eq!(peers.len(), 3);
         record.nodes.clear();
-        assert!(matches!(record.choose_peers(node, 1, &[]), Err(Error::NoPeers(_))));
+        assert_matches!(record.choose_peers(node, 1, &[]), Err(Error::NoPeers(_)));
         record.kind = None;
-        assert!(matches!(record.next_node(|_| false), Err(Error::ByHand(_))));
+        assert_matches!(record.next_node(|_| false), Err(Error::ByHand(_)));
     }
 
     #[test]
@@ -429,6 +430,6 @@ mod tests {
         assert!(numbers.contains(&2) && numbers.contains(&4), "{numbers:?}");
         assert!(numbers.contains(&5) || numbers.contains(&6), "{numbers:?}");
         record.nodes.truncate(1);
-        assert!(matches!(record.choose_peers(NodeId(1), 2, &back), Err(Error::NoPeers(_))));
+        assert_matches!(record.choose_peers(NodeId(1), 2, &back), Err(Error::NoPeers(_)));
     }
 }

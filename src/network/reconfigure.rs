@@ -183,6 +183,8 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::ProcessId;
     use super::super::test_support::{Helper, TempDir, record, write_record};
     use super::*;
@@ -195,7 +197,7 @@ mod tests {
         write_record(&state, &record("default", &[one.process(), two.process()]));
         state.pause_node("default", NodeId(2)).unwrap();
         let rewired = state.rewire("default", (None, None), 1);
-        assert!(matches!(rewired, Err(Error::NoPeers(_))), "{rewired:?}");
+        assert_matches!(rewired, Err(Error::NoPeers(_)), "{rewired:?}");
         assert_eq!(state.load("default").unwrap().rewired, None);
     }
 

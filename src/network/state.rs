@@ -316,6 +316,7 @@ fn write_pid(mut file: &File) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::super::ProcessId;
@@ -360,7 +361,7 @@ mod tests {
             check_name(name).unwrap();
         }
         for name in ["", ".", "..", ".x", "a/b", "/", "a b", "ä", "a\n", "a\0", &"x".repeat(65)] {
-            assert!(matches!(check_name(name), Err(Error::Name(_))), "{name:?}");
+            assert_matches!(check_name(name), Err(Error::Name(_)), "{name:?}");
         }
     }
 
@@ -394,9 +395,9 @@ mod tests {
     #[test]
     fn distinguishes_unknown_version_from_corruption() {
         let parsed = parse(br#"{"version": 7, "whatever": []}"#, Path::new("/there"));
-        assert!(matches!(parsed, Err(Error::StateVersion(_, 7))));
+        assert_matches!(parsed, Err(Error::StateVersion(_, 7)));
         let parsed = parse(br#"{"version": 1, "whatever": []}"#, Path::new("/there"));
-        assert!(matches!(parsed, Err(Error::StateBroken(..))));
+        assert_matches!(parsed, Err(Error::StateBroken(..)));
     }
 
     #[test]
@@ -426,7 +427,7 @@ mod tests {
             other => panic!("{other:?}"),
         }
         // An interrupt ends the wait.
-        assert!(matches!(dir.lock(LOCK_TIMEOUT, &|| true), Err(Error::Interrupted)));
+        assert_matches!(dir.lock(LOCK_TIMEOUT, &|| true), Err(Error::Interrupted));
         drop(held);
         drop(dir.lock_existing().unwrap());
     }
@@ -446,7 +447,7 @@ mod tests {
         dir.remove(&held).unwrap();
         drop(held);
         // The waiter fails whether it opened the lock file before or after the removal.
-        assert!(matches!(waiting.join().unwrap(), Err(Error::NotRunning(..))));
+        assert_matches!(waiting.join().unwrap(), Err(Error::NotRunning(..)));
         assert!(!dir.path.exists());
     }
 
@@ -457,7 +458,7 @@ mod tests {
         // Just before its last step, a removal has left the empty directory.
         make_directory(&dir.path).unwrap();
 
-        assert!(matches!(dir.lock_existing(), Err(Error::NotRunning(..))));
+        assert_matches!(dir.lock_existing(), Err(Error::NotRunning(..)));
         assert!(!dir.path.exists());
     }
 }

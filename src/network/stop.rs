@@ -342,6 +342,7 @@ fn send_to_all(nodes: &[NodeRecord], record: &Record, request: &Request) -> BTre
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::super::ProcessId;
@@ -376,7 +377,7 @@ mod tests {
         assert!(bystander.process().is_alive());
         assert!(!obeys_sigterm.process_is_alive() && !ignores_sigterm.process_is_alive());
         assert!(!dir.record_file().exists());
-        assert!(matches!(temp.state().stop("default", &mut |_| {}), Err(Error::NotRunning(..))));
+        assert_matches!(temp.state().stop("default", &mut |_| {}), Err(Error::NotRunning(..)));
     }
 
     #[test]
@@ -387,7 +388,7 @@ mod tests {
         copied.place = "another".to_owned();
         let dir = write_record(&temp.state(), &copied);
         let stopped = temp.state().stop("default", &mut |_| {});
-        assert!(matches!(stopped, Err(Error::StateBroken(..))), "{stopped:?}");
+        assert_matches!(stopped, Err(Error::StateBroken(..)), "{stopped:?}");
         assert!(bystander.process().is_alive() && dir.record_file().exists());
     }
 
@@ -399,7 +400,7 @@ mod tests {
         let whole = fs::read(dir.record_file()).unwrap();
         fs::write(dir.record_file(), &whole[..whole.len() - 1]).unwrap();
         let stopped = temp.state().stop("default", &mut |_| {});
-        assert!(matches!(stopped, Err(Error::StateBroken(..))));
+        assert_matches!(stopped, Err(Error::StateBroken(..)));
         assert!(helper.process().is_alive());
         assert!(dir.record_file().exists());
     }
@@ -414,10 +415,10 @@ mod tests {
         assert!(!one.process_is_alive() && two.process().is_alive());
         assert!(state.load("default").unwrap().find(NodeId(1)).unwrap().removed);
         let again = state.remove_node("default", NodeId(1));
-        assert!(matches!(again, Err(Error::NodeRemoved(NodeId(1)))));
+        assert_matches!(again, Err(Error::NodeRemoved(NodeId(1))));
         let unknown = state.remove_node("default", NodeId(3));
         let known = Some((NodeId(1), NodeId(2)));
-        assert!(matches!(unknown, Err(Error::UnknownNode(_, found)) if found == known));
+        assert_matches!(unknown, Err(Error::UnknownNode(_, found)) if found == known);
         let report = state.stop("default", &mut |_| {}).unwrap().report;
         assert_eq!(report.signalled, ids(&[2]));
         assert!(report.gone.is_empty());
@@ -436,7 +437,7 @@ mod tests {
         // the cleanup is then left for later.
         let deadline = soon();
         loop {
-            assert!(matches!(state.load("default"), Err(Error::NotRunning(..))));
+            assert_matches!(state.load("default"), Err(Error::NotRunning(..)));
             if !dir.record_file().exists() {
                 break;
             }

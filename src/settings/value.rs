@@ -265,6 +265,8 @@ pub(crate) use deserializers;
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -276,7 +278,7 @@ mod tests {
         for text in ["", ",", "1,", "0", "0-3", "a", "1-", "-3", "1-2-3", "1 2", "gossip-node-"] {
             assert!(nodes(text).is_err(), "{text:?}");
         }
-        assert!(matches!(nodes("8-1"), Err(ValueError::ReversedRange { first: 8, last: 1 })));
+        assert_matches!(nodes("8-1"), Err(ValueError::ReversedRange { first: 8, last: 1 }));
     }
 
     #[test]
@@ -288,7 +290,7 @@ mod tests {
         for text in ["1.01", "1", "20", "-1%", "+1%", "", "%", ".", "nan%", "1e1%", "inf%"] {
             assert!(fraction(text).is_err(), "{text:?}");
         }
-        assert!(matches!(fraction("101%"), Err(ValueError::FractionTooLarge)));
+        assert_matches!(fraction("101%"), Err(ValueError::FractionTooLarge));
     }
 
     #[test]

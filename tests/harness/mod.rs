@@ -13,6 +13,7 @@ pub(crate) mod namespace;
 mod ports;
 mod wait;
 
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{Read, Write};
@@ -197,7 +198,7 @@ impl Lab {
             // The node may accept only some of the texts.
             let offer = Vec::from_iter(rest.iter().take(1_000).map(String::as_str));
             let (ids, refused) = client.send_texts(&offer, 1).unwrap();
-            assert!(matches!(refused, None | Some(Refused::Full)), "{refused:?}");
+            assert_matches!(refused, None | Some(Refused::Full), "{refused:?}");
             rest = &rest[ids.len()..];
         }
     }

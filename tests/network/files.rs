@@ -4,6 +4,7 @@
 //! A `Client` is a client of a node's control port. The
 //! last argument of its `send` says whether to keep waiting for a busy node.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::thread;
@@ -182,7 +183,7 @@ fn queues_clients_beyond_the_limit() {
             scope.spawn(move || {
                 let mut client = Client::connect(addr, &token, TEST_TIMEOUT).unwrap();
                 let refused = client.send(&vec![0; 5 << 20], RELAYS, &mut || true);
-                assert!(matches!(refused, Err(SendError::Refused(Refused::TooLong { .. }))));
+                assert_matches!(refused, Err(SendError::Refused(Refused::TooLong { .. })));
                 let payload = vec![number; 200_000];
                 let id = client.send(&payload, RELAYS, &mut || true).unwrap();
                 assert!(client.payload(id).unwrap() == Some(payload));

@@ -3,6 +3,7 @@
 //! A *seed node* is a node whose address others are given in order to join. The seed of the random
 //! number generator is called `rng_seed`.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Notice, PeerState};
@@ -212,7 +213,7 @@ fn readiness_needs_neighbour_or_sole_seed() {
     simulation.run_for(secs(30)).unwrap();
     assert!(!is_ready(&simulation, 1), "the seed is down");
     let notices = simulation.ask(1, |node, _| [node.next_notice(), node.next_notice()]).unwrap();
-    assert!(matches!(notices, [Some(Notice::SilentSeed { .. }), None]), "{notices:?}");
+    assert_matches!(notices, [Some(Notice::SilentSeed { .. }), None], "{notices:?}");
 
     simulation.set_seeds(&[1, 2]);
     assert_one_network(&mut simulation, secs(2), RNG_SEED);
@@ -235,7 +236,7 @@ fn launched_node_is_ready_only_once_its_seed_node_answers() {
     simulation.run_for(secs(10)).unwrap();
     assert!(!simulation.node(1).unwrap().is_ready());
     let notice = simulation.ask(1, |node, _| node.next_notice()).unwrap();
-    assert!(matches!(notice, Some(Notice::SilentSeed { .. })), "{notice:?}");
+    assert_matches!(notice, Some(Notice::SilentSeed { .. }), "{notice:?}");
     simulation.start(4);
     simulation.run_for(secs(10)).unwrap();
     assert!(simulation.node(1).unwrap().is_ready());

@@ -238,6 +238,7 @@ fn serve(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::{ErrorKind, Read, Write};
 
     use gossip_protocol::{Event, Key, MessageId};
@@ -284,7 +285,7 @@ mod tests {
         }
 
         node.shutdown().unwrap();
-        assert!(matches!(client.ask(&Request::Peers), Err(Error::Closed(_))));
+        assert_matches!(client.ask(&Request::Peers), Err(Error::Closed(_)));
     }
 
     #[test]
@@ -329,7 +330,7 @@ mod tests {
     fn named_request_replaces_a_closed_connection() {
         let (_node, addr, token) = start();
         let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
-        assert!(matches!(client.ask(&Request::Reserved), Err(Error::Closed(_))));
+        assert_matches!(client.ask(&Request::Reserved), Err(Error::Closed(_)));
         assert_eq!(client.statistics().unwrap().get("accepted"), Some(0));
     }
 
@@ -337,7 +338,7 @@ mod tests {
     fn another_networks_token_is_refused() {
         let (_node, addr, _) = start();
         let refused = Client::connect(addr, &Token::of(&Key([2; 32])), TIMEOUT);
-        assert!(matches!(refused, Err(Error::NotAllowed(_))), "{refused:?}");
+        assert_matches!(refused, Err(Error::NotAllowed(_)), "{refused:?}");
     }
 
     #[test]
@@ -347,7 +348,7 @@ mod tests {
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         // Closed, perhaps with a reset, because bytes were left unread.
-        assert!(matches!(stream.read(&mut [0; 16]), Ok(0) | Err(_)));
+        assert_matches!(stream.read(&mut [0; 16]), Ok(0) | Err(_));
         let mut client = Client::connect(addr, &token, TIMEOUT).unwrap();
         assert_eq!(client.ask(&Request::Peers).unwrap(), NO_PEERS);
     }
@@ -385,7 +386,7 @@ mod tests {
         let timeout = Duration::from_secs(1);
         let extra = || Client::connect(addr, &token, timeout);
         let since = crate::runtime::clock::monotonic();
-        assert!(matches!(extra(), Err(Error::Busy(_))));
+        assert_matches!(extra(), Err(Error::Busy(_)));
         let tried_for = crate::runtime::clock::monotonic().since(since);
         assert!(tried_for >= timeout, "{tried_for:?}");
         assert_eq!(clients[0].ask(&Request::Peers).unwrap(), NO_PEERS);

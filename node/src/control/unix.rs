@@ -99,6 +99,7 @@ fn connect(directory: &Path, timeout: Duration) -> io::Result<Socket> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::net::{TcpListener, TcpStream};
     use std::path::PathBuf;
     use std::thread;
@@ -142,7 +143,7 @@ mod tests {
         let mut follower =
             connect().follow(None, &StartAt::Beginning, FollowOptions::default()).unwrap();
         let item = (0..100).find_map(|_| follower.read().unwrap().items.pop());
-        assert!(matches!(item, Some(Item::Message(message)) if message.payload == payload));
+        assert_matches!(item, Some(Item::Message(message)) if message.payload == payload);
         assert_eq!(is_unix(&follower.ask_ahead().unwrap()), is_unix(&client));
 
         // Batches that were asked for in advance come once each, and in order.
@@ -197,7 +198,7 @@ mod tests {
 
         thread::scope(|scope| {
             scope.spawn(|| offer(&mut node, Some(parent.path()), TIMEOUT).unwrap());
-            assert!(matches!(frame::read(&mut client).unwrap(), Reply::Named(Some(_))));
+            assert_matches!(frame::read(&mut client).unwrap(), Reply::Named(Some(_)));
             join(&mut client, elsewhere, TIMEOUT).unwrap();
         });
 

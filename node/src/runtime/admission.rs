@@ -404,6 +404,8 @@ impl Admission {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crossbeam_channel::{Receiver, bounded};
     use gossip_protocol::{Config, Key, NodeId, Outputs, PeerAddr, Refused, Wall};
 
@@ -704,7 +706,7 @@ mod tests {
         admit_and_reply(&mut admission, &mut node, at(1));
         assert_eq!(accepted(&answer), Some(1));
         let several = several.try_recv().unwrap();
-        assert!(matches!(several, Admitted { ids, refusal: Some(_) } if ids.len() == 1));
+        assert_matches!(several, Admitted { ids, refusal: Some(_) } if ids.len() == 1);
     }
 
     #[test]

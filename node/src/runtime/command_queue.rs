@@ -290,6 +290,8 @@ impl Stopper {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// No loop takes the command, as if every wake-up datagram were lost.
@@ -301,7 +303,7 @@ mod tests {
         let (queue, _commands) =
             CommandQueue::new(socket.try_clone().unwrap(), addr, &Limits::default());
         let answer = queue.request::<()>(|_, _| {}).unwrap();
-        assert!(matches!(queue.wait(&answer, Duration::from_millis(40)), Err(Unanswered::Busy)));
+        assert_matches!(queue.wait(&answer, Duration::from_millis(40)), Err(Unanswered::Busy));
         // The first wake-up, and one for each retry interval.
         for _ in 0..3 {
             assert_eq!(socket.recv(&mut [0; 1]).unwrap(), 0);

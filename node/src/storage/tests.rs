@@ -1,5 +1,6 @@
 //! Tests of a whole data directory, on real files.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -144,7 +145,7 @@ fn rejects_whole_batch_if_it_skips_an_index() {
     let (mut data, _) = dir.open().unwrap();
     let batch =
         Batch { identity: Some(vec![1]), first: 1, messages: vec![vec![2]], ..Batch::default() };
-    assert!(matches!(data.commit(&batch), Err(StorageError::Io { .. })));
+    assert_matches!(data.commit(&batch), Err(StorageError::Io { .. }));
     data.commit(&Batch::default()).unwrap();
     drop(data);
     assert_eq!(dir.open().unwrap().1, Contents::default());
@@ -155,7 +156,7 @@ fn refuses_a_locked_directory() {
     let dir = TempDir::new();
     let holder = dir.open().unwrap();
     let before = dir.files();
-    assert!(matches!(dir.open(), Err(StorageError::Locked { .. })));
+    assert_matches!(dir.open(), Err(StorageError::Locked { .. }));
     assert!(dir.files() == before);
     drop(holder);
     dir.open().unwrap();
@@ -169,7 +170,7 @@ fn refuses_a_locked_database_in_an_unlocked_directory() {
     for name in [MARKER, DATABASE] {
         fs::hard_link(dir.0.join(name), other.0.join(name)).unwrap();
     }
-    assert!(matches!(other.open(), Err(StorageError::Locked { .. })));
+    assert_matches!(other.open(), Err(StorageError::Locked { .. }));
     drop(holder);
     other.open().unwrap();
 }
@@ -177,7 +178,7 @@ fn refuses_a_locked_database_in_an_unlocked_directory() {
 #[test]
 fn refuses_a_newer_format_before_reading_anything() {
     let newer = files(&[(MARKER, b""), ("gossip-format-12", b""), (DATABASE, b"unknown")]);
-    assert!(matches!(open_copy(&newer), Err(StorageError::Newer { version: 12, .. })));
+    assert_matches!(open_copy(&newer), Err(StorageError::Newer { version: 12, .. }));
 }
 
 #[test]
@@ -194,10 +195,10 @@ fn refuses_foreign_files() {
         files(&[(DATABASE, &redb), (MARKER, b"")]),
     ] {
         let result = open_copy(&foreign);
-        assert!(matches!(result, Err(StorageError::Foreign { .. })), "{:?}", foreign.keys());
+        assert_matches!(result, Err(StorageError::Foreign { .. }), "{:?}", foreign.keys());
     }
     // A path that is a file instead of a directory is refused too.
-    assert!(matches!(DataDir::open(&path), Err(StorageError::Foreign { .. })));
+    assert_matches!(DataDir::open(&path), Err(StorageError::Foreign { .. }));
     assert!(fs::read(&path).unwrap() == redb);
 }
 
@@ -206,7 +207,7 @@ fn missing_or_empty_file_is_reported_as_corruption() {
     let mut unmarked = Sample::new().closed;
     unmarked.retain(|name, _| name != MARKER);
     for damaged in [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")]), unmarked] {
-        assert!(matches!(open_copy(&damaged), Err(StorageError::Corrupt { .. })));
+        assert_matches!(open_copy(&damaged), Err(StorageError::Corrupt { .. }));
     }
 }
 
@@ -300,7 +301,7 @@ fn creation_survives_a_kill_at_any_step() {
         disk.fail_after(operations, Errno::NOSPC);
         match disk.open(&dir.0) {
             Ok(_) => break,
-            Err(error) => assert!(matches!(error, StorageError::Full { .. }), "{error:?}"),
+            Err(error) => assert_matches!(error, StorageError::Full { .. }, "{error:?}"),
         }
         assert_eq!(dir.open().unwrap().1, Contents::default());
         assert!(dir.files().keys().eq([MARKER, DATABASE]));
@@ -363,7 +364,7 @@ fn failed_commit_is_atomic_and_retryable() {
                 result => panic!("{errno} after {operations} operations: {result:?}"),
             }
         }
-        assert!(matches!(dir.open(), Err(StorageError::Locked { .. })));
+        assert_matches!(dir.open(), Err(StorageError::Locked { .. }));
 
         disk.heal();
         data.commit(&batch).unwrap();
@@ -384,9 +385,9 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
         let batch =
             Batch { first: contents.end(), messages: vec![vec![1; bytes]], ..Batch::default() };
         disk.fail_after(0, Errno::NOSPC);
-        assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
+        assert_matches!(data.commit(&batch), Err(StorageError::Full { .. }));
         disk.take_bytes_read();
-        assert!(matches!(data.commit(&batch), Err(StorageError::Full { .. })));
+        assert_matches!(data.commit(&batch), Err(StorageError::Full { .. }));
         // Checking for free space reads at most one byte.
         assert!(disk.take_bytes_read() <= 1);
     }

@@ -1,5 +1,6 @@
 //! The async handle, on an executor with one thread.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ async fn concurrent_sends_are_read_after_the_shutdown() {
     assert_eq!(BTreeSet::from_iter(all.into_iter().filter_map(payload)).len(), 2_000);
     assert_eq!(timeout(TIMEOUT, members.count()).await, Ok(1));
     timeout(TIMEOUT, idle).await.unwrap().unwrap();
-    assert!(matches!(node.send("", "late").await, Err(Error::Stopped)));
+    assert_matches!(node.send("", "late").await, Err(Error::Stopped));
 }
 
 #[tokio::test]
@@ -78,12 +79,12 @@ async fn neither_a_wait_nor_the_last_drop_blocks() {
     let [first, second] = pair().await;
     mute(first.blocking());
     let unconfirmed = first.send_confirmed("", "only here", 1, SHORT_WAIT).await;
-    assert!(matches!(unconfirmed, Err(Error::Unconfirmed { replicas: 0, .. })));
+    assert_matches!(unconfirmed, Err(Error::Unconfirmed { replicas: 0, .. }));
     assert!(first.send_confirmed("", "cancelled", 1, Duration::MAX).now_or_never().is_none());
     let stopping = first.blocking().clone();
     drop(first);
     // The handover is still in progress, and succeeds once the node is heard again.
-    assert!(matches!(stopping.send("", "late"), Err(Error::Refused(Refused::Leaving))));
+    assert_matches!(stopping.send("", "late"), Err(Error::Refused(Refused::Leaving)));
     stopping.set_faults(Vec::new()).unwrap();
     assert_eq!(stopping.wait(), Ok(()));
     second.shutdown().await.unwrap();

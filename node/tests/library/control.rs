@@ -1,5 +1,6 @@
 //! Queries about the cluster, over the control port of an embedded node.
 
+use std::assert_matches;
 use std::net::UdpSocket;
 use std::thread;
 use std::time::Duration;
@@ -54,7 +55,7 @@ fn one_client_makes_requests_of_every_kind() {
     }
     assert_eq!(client.options().unwrap(), NodeOptions::default());
     assert_eq!(client.member().unwrap().node, NodeId(2));
-    assert!(matches!(client.ask(&Request::Peers).unwrap(), Response::Peers(_)));
+    assert_matches!(client.ask(&Request::Peers).unwrap(), Response::Peers(_));
 }
 
 #[test]

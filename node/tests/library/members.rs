@@ -1,5 +1,7 @@
 //! The member table, its events and tags.
 
+use std::assert_matches;
+
 use gossip_node::members::{self, Event, EventKind, State, TAG_BYTES_MAX};
 use gossip_node::protocol::NodeOptions;
 use gossip_node::{Error, Handle, NodeId, SpawnError, Subscription};
@@ -47,7 +49,7 @@ fn follows_a_member_from_join_to_forgetting() {
         (EventKind::Updated, [("zone".into(), "b".into())].into())
     );
     wait_until("the table is complete", || first.member_table().unwrap().is_complete);
-    assert!(matches!(first.forget_member(node), Err(Error::Members(members::Error::Alive(_)))));
+    assert_matches!(first.forget_member(node), Err(Error::Members(members::Error::Alive(_))));
 
     second.shutdown().unwrap();
     assert_eq!(next_about(&events, node, |_| true).member.state, State::Left);
@@ -78,9 +80,9 @@ fn invalid_tags_change_nothing() {
     let node = builder().tag("role", "db").spawn().unwrap();
     // The update as a whole exceeds the size limit, so the small tag must not be set either.
     let large = [("zone", "b".into()), ("large", "x".repeat(TAG_BYTES_MAX - 10))];
-    assert!(matches!(node.set_tags(large), Err(Error::Members(members::Error::TagsTooLarge))));
+    assert_matches!(node.set_tags(large), Err(Error::Members(members::Error::TagsTooLarge)));
     assert_eq!(node.member_table().unwrap().members[0].tags.len(), 1);
-    assert!(matches!(builder().tag("a=b", "").spawn(), Err(SpawnError::Tags(_))));
+    assert_matches!(builder().tag("a=b", "").spawn(), Err(SpawnError::Tags(_)));
 }
 
 #[test]
@@ -88,7 +90,7 @@ fn table_can_be_turned_off() {
     let mut options = NodeOptions::default();
     options.member_table = Some(false);
     let [without_table, with_table] = pair(builder().options(options));
-    assert!(matches!(without_table.follow_members(), Err(Error::Members(members::Error::Off))));
+    assert_matches!(without_table.follow_members(), Err(Error::Members(members::Error::Off)));
     // The node that has a table lists only itself, and knows that the list is incomplete.
     let table = with_table.member_table().unwrap();
     assert_eq!((table.members.len(), table.is_complete), (1, false));

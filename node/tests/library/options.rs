@@ -1,5 +1,6 @@
 //! The builder's options, valid and invalid.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use gossip_node::protocol::{ConfigError, MemberState, Timing};
@@ -11,17 +12,17 @@ use crate::harness::*;
 fn invalid_options_have_typed_errors() {
     let error = |builder: gossip_node::Builder| builder.spawn().unwrap_err();
     let seed = error(builder().join(["127.0.0.1:port"]));
-    assert!(matches!(seed, SpawnError::Seed(seed, _) if seed == "127.0.0.1:port"));
+    assert_matches!(seed, SpawnError::Seed(seed, _) if seed == "127.0.0.1:port");
     let number = error(builder().number(NodeId(0)));
-    assert!(matches!(number, SpawnError::Config(ConfigError::NodeZero)));
-    assert!(matches!(error(builder().limits(retaining(0))), SpawnError::Config(_)));
-    assert!(matches!(error(builder().links(1)), SpawnError::Cluster(_)));
-    assert!(matches!(error(builder().name("two\nlines")), SpawnError::Cluster(_)));
+    assert_matches!(number, SpawnError::Config(ConfigError::NodeZero));
+    assert_matches!(error(builder().limits(retaining(0))), SpawnError::Config(_));
+    assert_matches!(error(builder().links(1)), SpawnError::Cluster(_));
+    assert_matches!(error(builder().name("two\nlines")), SpawnError::Cluster(_));
 
     let node = builder().spawn().unwrap();
     // One seed more than the limit of 64.
     let seeds = error(builder().join([node.local_addr(); 65]));
-    assert!(matches!(seeds, SpawnError::Runtime(_)));
+    assert_matches!(seeds, SpawnError::Runtime(_));
 }
 
 #[test]
@@ -30,7 +31,7 @@ fn commit_interval_is_bounded_and_needs_a_directory() {
     let minute = Duration::from_secs(60);
     let too_long = builder().data_dir(directory.path()).commit_interval(minute * 2);
     for builder in [builder().commit_interval(minute), too_long] {
-        assert!(matches!(builder.spawn().unwrap_err(), SpawnError::CommitInterval));
+        assert_matches!(builder.spawn().unwrap_err(), SpawnError::CommitInterval);
     }
 }
 
@@ -39,10 +40,10 @@ fn rejects_busy_port_or_directory() {
     let [used, free] = [TempDir::new(), TempDir::new()];
     let node = builder().data_dir(used.path()).spawn().unwrap();
     let error = builder().data_dir(used.path()).spawn().unwrap_err();
-    assert!(matches!(error, SpawnError::Storage(StorageError::Locked { .. })), "{error}");
+    assert_matches!(error, SpawnError::Storage(StorageError::Locked { .. }), "{error}");
 
     let error = builder().listen(node.local_addr()).data_dir(free.path()).spawn().unwrap_err();
-    assert!(matches!(error, SpawnError::Runtime(runtime::Error::PortTaken(_))), "{error}");
+    assert_matches!(error, SpawnError::Runtime(runtime::Error::PortTaken(_)), "{error}");
     // The failed start has not left its directory locked.
     builder().data_dir(free.path()).spawn().unwrap();
 }
@@ -86,7 +87,7 @@ fn eviction_survives_restart() {
 
     let node = durable.spawn().unwrap();
     let item = node.subscribe("").unwrap().recv_timeout(TIMEOUT).unwrap();
-    assert!(matches!(item, Item::Gap(gap) if (gap.first, gap.last) == (id, id)), "{item:?}");
+    assert_matches!(item, Item::Gap(gap) if (gap.first, gap.last) == (id, id), "{item:?}");
 }
 
 #[test]

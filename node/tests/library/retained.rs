@@ -1,5 +1,6 @@
 //! Retained values and connectivity events.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use gossip_node::{
@@ -104,12 +105,12 @@ fn subscription_yields_values_then_changes() {
 fn sender_refuses_invalid_and_excess_values() {
     // The limit on topics derives from `id_ranges_max`, and is two here. A cleared topic counts.
     let node = builder().limits(Limits { id_ranges_max: 20, ..<_>::default() }).spawn().unwrap();
-    assert!(matches!(node.send_retained("", "x"), Err(Error::Retain(RetainError::NoTopic))));
-    assert!(matches!(node.send_retained("a", ""), Err(Error::Refused(Refused::Empty))));
+    assert_matches!(node.send_retained("", "x"), Err(Error::Retain(RetainError::NoTopic)));
+    assert_matches!(node.send_retained("a", ""), Err(Error::Refused(Refused::Empty)));
     node.send_retained("a", "x").unwrap();
     node.clear_retained("b").unwrap();
     let full = node.send_retained("c", "x");
-    assert!(matches!(full, Err(Error::Retain(RetainError::TooManyTopics { topics_max: 2 }))));
+    assert_matches!(full, Err(Error::Retain(RetainError::TooManyTopics { topics_max: 2 })));
     assert_eq!(node.status().unwrap().counters.accepted, 2);
 }
 
@@ -147,7 +148,7 @@ fn value_set_after_a_start_waits_for_the_stamp() {
     seed.send_retained("a", "old").unwrap();
     mute(&seed);
     let joiner = builder().join([seed.local_addr()]).discovery_time(TIMEOUT).spawn().unwrap();
-    assert!(matches!(joiner.wait_caught_up(SHORT_WAIT), Err(Error::NotCaughtUp)));
+    assert_matches!(joiner.wait_caught_up(SHORT_WAIT), Err(Error::NotCaughtUp));
     joiner.send_retained_timeout("a", "hasty", Duration::ZERO).unwrap();
     joiner.clear_retained_timeout("a", Duration::ZERO).unwrap();
     seed.set_faults(Vec::new()).unwrap();

@@ -1,5 +1,6 @@
 //! `enqueue` and `flush` neither lose nor reorder a message.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -48,12 +49,12 @@ fn stream_stays_ordered_across_topics() {
 fn invalid_message_is_refused_at_once() {
     let node =
         builder().limits(Limits { text_bytes_max: 2_000, ..Limits::default() }).spawn().unwrap();
-    assert!(matches!(node.enqueue("t", ""), Err(Error::Refused(Refused::Empty))));
-    assert!(matches!(node.enqueue("t", [0; 2_001]), Err(Error::Refused(Refused::TooLong { .. }))));
-    assert!(matches!(node.enqueue(&"t".repeat(9_999), "x"), Err(Error::Topic(_))));
+    assert_matches!(node.enqueue("t", ""), Err(Error::Refused(Refused::Empty)));
+    assert_matches!(node.enqueue("t", [0; 2_001]), Err(Error::Refused(Refused::TooLong { .. })));
+    assert_matches!(node.enqueue(&"t".repeat(9_999), "x"), Err(Error::Topic(_)));
     node.flush().unwrap();
     node.shutdown().unwrap();
-    assert!(matches!(node.enqueue("t", "x"), Err(Error::Stopped)));
+    assert_matches!(node.enqueue("t", "x"), Err(Error::Stopped));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The send methods, and what they wait for.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
@@ -60,12 +61,12 @@ fn full_window_applies_backpressure() {
         }
         assert!(ids.len() <= in_flight_max, "the window never closes");
     };
-    assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
+    assert_matches!(error, Error::Refused(Refused::Full), "{error}");
 
     // `send_timeout` fails after its timeout.
     let start = clock::monotonic();
     let error = node.send_timeout("t", "refused", SHORT_WAIT).unwrap_err();
-    assert!(matches!(error, Error::Refused(Refused::Full)), "{error}");
+    assert_matches!(error, Error::Refused(Refused::Full), "{error}");
     assert!(clock::monotonic().since(start) >= SHORT_WAIT);
 
     // `send` blocks until the window opens again.
@@ -107,7 +108,7 @@ fn burst_stops_at_invalid_payload() {
     for sender in [builder(), builder().data_dir(directory.path())] {
         let (node, mut ids) = (sender.spawn().unwrap(), Vec::new());
         let error = node.send_all("t", &["one", "two", "", "four"], &mut ids).unwrap_err();
-        assert!(matches!(error, Error::Refused(Refused::Empty)), "{error}");
+        assert_matches!(error, Error::Refused(Refused::Empty), "{error}");
         assert_eq!((ids.len(), node.status().unwrap().messages), (2, 2));
     }
 }
@@ -116,11 +117,11 @@ fn burst_stops_at_invalid_payload() {
 fn invalid_messages_are_refused() {
     let node = builder().spawn().unwrap();
     let too_long = vec![0; Limits::default().message_bytes_max() + 1];
-    assert!(matches!(node.send("t", too_long), Err(Error::Refused(Refused::TooLong { .. }))));
-    assert!(matches!(node.try_send("t", ""), Err(Error::Refused(Refused::Empty))));
+    assert_matches!(node.send("t", too_long), Err(Error::Refused(Refused::TooLong { .. })));
+    assert_matches!(node.try_send("t", ""), Err(Error::Refused(Refused::Empty)));
     for topic in ["a\nb", &"t".repeat(256)] {
-        assert!(matches!(node.send(topic, "x"), Err(Error::Topic(_))));
-        assert!(matches!(node.subscribe(topic), Err(Error::Topic(_))));
+        assert_matches!(node.send(topic, "x"), Err(Error::Topic(_)));
+        assert_matches!(node.subscribe(topic), Err(Error::Topic(_)));
         // An empty burst has no message to refuse.
         node.send_all(topic, &[""; 0], &mut Vec::new()).unwrap();
     }

@@ -1,5 +1,6 @@
 //! What a stopping node hands over and reports. `tests/resources.rs` checks what it releases.
 
+use std::assert_matches;
 use std::thread;
 use std::time::Duration;
 
@@ -48,11 +49,11 @@ fn stops_clones_and_wakes_waiters() {
         node.shutdown().unwrap();
         assert_eq!(waiter.join().unwrap(), Ok(()));
         assert_eq!(subscriber.join().unwrap(), None);
-        assert!(matches!(sender.join().unwrap(), Err(Error::Unconfirmed { .. })));
+        assert_matches!(sender.join().unwrap(), Err(Error::Unconfirmed { .. }));
     });
-    assert!(matches!(clone.send("t", "x"), Err(Error::Stopped)));
-    assert!(matches!(clone.subscribe("t"), Err(Error::Stopped)));
-    assert!(matches!(clone.members(), Err(Error::Stopped)));
+    assert_matches!(clone.send("t", "x"), Err(Error::Stopped));
+    assert_matches!(clone.subscribe("t"), Err(Error::Stopped));
+    assert_matches!(clone.members(), Err(Error::Stopped));
     assert_eq!(clone.shutdown(), Ok(()));
 }
 

@@ -3,6 +3,7 @@
 //! To *rekey* is to replace a session's encryption keys through a new key exchange. To *rotate* is
 //! to replace the network key, which authenticates the members.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::network::{KEY, MODES, TestNetwork, addr};
@@ -107,8 +108,8 @@ fn required_encryption_never_falls_back() {
     // Each node has only its own half of the messages.
     assert_eq!((network.stored_count(1), network.stored_count(2)), (sent / 2, sent / 2));
     assert!(!is_readable(&network, 1, "banana"));
-    assert!(matches!(network.node(1).next_notice(), Some(Notice::PeerSendsClearText { .. })));
-    assert!(matches!(network.node(2).next_notice(), Some(Notice::PeerRequiresEncryption { .. })));
+    assert_matches!(network.node(1).next_notice(), Some(Notice::PeerSendsClearText { .. }));
+    assert_matches!(network.node(2).next_notice(), Some(Notice::PeerRequiresEncryption { .. }));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! A *stamp* is the logical time that orders a message. A *gap* is what a subscription yields in
 //! place of messages that the node cannot deliver.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -74,7 +75,7 @@ fn restore_preserves_items_and_clock() {
         let id = network.send(1, "later");
         network.run(SECOND * 15);
         let last = network.read(2, StartAt::Beginning).pop();
-        assert!(matches!(last, Some(Item::Message(it)) if it.id == id && it.stamp.time > 1 << 60));
+        assert_matches!(last, Some(Item::Message(it)) if it.id == id && it.stamp.time > 1 << 60);
         assert_eq!(
             (network.node(1).unshared().count(), network.node(1).delivery_status().gaps),
             (0, 0)

@@ -85,6 +85,8 @@ fn add_random_links(nodes: u32, min: u32, max: u32, links: &mut Vec<Link>, rng: 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rand::SeedableRng;
 
     use super::super::{Bounds, Error, Graph, NoBounds, build_within, measure, neighbours};
@@ -133,8 +135,8 @@ mod tests {
         assert_eq!(refused(9, 3, 3), Some(NoBounds::OddEnds));
         assert_eq!(refused(2, 1, 1), None);
         assert_eq!(refused(9, 3, 4), None);
-        assert!(matches!(built(0, 1, 1, 1), Err(Error::NoNodes)));
-        assert!(matches!(built(60_000, 1_000, 1_000, 1), Err(Error::TooManyLinks { .. })));
+        assert_matches!(built(0, 1, 1, 1), Err(Error::NoNodes));
+        assert_matches!(built(60_000, 1_000, 1_000, 1), Err(Error::TooManyLinks { .. }));
     }
 
     #[test]

@@ -199,6 +199,8 @@ fn parse_time(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::seq::IndexedRandom;
     use rand::{RngExt, SeedableRng};
@@ -291,7 +293,7 @@ mod tests {
             r#"{"id":"8.1"}]"#,
         ] {
             let text = format!(r#"{{"kind":"gossip-cursor","format":1,"positions":[{entries}]}}"#);
-            assert!(matches!(error(&text), FormatError::Corrupt(_)), "{text}");
+            assert_matches!(error(&text), FormatError::Corrupt(_), "{text}");
         }
     }
 }

@@ -170,6 +170,8 @@ fn share(nodes: &Chosen) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -205,9 +207,9 @@ mod tests {
 
     #[test]
     fn contradictions_are_rejected() {
-        assert!(matches!(parse("a:60%,b:41%"), Err(ValueError::ClassesExceedAll)));
-        assert!(matches!(parse("a:1-5,9,b:7-9"), Err(ValueError::ClassesOverlap(9))));
-        assert!(matches!(parse(&["a"; CLASSES_MAX + 1].join(",")), Err(ValueError::ClassCount(_))));
+        assert_matches!(parse("a:60%,b:41%"), Err(ValueError::ClassesExceedAll));
+        assert_matches!(parse("a:1-5,9,b:7-9"), Err(ValueError::ClassesOverlap(9)));
+        assert_matches!(parse(&["a"; CLASSES_MAX + 1].join(",")), Err(ValueError::ClassCount(_)));
         for text in ["", "a,", "a:", ":1", "a,3", "a:10%,3", "a:0", "a:5-1", "d"] {
             assert!(parse(text).is_err(), "{text:?}");
         }

@@ -88,6 +88,8 @@ fn check_processes_within(nodes: u32, limits: Vec<TaskLimit>) -> Result<(), Erro
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -96,7 +98,7 @@ mod tests {
         assert_eq!(last, [SocketAddr::from(([127, 0, 0, 1], 65_535))]);
         for (origin, nodes) in [(65_535, 1), (65_000, 536), (7_000, u32::MAX)] {
             let error = addresses(origin, nodes).unwrap_err();
-            assert!(matches!(error, Error::Ports(..)), "{error}");
+            assert_matches!(error, Error::Ports(..), "{error}");
         }
         assert_eq!(addresses(65_000, 535).unwrap().len(), 535);
     }

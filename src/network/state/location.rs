@@ -67,6 +67,7 @@ fn private_directory(shared: &Path) -> Result<Option<PathBuf>, Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -86,7 +87,7 @@ mod tests {
             let state = locate(xdg.map(PathBuf::from), home(), &[]).unwrap();
             assert_eq!(state, temp.path().join(".local/state/gossip"));
         }
-        assert!(matches!(locate(Some("x".into()), Some("".into()), &[]), Err(Error::NoHome)));
+        assert_matches!(locate(Some("x".into()), Some("".into()), &[]), Err(Error::NoHome));
     }
 
     #[test]
@@ -107,10 +108,10 @@ mod tests {
         let temp = TempDir::new();
         let (path, locate) = (private(temp.path()), || locate(None, None, &[temp.path()]));
         symlink(temp.path(), &path).unwrap();
-        assert!(matches!(locate(), Err(Error::StateBroken(..))));
+        assert_matches!(locate(), Err(Error::StateBroken(..)));
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).unwrap();
-        assert!(matches!(locate(), Err(Error::StateOpen(..))));
+        assert_matches!(locate(), Err(Error::StateOpen(..)));
     }
 }

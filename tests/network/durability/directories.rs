@@ -3,6 +3,7 @@
 //! In `start(&lab, 1, "2 --data-dir data")`, the 1 selects a port and the 2 is the node's number.
 //! In a command, `local` names the only running node.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -127,7 +128,7 @@ fn eviction_survives_restart() {
     let mut follower =
         connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning, Default::default()).unwrap();
     let items = follower.read().unwrap().items;
-    assert!(matches!(items[0], Item::Gap(gap) if gap.count() == 900), "{:?}", items[0]);
+    assert_matches!(items[0], Item::Gap(gap) if gap.count() == 900, "{:?}", items[0]);
     // One gap for the evicted messages, and the 100 messages that were kept.
     assert_eq!(items.len(), 101);
     // The node itself missed nothing, so it counts no gap.
@@ -174,8 +175,8 @@ fn full_disk_still_relays() {
 
     // The first send discovers the failure, and later ones are refused. Relaying continues.
     limit_files(middle.pid(), Some(1));
-    assert!(matches!(send("unsaved"), Err(SendError::Storage(_))));
-    assert!(matches!(send("refused"), Err(SendError::Storage(failure)) if !failure.was_relayed));
+    assert_matches!(send("unsaved"), Err(SendError::Storage(_)));
+    assert_matches!(send("refused"), Err(SendError::Storage(failure)) if !failure.was_relayed);
     lab.fails("send-message 2 refused");
     lab.ok("send-message 1 relayed");
     wait_for("the relayed message", || texts(&lab, "3 all").contains(&"relayed".into()));

@@ -1,5 +1,6 @@
 //! Retention keeps the newest messages in whatever order history arrives, and only a miss alerts.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use gossip_protocol::{Item, Limits, MessageId};
@@ -78,7 +79,7 @@ fn only_a_miss_is_counted_and_only_once() {
         let mut simulation = full_cluster(is_durable);
         for _ in 0..2 {
             assert_eq!(missed(&simulation), 0);
-            assert!(matches!(simulation.take_items(3)[0], Item::Gap(gap) if gap.count() == 50));
+            assert_matches!(simulation.take_items(3)[0], Item::Gap(gap) if gap.count() == 50);
             restart(&mut simulation, 3);
         }
         simulation.set_faults(partition(&[(1, 2)], &[(3, 3)]));

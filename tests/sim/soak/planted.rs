@@ -1,5 +1,6 @@
 //! The soak gives the right verdict on planted misses and violations.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use gossip_sim::simulator::bounds::Bound;
@@ -127,7 +128,7 @@ fn stale_entry_fails() {
 
     assert_eq!(known.check(&plan, "A rewritten page."), Err(EntryError::Undocumented));
     assert_eq!(known.check(&healthy(), PAGE), Err(EntryError::NoViolation));
-    assert!(matches!(entry("another").check(&plan, PAGE), Err(EntryError::OtherViolation(_))));
+    assert_matches!(entry("another").check(&plan, PAGE), Err(EntryError::OtherViolation(_)));
 
     let mut verdict = clean_soak(100);
     verdict.on_known(&known, &healthy(), PAGE);
@@ -139,5 +140,5 @@ fn known_seed_must_pass_with_default_settings() {
     let plan = delayed_by(secs(351));
     let violation = run_plan(&plan).violation.unwrap();
 
-    assert!(matches!(entry(&violation).check(&plan, PAGE), Err(EntryError::FailsWithDefaults(_))));
+    assert_matches!(entry(&violation).check(&plan, PAGE), Err(EntryError::FailsWithDefaults(_)));
 }

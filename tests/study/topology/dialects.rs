@@ -5,6 +5,8 @@
 //! `Told` values) and `warnings` (remarks on how it understood the file). Expected links are
 //! written as `a-b`, separated by spaces.
 
+use std::assert_matches;
+
 use gossip_sim::topology::file::decode::DecodeError;
 use gossip_sim::topology::file::link_traits::Property;
 use gossip_sim::topology::file::{
@@ -145,10 +147,10 @@ fn encodings_and_gzip_change_nothing() {
         with_bom_and_crlf.into_bytes(),
     ];
     assert_read(&files, "Genève-Zürich Zürich-Берн");
-    assert!(matches!(
+    assert_matches!(
         import_error(&gzip(text.as_bytes())[..20]),
         ImportError::Decode(DecodeError::Gzip(_))
-    ));
+    );
 }
 
 #[test]
@@ -156,7 +158,7 @@ fn encoding_is_never_guessed() {
     let text = "Zug,Bör\nBör,Bär\n";
     let latin = b"Zug,Chur\rChur,B\xe4r\r";
     let error = import_error(latin);
-    assert!(matches!(error, ImportError::Decode(DecodeError::Encoding { line: 2, .. })), "{error}");
+    assert_matches!(error, ImportError::Decode(DecodeError::Encoding { line: 2, .. }), "{error}");
     let unmarked = utf16(text, u16::to_le_bytes);
     assert_eq!(import_error(&unmarked), DecodeError::Binary.into());
 
@@ -283,7 +285,7 @@ fn properties_of_dropped_links_do_not_matter() {
 #[test]
 fn likely_typos_are_refused() {
     for file in ["Bern,Zug\nZug,bern.\n", "1 2\n2 １\n", "1 2\n2 3\n3 4\n4 5\n5 l\n"] {
-        assert!(matches!(import_error(file), ImportError::Spelling { .. }), "{file}");
+        assert_matches!(import_error(file), ImportError::Spelling { .. }, "{file}");
         read_with(file, |options| options.is_size_known = true).unwrap();
     }
     assert_eq!(read("hub 1\nhub 2\nhub 3\nhub 4\nhub 5\n").graph.node_count(), 6);
@@ -372,7 +374,7 @@ fn lookalike_formats_are_rejected_by_name() {
     ] {
         let error = import_error(file);
         let ImportError::Ambiguous { cause, .. } = &error else { panic!("{file}: {error}") };
-        assert!(matches!(cause, Ambiguity::Resembles(it) if it.contains(name)), "{file}: {error}");
+        assert_matches!(cause, Ambiguity::Resembles(it) if it.contains(name), "{file}: {error}");
     }
 }
 
@@ -403,7 +405,7 @@ fn broken_row_reports_its_line() {
         "5,6\n6,7\n7,\"5\n7,\"9\n",
         "5 -- 6\n6 -- 7\n7 -- 8 -- 9\n",
     ] {
-        assert!(matches!(import_error(file), ImportError::Syntax { line: 3, .. }), "{file}");
+        assert_matches!(import_error(file), ImportError::Syntax { line: 3, .. }, "{file}");
     }
 }
 
@@ -435,5 +437,5 @@ fn index_column_is_ambiguous() {
 #[test]
 fn numeric_header_is_ambiguous() {
     let error = import_error("0,1\nann,bob\nbob,cy\ncy,ann\n");
-    assert!(matches!(error, ImportError::Ambiguous { cause: Ambiguity::Header(_), .. }), "{error}");
+    assert_matches!(error, ImportError::Ambiguous { cause: Ambiguity::Header(_), .. }, "{error}");
 }

@@ -2,6 +2,8 @@
 //!
 //! Expected links are written as `a-b`, separated by spaces, and latencies are in microseconds.
 
+use std::assert_matches;
+
 use gossip_sim::topology::file::{Count, FileFormat, Gap, GraphError, ImportError, Warning};
 
 use super::imported::{import_error, latencies, links, read};
@@ -80,10 +82,10 @@ fn doctype_entities_are_not_expanded() {
     };
     assert_eq!(links(&read(file("SYSTEM 'missing.dtd'", "x"))), "x-y");
     assert_eq!(links(&read(file("[<!ENTITY e 'x'>]", "x"))), "x-y");
-    assert!(matches!(
+    assert_matches!(
         import_error(file("[<!ENTITY e 'x'>]", "&e;")),
         ImportError::Syntax { line: 3, .. }
-    ));
+    );
 }
 
 #[test]

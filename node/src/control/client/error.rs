@@ -69,15 +69,17 @@ pub(super) fn classify(addr: SocketAddr, timeout: Duration) -> impl Fn(io::Error
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn only_an_oversized_frame_is_too_long() {
         let classify = classify(([127, 0, 0, 1], 0).into(), Duration::ZERO);
         let oversized = frame::write(&mut io::sink(), &"x".repeat(FRAME_BYTES_MAX as usize));
-        assert!(matches!(classify(oversized.unwrap_err()), Error::TooLong));
-        assert!(matches!(classify(rustix::io::Errno::INVAL.into()), Error::Closed(_)));
+        assert_matches!(classify(oversized.unwrap_err()), Error::TooLong);
+        assert_matches!(classify(rustix::io::Errno::INVAL.into()), Error::Closed(_));
         // This is how the standard library rejects a timeout of zero.
-        assert!(matches!(classify(ErrorKind::InvalidInput.into()), Error::Io(..)));
+        assert_matches!(classify(ErrorKind::InvalidInput.into()), Error::Io(..));
     }
 }

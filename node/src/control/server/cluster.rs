@@ -66,6 +66,7 @@ fn write_survey(stream: &mut impl Write, survey: Survey) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use gossip_protocol::testing::start;
@@ -98,7 +99,7 @@ mod tests {
         let mut stream = &bytes[..];
         for state in [MemberState::Alive, MemberState::NoAnswer, MemberState::Alive] {
             let response = frame::read(&mut stream).unwrap();
-            assert!(matches!(response, ClusterResponse::Member(member) if member.state == state));
+            assert_matches!(response, ClusterResponse::Member(member) if member.state == state);
         }
         let end: ClusterResponse = frame::read(&mut stream).unwrap();
         assert_eq!(end, ClusterResponse::End { truncated: true });

@@ -1,5 +1,7 @@
 //! Tests of a journal whose disk hangs, and of its commit interval. Time is simulated.
 
+use std::assert_matches;
+
 use gossip_protocol::testing::start;
 use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Topic};
 
@@ -119,7 +121,7 @@ impl Fixture {
 /// Returns the messages that were relayed before a storage failure.
 #[track_caller]
 fn unsaved(admitted: Admitted) -> Vec<MessageId> {
-    assert!(matches!(admitted.refusal, Some(Refusal::Storage(_))), "{admitted:?}");
+    assert_matches!(admitted.refusal, Some(Refusal::Storage(_)), "{admitted:?}");
     admitted.ids
 }
 

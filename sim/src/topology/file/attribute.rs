@@ -169,6 +169,8 @@ impl LinkAttributes {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -197,7 +199,7 @@ mod tests {
             "latency_p99",
             "LinkSpeedRaw",
         ] {
-            assert!(matches!(Role::of(name), Role::Related(_)), "{name}");
+            assert_matches!(Role::of(name), Role::Related(_), "{name}");
         }
         for name in ["weight", "glossary", "mapping", "startTime", "Latitude"] {
             assert_eq!(Role::of(name), Role::Other);

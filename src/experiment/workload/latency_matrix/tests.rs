@@ -1,5 +1,7 @@
 //! Latency tables in every form, intact and damaged.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -104,7 +106,7 @@ fn square_may_have_numbered_columns() {
 #[test]
 fn long_first_pair_is_no_header() {
     let result = parse("x,a,400,note\na,b,30\nb,a,20\n");
-    assert!(matches!(result, Err(MatrixError::LongRow { line: 1 })), "{result:?}");
+    assert_matches!(result, Err(MatrixError::LongRow { line: 1 }), "{result:?}");
 }
 
 #[test]

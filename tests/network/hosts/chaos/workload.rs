@@ -2,6 +2,7 @@
 //!
 //! A client never repeats a text. If a send fails, its message counts as unconfirmed.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, Stdio};
@@ -172,7 +173,7 @@ impl Worker<'_> {
 
             self.write_lines(child.stdin.take().unwrap(), written);
             let run = finish(child);
-            assert!(matches!(run.code, Some(0 | 1)), "{run:?}");
+            assert_matches!(run.code, Some(0 | 1), "{run:?}");
         });
     }
 
