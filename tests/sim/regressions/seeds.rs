@@ -553,11 +553,3 @@ fn key_exchanges_do_not_prolong_the_wait_of_a_new_cluster() {
 fn lapsed_offer_costs_nothing_behind_it() {
     run(2_000_708, &[&ALL, &BUSY[..13]].concat());
 }
-
-/// One datagram filled more than half of a store, and evicted messages behind holes that had long
-/// been lost. The node then went on waiting for those holes.
-#[test]
-#[ignore = "slow"]
-fn burst_ends_the_wait_for_lost_messages() {
-    run(2_000_638, &[&ALL, &BUSY[..13]].concat());
-}

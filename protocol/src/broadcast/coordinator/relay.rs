@@ -257,7 +257,6 @@ impl Broadcast {
 
     /// Evicts the oldest messages until all limits hold. Their ids stay known.
     pub(super) fn evict(&mut self, fx: &mut Effects) {
-        self.check_room_in_burst(fx);
         self.flow.evict(fx, &mut self.store, &mut self.links);
     }
 

@@ -43,6 +43,8 @@ pub(super) struct EarlyGaps {
 struct Inquiry {
     /// For the last id of each question that named new holes, when it was asked.
     asked_at: BTreeMap<u64, Monotonic>,
+    /// The first message that the holes held back at the last check.
+    first_held: Option<MessageId>,
 }
 
 impl Inquiry {
@@ -111,21 +113,9 @@ impl Broadcast {
         }
     }
 
-    /// Call this before evicting. Between two flushes, a burst can fill the store and evict all but the
-    /// protected messages. The next check would find no danger, and their wait would go on.
-    pub(in crate::broadcast) fn check_room_in_burst(&mut self, fx: &mut Effects) {
-        if self.store.ledger.waiting_since().is_none() {
-            return;
-        }
-
-        let arrived = self.store.arrived() - self.search.get_or_insert_default().early_gaps.checked;
-        if arrived.exceeds(held_back_share(&fx.config.limits)) {
-            self.give_up_costly_holes(fx);
-        }
-    }
-
     /// Gives up the lost messages that hold back endangered ones. Call this in each round of the search.
     pub(super) fn give_up_costly_holes(&mut self, fx: &mut Effects) {
+        let overrun = self.overrun_holes(fx);
         let lost = self.inquire(fx);
         let early_gaps = &mut self.search.get_or_insert_default().early_gaps;
         let has_arrivals = self.store.arrived().messages > early_gaps.checked.messages;
@@ -149,6 +139,12 @@ impl Broadcast {
             }
         }
 
+        for MessageId { origin, sequence } in overrun {
+            if let Some(last) = lost.get(&origin) {
+                self.give_up_early(origin, sequence.min(*last));
+            }
+        }
+
         if let Some(age_max) = self.retention_age() {
             let time_to_read = (age_max / 4).min(NodeOptions::DEFAULT.gap_timeout);
             for MessageId { origin, .. } in
@@ -157,6 +153,18 @@ impl Broadcast {
                 self.give_up_early(origin, lost.get(&origin).copied().unwrap_or(0));
             }
         }
+    }
+
+    /// Returns the last hole with a long silence of each sender that has just lost a held-back message.
+    /// A burst can pass the danger between two checks, and leave only protected messages.
+    fn overrun_holes(&self, fx: &Effects) -> Vec<MessageId> {
+        let inquiries = self.search.iter().flat_map(|search| search.early_gaps.inquiries.values());
+        let overrun = inquiries.filter_map(|inquiry| {
+            let first = inquiry.first_held.filter(|id| self.store.get(*id).is_none())?;
+            let sequence = inquiry.last_asked_by(fx.now - self.silence_time(fx));
+            self.store.ledger.awaits_up_to(first).then_some(MessageId { sequence, ..first })
+        });
+        overrun.collect()
     }
 
     fn give_up_early(&mut self, origin: Origin, last: u64) {
@@ -175,16 +183,18 @@ impl Broadcast {
         if let Some(age_max) = self.retention_age() {
             firsts.extend(self.store.held_back_beyond(fx.now, age_max / 2));
         }
-        let senders: BTreeSet<Origin> = firsts.iter().map(|first| first.origin).collect();
+        let firsts: BTreeSet<MessageId> = firsts.into_iter().collect();
 
         let mut sought = Vec::new();
         let mut lost = BTreeMap::new();
 
-        for origin in senders {
+        for first in firsts {
+            let origin = first.origin;
             let holes = self.unoffered_holes(fx, origin);
             let Some(last) = holes.last().and_then(IdRange::last) else { continue };
             let mut inquiry = earlier.remove(&origin).unwrap_or_default();
             inquiry.update(fx.now, holes[0].first, last);
+            inquiry.first_held = Some(first);
             let last_lost = self.last_lost(fx, origin, &inquiry);
             self.search.get_or_insert_default().early_gaps.inquiries.insert(origin, inquiry);
 
@@ -240,6 +250,9 @@ impl Broadcast {
         fx.now.since(wanted.first_requested.max(confirmed_at)) > self.search_time(fx) / 2
             && self.links.to(wanted.asked).is_some_and(|it| it.link.state == LinkState::Alive)
             && !self.store.is_arriving(id)
+            // Otherwise no search asks for a confirmation.
+            && fx.config.spreading.repair
+            && self.store.ledger.awaits_few_senders()
     }
 
     /// Returns up to which sequence number the inquiry about a sender has failed so far.
