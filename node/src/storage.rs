@@ -227,8 +227,8 @@ fn verify(device: &Device) -> Result<Contents, ErrorCause> {
 }
 
 fn open_database(device: &Device) -> Result<Database, ErrorCause> {
-    // redb writes the file's length into the header without syncing it first. If the file has just
-    // grown, a power failure could then make it look truncated.
+    // Opening writes the file's length into the header. If `check_space` or a killed process has grown
+    // the file without a sync, a power failure could then make it look truncated.
     device.file().sync_data()?;
     Ok(Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(device.backend())?)
 }

@@ -72,6 +72,8 @@ impl Device {
         let _ = self.backend.no_space.try_send(no_space);
         match no_space {
             NoSpace::Grow { len } => self.backend.set_len(len),
+            // redb has shrunk the file again.
+            NoSpace::Write { last_offset } if last_offset >= self.backend.file.len()? => Ok(()),
             // The file is sparse, so rewriting a byte allocates its block.
             NoSpace::Write { last_offset } => {
                 let mut byte = [0];
