@@ -148,8 +148,11 @@ def link_static(program: Path) -> None:
     options = ["--edition=2024", "--crate-name=gossip", "-Ctarget-feature=+crt-static"]
     for message in build():
         for file in map(Path, message.get("filenames", [])):
-            if file.suffix == ".rlib" and message["target"]["name"] in ("gossip", "clap"):
-                options += [f"--extern={message['target']['name']}={file}", f"-L{file.parent}"]
+            # Cargo builds each crate in a directory of its own.
+            options.append(f"-Ldependency={file.parent}")
+            name = message["target"]["name"]
+            if file.suffix in (".rlib", ".rmeta") and name in ("gossip", "clap"):
+                options.append(f"--extern={name}={file}")
     run("rustc", *options, "-Cstrip=symbols", "src/main.rs", "-o", program, timeout_s=600)
 
 
