@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -247,24 +246,19 @@ impl Case {
         let experiment = self.experiment(seed)?;
         let mut workload = Workload::default();
         workload.churn = self.scenario.workload.churn();
-        let mut faults = Faults::default();
         if experiment.incidents.is_empty() && workload.churn.is_none() {
-            return Ok(faults);
+            return Ok(Faults::default());
         }
 
         let plan = Plan::with_workload(&experiment, &workload, self.topology.nodes());
-        faults.down_at_start = plan.lead_in.down.len();
-        // The plan interleaves the scheduled events, in order, with churn. So an event that is not
-        // the next scheduled one comes from churn.
-        let key = |(at, incident): &(Duration, Incident)| (*at, discriminant(incident));
-        for event in plan.incidents {
-            if experiment.incidents.get(faults.events.len()).map(key) == Some(key(&event)) {
-                faults.events.push(event);
-            } else {
-                faults.crashes += usize::from(matches!(event.1, Incident::Kill(_)));
-            }
-        }
-        Ok(faults)
+        let kills = |events: &[(Duration, Incident)]| {
+            events.iter().filter(|(_, event)| matches!(event, Incident::Kill(_))).count()
+        };
+        Ok(Faults {
+            crashes: kills(&plan.incidents) - kills(&plan.scheduled),
+            down_at_start: plan.lead_in.down.len(),
+            events: plan.scheduled,
+        })
     }
 
     /// The scheduled events, including those of a script.

@@ -241,6 +241,18 @@ mod tests {
         assert_eq!(drawn, scenario::keys().collect());
     }
 
+    /// The node would have restarted, so the event has an effect.
+    #[test]
+    fn event_names_a_node_that_churn_had_already_crashed() {
+        let key = |name| VALUES.iter().position(|(key, _)| *key == name).unwrap();
+        let describe = |node| {
+            let case = case(&[(key("churn"), "50%/s", 0), (key("kill"), node, 1_010)]).unwrap();
+            lines(&[], &[case], 1).unwrap()
+        };
+        let distinct = BTreeSet::from(["1", "2", "3", "4", "5", "6", "7", "8"].map(describe));
+        assert_eq!(distinct.len(), 8);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(12))]
 

@@ -99,9 +99,9 @@ impl ChurnSchedule {
         self.down.insert(node, restart_at);
     }
 
-    /// Cancels a node's pending restart, because an incident has killed or removed the node.
-    pub(super) fn cancel_restart(&mut self, node: u32) {
-        self.down.remove(&node);
+    /// Cancels the restart of a node that an incident has killed or removed. Returns whether one was due.
+    pub(super) fn cancel_restart(&mut self, node: u32) -> bool {
+        self.down.remove(&node).is_some()
     }
 
     /// Draws the time of the next crash, an exponentially distributed wait from `after`.

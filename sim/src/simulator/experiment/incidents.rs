@@ -110,6 +110,8 @@ pub struct Plan {
     pub actions: Vec<(Duration, Action)>,
     /// The incidents with random node choices resolved, for reporting.
     pub incidents: Vec<(Duration, Incident)>,
+    /// The same without those of churn. They also list the nodes that they keep from restarting.
+    pub scheduled: Vec<(Duration, Incident)>,
     /// The origins of the warm-up messages.
     pub warm_up: Vec<u32>,
     /// The churn between those messages and the measurement.
@@ -158,6 +160,7 @@ impl Plan {
         let mut plan = Self {
             actions: Vec::new(),
             incidents: Vec::new(),
+            scheduled: Vec::new(),
             warm_up: Vec::new(),
             lead_in: LeadIn { length, ..LeadIn::default() },
             messages: 0,
@@ -306,13 +309,14 @@ impl Plan {
         self.churn_until(after);
 
         // A node that is killed or removed by name stays down, even if churn has just crashed it.
+        let mut kept_down = Vec::new();
         if let Incident::Kill(Chosen::Nodes(named)) | Incident::Remove(Chosen::Nodes(named)) =
             &incident
             && let Some(churn) = &mut self.churn
         {
             let nodes = self.node_states.len() as u32;
             for &(first, last) in named {
-                (first..=last.min(nodes)).for_each(|node| churn.cancel_restart(node));
+                kept_down.extend((first..=last.min(nodes)).filter(|it| churn.cancel_restart(*it)));
             }
         }
 
@@ -364,6 +368,16 @@ impl Plan {
                 Incident::Links { latency, effect }
             }
         };
+
+        let mut scheduled = incident.clone();
+        if let Incident::Kill(Chosen::Nodes(nodes)) | Incident::Remove(Chosen::Nodes(nodes)) =
+            &mut scheduled
+        {
+            kept_down.extend(nodes.iter().flat_map(|&(first, last)| first..=last));
+            kept_down.sort_unstable();
+            *nodes = ranges(&kept_down);
+        }
+        self.scheduled.push((after, scheduled));
         self.incidents.push((after, incident));
     }
 
@@ -394,7 +408,9 @@ impl Plan {
         let nodes = self.choose(chosen, from);
         for node in &nodes {
             self.node_states[*node as usize - 1] = to;
-            self.churn.iter_mut().for_each(|churn| churn.cancel_restart(*node));
+            if let Some(churn) = &mut self.churn {
+                churn.cancel_restart(*node);
+            }
             self.actions.push((after, action(*node)));
         }
         Chosen::Nodes(ranges(&nodes))
