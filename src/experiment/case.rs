@@ -56,7 +56,7 @@ pub(crate) struct Case {
 /// What happens to the nodes in one run.
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
-    /// The scheduled events, each with the nodes that it really affects.
+    /// The scheduled events, each with the nodes that it changes or keeps from restarting.
     pub(crate) events: Vec<(Duration, Incident)>,
     /// The number of crashes through churn.
     pub(crate) crashes: usize,

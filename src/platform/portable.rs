@@ -34,7 +34,7 @@
 //! | A closed TCP connection holds one of 16,384 local ports for 30 s, which allows about 550 new ones a second | `TCPTV_MSL` in `bsd/netinet/tcp_timer.h` | Commands that poll keep their connections, unless descriptors are short or `control-connections-max` is below 16 |
 //! | With `MSG_DONTWAIT`, a send fails with `EAGAIN` while another thread sends on the socket. The flag does not affect waiting for buffer space | `sosendcheck` in `bsd/kern/uipc_socket.c` | Nodes send without it |
 //! | Since macOS 15, sending without the Local Network permission fails with `EHOSTUNREACH` | [dotnet/runtime 114450](https://github.com/dotnet/runtime/issues/114450) | The node's warning names the permission |
-//! | sysinfo lists no processes if many start while it reads them | `get_proc_list` in sysinfo 0.38 | An empty listing is retried, and never means that a node has exited |
+//! | sysinfo lists no processes if many start while it reads them | `get_proc_list` in sysinfo 0.40 | An empty listing is retried, and never means that a node has exited |
 //! | The loopback interface is `lo0`, and its only IPv4 address is 127.0.0.1 | [dcrdex 2647](https://github.com/decred/dcrdex/issues/2647) | Local nodes differ only by port. Advice names `ifconfig` and `lsof` |
 //! | `fsync` does not flush the drive's cache | `bsd/man/man2/fsync.2` | Data directories, key files and cursors use `F_FULLFSYNC` |
 //! | Received `IP_PKTINFO` has `ipi_addr`, but no `ipi_spec_dst` | `ip_savecontrol` in `bsd/netinet/ip_input.c` | Nodes fall back on `ipi_addr` |
@@ -109,24 +109,24 @@ fn inspect<T>(
     system.process(pid).map(read).ok_or(Errno::NOENT.into())
 }
 
-fn list(pids: &[sysinfo::Pid], details: ProcessRefreshKind) -> System {
-    let mut system = System::new();
+fn list(pids: &[sysinfo::Pid], details: ProcessRefreshKind) -> io::Result<System> {
+    let mut system = System::new().map_err(io::Error::other)?;
     system.refresh_processes_specifics(ProcessesToUpdate::Some(pids), false, details);
-    system
+    Ok(system)
 }
 
 /// Returns a listing that lacks `pid` only if there is no such process.
 ///
-/// sysinfo reports no errors, and on macOS lists nothing if many processes start meanwhile. So an
+/// A listing reports no errors, and on macOS lists nothing if many processes start meanwhile. So an
 /// absence counts only if the same listing has the current process.
 fn list_reliably(
     pid: sysinfo::Pid,
-    mut list: impl FnMut(&[sysinfo::Pid]) -> System,
+    mut list: impl FnMut(&[sysinfo::Pid]) -> io::Result<System>,
 ) -> io::Result<System> {
     let mut pids = vec![pid, sysinfo::Pid::from_u32(std::process::id())];
     pids.dedup();
     for _ in 0..LIST_ATTEMPTS_MAX {
-        let system = list(&pids);
+        let system = list(&pids)?;
         if !system.processes().is_empty() {
             return Ok(system);
         }
@@ -153,11 +153,11 @@ pub(crate) fn pid_namespace() -> String {
 }
 
 pub(crate) fn host_name() -> Option<String> {
-    System::host_name()
+    System::host_name().ok()
 }
 
 pub(crate) fn available_memory_bytes() -> Option<u64> {
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     system.refresh_memory();
     (system.available_memory() > 0).then(|| system.available_memory() + system.free_swap())
 }
@@ -277,7 +277,7 @@ mod tests {
                 if attempts > failures {
                     list(pids, ProcessRefreshKind::nothing())
                 } else {
-                    System::new()
+                    Ok(System::new().unwrap())
                 }
             });
             system.map(|system| system.process(pid).is_some()).map_err(|error| error.kind())

@@ -246,7 +246,8 @@ impl Lab {
 
         let variable = format!("XDG_STATE_HOME={}", self.state_home().display());
         let details = ProcessRefreshKind::nothing().with_environ(UpdateKind::Always);
-        let system = System::new_with_specifics(RefreshKind::nothing().with_processes(details));
+        let system =
+            System::new_with_specifics(RefreshKind::nothing().with_processes(details)).unwrap();
         let ours =
             system.processes().values().filter(|it| it.environ().contains(&(&variable).into()));
         ours.map(|process| process.pid().as_u32().try_into().unwrap()).collect()
