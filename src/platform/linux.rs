@@ -13,6 +13,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use nix::sys::signal::SigSet;
@@ -136,6 +137,17 @@ pub(crate) fn pipe(descriptor: BorrowedFd<'_>) -> Option<Pipe> {
 /// fits, or the kernel cannot do that, as before Linux 6.4.
 pub(crate) fn fill_pipe(descriptor: BorrowedFd<'_>, bytes: &[u8]) -> Option<usize> {
     const CURRENT_OFFSET: u64 = u64::MAX;
+    // gVisor ignores the flags, and would block. Linux refuses those that it does not know.
+    static HEEDS_FLAGS: LazyLock<bool> = LazyLock::new(|| {
+        let unknown = ReadWriteFlags::from_bits_retain(1 << 30);
+        io::pipe().is_ok_and(|(_reader, writer)| {
+            pwritev2(writer, &[io::IoSlice::new(b"x")], CURRENT_OFFSET, unknown).is_err()
+        })
+    });
+
+    if !*HEEDS_FLAGS {
+        return None;
+    }
     pwritev2(descriptor, &[io::IoSlice::new(bytes)], CURRENT_OFFSET, ReadWriteFlags::NOWAIT).ok()
 }
 
