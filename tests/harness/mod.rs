@@ -123,6 +123,16 @@ impl Lab {
         ([127, 0, 0, 1], self.ports_origin + ports::PER_BLOCK - 1 - index).into()
     }
 
+    /// Binds a spare address. A child of another test can briefly hold the socket that found it free.
+    pub(crate) fn spare_socket(&self, index: u16) -> UdpSocket {
+        let mut socket = None;
+        wait_for("a spare port", || {
+            socket = UdpSocket::bind(self.spare_addr(index)).ok();
+            socket.is_some()
+        });
+        socket.unwrap()
+    }
+
     /// Builds a `gossip` command from arguments separated by whitespace.
     pub(crate) fn command(&self, args: &str) -> Command {
         self.command_of(args.split_whitespace())

@@ -557,7 +557,7 @@ fn never_kills_unrelated_processes() {
 fn reports_version_mismatch_once() {
     let lab = Lab::new();
     lab.start("circular -n 1");
-    let peers = [0, 1].map(|index| UdpSocket::bind(lab.spare_addr(index)).unwrap());
+    let peers = [0, 1].map(|index| lab.spare_socket(index));
     let datagram = [&MAGIC[..], &[VERSION + 1], &[0; 40]].concat();
     for peer in [&peers[0], &peers[0], &peers[0], &peers[1]] {
         peer.send_to(&datagram, lab.record().nodes[0].addr).unwrap();

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::net::UdpSocket;
 
 use crate::harness::{self, Lab, signal};
 use gossip_protocol::NodeId;
@@ -346,7 +345,7 @@ fn peers_match_topology() {
 fn delivers_despite_garbage() {
     let lab = Lab::new();
     lab.start("circular -n 4");
-    let udp = UdpSocket::bind(lab.spare_addr(0)).unwrap();
+    let udp = lab.spare_socket(0);
     let largest = vec![0xa5; 65_507];
     let garbage: [&[u8]; 5] = [b"", b"x", b"GN", &[0xff; 100], &largest];
     for node in 1..=4 {

@@ -207,8 +207,7 @@ fn only_flag_filters_benchmarks() {
 #[test]
 fn bare_forwarder_floods_a_ring() {
     let lab = crate::harness::Lab::new();
-    let sockets: Vec<UdpSocket> =
-        (0..6).map(|index| UdpSocket::bind(lab.spare_addr(index)).unwrap()).collect();
+    let sockets: Vec<UdpSocket> = (0..6).map(|index| lab.spare_socket(index)).collect();
     let ports: Vec<u16> = sockets.iter().map(|s| s.local_addr().unwrap().port()).collect();
     for (index, socket) in sockets.into_iter().enumerate() {
         // The previous and the next forwarder on the ring.
@@ -217,7 +216,7 @@ fn bare_forwarder_floods_a_ring() {
         let forward = move || bare::forward(&socket, &neighbours);
         thread::Builder::new().name("bare".into()).spawn(forward).unwrap();
     }
-    let client = UdpSocket::bind(lab.spare_addr(6)).unwrap();
+    let client = lab.spare_socket(6);
     client.set_read_timeout(Some(TIMEOUT)).unwrap();
     // A datagram with only a message id, here 1, is a query. The reply has the number of messages
     // seen, the arrival time of the latest, and then the arrival time of each message from that id

@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -162,13 +162,13 @@ fn refuses_a_locked_directory() {
     dir.open().unwrap();
 }
 
-/// On NFS, another host sees only the lock on the file. A hard link has the same effect.
+/// On NFS, another host sees only the lock on the file. A symbolic link has the same effect.
 #[test]
 fn refuses_a_locked_database_in_an_unlocked_directory() {
     let (dir, other) = (TempDir::new(), TempDir::new());
     let holder = dir.open().unwrap();
     for name in [MARKER, DATABASE] {
-        fs::hard_link(dir.0.join(name), other.0.join(name)).unwrap();
+        symlink(dir.0.join(name), other.0.join(name)).unwrap();
     }
     assert_matches!(other.open(), Err(StorageError::Locked { .. }));
     drop(holder);
