@@ -56,6 +56,9 @@ spec:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
             - { name: GOSSIP_DATA_DIR, value: /data }
+            # Slow followers spool to the same volume, and leave half of it free. An emptyDir would block
+            # `kubectl drain`, and is in memory under gVisor.
+            - { name: GOSSIP_SPOOL_DIR, value: /data }
             # Both are defaults, which a rollback of the image must not turn off.
             - { name: GOSSIP_ENCRYPT, value: "true" }
             - { name: GOSSIP_EVENTS, value: "off" }
@@ -86,14 +89,10 @@ spec:
           volumeMounts:
             - { name: key, mountPath: /keys, readOnly: true }
             - { name: data, mountPath: /data }
-            - { name: spool, mountPath: /var/tmp }
       volumes:
         - name: key
           # The file belongs to root and to the fsGroup.
           secret: { secretName: gossip, defaultMode: 0440 }
-        # For slow followers: up to 1 GiB for the node, and for each `follow-messages`. It must be on a disk.
-        - name: spool
-          emptyDir: {}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -160,7 +160,8 @@ class ControlPlane:
             data = self.get("configmap", source["name"])["data"]
             files = {name: text.encode() for name, text in data.items()}
             mode = source["defaultMode"]
-        elif "emptyDir" not in volume:
+        else:
+            check("emptyDir" not in volume, f"the emptyDir {volume['name']} would block a drain")
             self.get("persistentvolumeclaim", claim)
         directory.mkdir()
         os.chown(directory, 0, group)
@@ -285,7 +286,7 @@ def check_sidecar(plane: ControlPlane, image: str) -> None:
     check(sidecar["startupProbe"]["httpGet"] == sidecar["livenessProbe"]["httpGet"], "wrong probe")
     specs = [sidecar, *pod_spec["containers"]]
     mounts = [{mount["name"] for mount in spec["volumeMounts"]} for spec in specs]
-    check(mounts == [{"key", "data", "spool", "token"}, {"token", "app"}], f"they mount {mounts}")
+    check(mounts == [{"key", "data", "token"}, {"token", "app"}], f"they mount {mounts}")
 
 
 def test_job(lab: Lab, plane: ControlPlane) -> None:
