@@ -214,3 +214,39 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{alertname="GossipPostsFailing",instance="a"}', value: 1 }
+
+  - name: one failed scrape repeats no old event
+    interval: 1m
+    input_series:
+      - series: up{job="gossip",instance="a"}
+        values: 1x14 0 1x14
+      - series: gossip_datagrams_sent_total{job="gossip",instance="a",node="1"}
+        values: 0+60x14 stale 960+60x14
+      - series: gossip_gaps_total{job="gossip",instance="a",node="1"}
+        values: 1x14 stale 1x14
+      - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="POST",route="/v1/lines",status="401"}
+        values: 1x14 stale 1x14
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[20m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: posts without a route fire, and other requests do not
+    interval: 1m
+    input_series:
+      - series: gossip_api_responses_total{job="gossip",instance="wrong-path",node="1",method="POST",route="other",status="404"}
+        values: _x5 1+5x10
+      - series: gossip_api_responses_total{job="gossip",instance="full",node="2",method="POST",route="other",status="503"}
+        values: _x5 1+2x10
+      - series: gossip_api_responses_total{job="gossip",instance="stray",node="3",method="other",route="other",status="404"}
+        values: _x5 1+5x10
+      - series: gossip_api_responses_total{job="gossip",instance="stray",node="3",method="other",route="other",status="503"}
+        values: _x5 1+5x10
+      - series: gossip_api_responses_total{job="gossip",instance="reader",node="4",method="POST",route="/v1/reads",status="422"}
+        values: _x5 1+5x10
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="GossipPostsRefused",instance="wrong-path"}', value: 1 }
+          - { labels: '{alertname="GossipPostsFailing",instance="full"}', value: 1 }

@@ -9,11 +9,12 @@ groups:
     rules:
       # A host that was away counts its gap within seconds of its start, before the first scrape, so
       # `increase` alone misses it. The second line is for a counter that is new, and the third for
-      # one that has the same value as before a restart.
+      # one that has the same value as before a restart. A plain `offset` would take every counter for
+      # new five minutes after one failed scrape, which marks the series as stale.
       - alert: GossipMessagesLost
         expr: |
           increase(gossip_gaps_total[5m]) > 0
-            or (gossip_gaps_total > 0 unless gossip_gaps_total offset 5m)
+            or (gossip_gaps_total > 0 unless last_over_time(gossip_gaps_total[5m] offset 5m))
             or (gossip_gaps_total > 0 and resets(gossip_datagrams_sent_total[5m]) > 0)
         labels: { severity: critical }
         annotations:
@@ -81,23 +82,23 @@ groups:
           summary: "The senders of {{ $labels.job }} wait for a slow node"
 
       # Most log shippers drop a batch after one 4xx. A series begins with its first response, so the
-      # three lines are those of GossipMessagesLost.
+      # three lines are those of GossipMessagesLost. A post to a wrong path has the route `other`.
       - alert: GossipPostsRefused
         expr: |
-          increase(gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}[5m]) > 0
-            or (gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}
-              unless gossip_api_responses_total offset 5m)
-            or (gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"4.."}
+          increase(gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}[5m]) > 0
+            or (gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}
+              unless last_over_time(gossip_api_responses_total[5m] offset 5m))
+            or (gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}
               and ignoring (method, route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} answered a post to {{ $labels.route }} with {{ $labels.status }}"
+          summary: "{{ $labels.instance }} answered a post with {{ $labels.status }} (route: {{ $labels.route }})"
 
       # Clients repeat a post after a 5xx, and a stopping node gives a few.
       - alert: GossipPostsFailing
         expr: |
           sum without (method, route, status) (
-            increase(gossip_api_responses_total{method="POST", route=~"/v1/(lines|messages)", status=~"5.."}[2m])
+            increase(gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"5.."}[2m])
           ) > 0
         for: 3m
         labels: { severity: warning }
