@@ -14,6 +14,9 @@ const CURSOR: &str = include_str!("stored/http-cursor-e09dd798.json");
 const DATABASE_0_1_9: &[u8] = include_bytes!("stored/data-dir-4b124732.redb.gz");
 const CURSOR_0_1_9: &str = include_str!("stored/http-cursor-4b124732.json");
 const CURSOR_FILE_0_1_9: &str = include_str!("stored/cursor-4b124732.json");
+const DATABASE_0_2_0: &[u8] = include_bytes!("stored/data-dir-54e73e1d.redb.gz");
+const CURSOR_0_2_0: &str = include_str!("stored/http-cursor-54e73e1d.json");
+const CURSOR_FILE_0_2_0: &str = include_str!("stored/cursor-54e73e1d.json");
 
 /// Sends a request such as `GET /v1/members`, with the token in the lab's `api.token`.
 pub(crate) fn request(lab: &Lab, port: u16, line: &str, body: &str) -> Response {
@@ -80,5 +83,23 @@ fn cursors_of_0_1_9_resume_in_its_data_directory() {
         fs::write(lab.directory().join("cursor"), CURSOR_FILE_0_1_9).unwrap();
         let next = lab.json("follow-messages 7 --topic fruit --cursor cursor -n 1");
         assert_eq!(next["text"], "pear");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn cursors_of_0_2_0_resume_in_its_data_directory() {
+    with_stored_node(DATABASE_0_2_0, |lab, ask| {
+        assert_eq!(ask("GET /v1/members", "")["members"][0]["tags"]["zone"], "b");
+        assert_eq!(texts(&ask("GET /v1/retained", "")["retained_values"]), json!(["red"]));
+        assert_eq!(texts(&ask("POST /v1/reads", CURSOR_0_2_0)["items"]), json!(["quince"]));
+
+        fs::write(lab.directory().join("cursor"), CURSOR_FILE_0_2_0).unwrap();
+        let output = lab.ok("follow-messages 7 --topic-prefix fru --cursor cursor -n 1 --json");
+        let items: Vec<Value> =
+            output.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        // `quince` has evicted one more message since the cursor's gap.
+        let [gap, next] = &items[..] else { panic!("{output}") };
+        assert_eq!((&gap["count"], &next["text"]), (&json!(1), &json!("pear")));
     });
 }

@@ -119,6 +119,13 @@ fn released_folders_keep_their_figures_and_conditions() {
 }
 
 #[test]
+fn folder_of_0_2_0_combines_with_new_runs() {
+    let lab = lab_with("../releases/54e73e1d");
+    lab.ok("run-experiment part-1/experiment.toml --shard 2/2 --out new");
+    assert_eq!(lab.json("merge-results part-1 new --out all")["run_count"], 4);
+}
+
+#[test]
 #[ignore = "slow"]
 fn each_changed_default_keeps_runs_apart() {
     for (keys, cause, pointer, stored) in [
