@@ -7,7 +7,7 @@
 //! the same path. The frames that the `send` methods queue are *control frames*, whose bytes per
 //! flush are limited. The *driver* is the code that connects the node to a network.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use payload_pool::PayloadPool;
@@ -176,13 +176,6 @@ impl Effects {
 
     pub(crate) fn transport_counters(&mut self) -> &mut TransportCounters {
         self.transport_counters.get_or_insert_default()
-    }
-
-    /// Returns the frame that asks a peer whether its release is recent enough; see `node::releases`.
-    pub(crate) fn capability_probe(&self) -> Frame<'static> {
-        // Naming this node itself marks the probe as a capability probe. The address is a filler.
-        let addr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-        Frame::Probe { on_behalf_of: Some(PeerAddr { node: self.config.node, addr }) }
     }
 
     /// Sends a timestamp, whose echo measures the RTT.

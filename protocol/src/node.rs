@@ -37,7 +37,7 @@ use crate::datagram::header::{self, Dropped, MAGIC};
 use crate::datagram::outbox::Outputs;
 use crate::datagram::parts::{self, joiner::Joined};
 use crate::datagram::purpose::Purpose;
-use crate::datagram::sessions::{Datagram, Release};
+use crate::datagram::sessions::Datagram;
 use crate::datagram::transfer::TransferFrame;
 use crate::effects::{Buffers, Effects};
 use crate::ids::link::{Link, LinkChange, LinkId, LinkState, Sender};
@@ -63,7 +63,6 @@ mod options;
 mod persistence;
 pub(crate) mod queries;
 mod reachability;
-pub(crate) mod releases;
 mod replicas;
 mod report_once;
 mod retained;
@@ -299,10 +298,6 @@ impl Node {
                 return None;
             }
         };
-        if self.fx.sessions.release_of(datagram.sender.node) == Some(Release::TooOld) {
-            self.fx.counters.dropped_version += 1;
-            return None;
-        }
         self.last_was_in_session = true;
 
         self.broadcast.on_losses(now.monotonic, self.fx.counters.datagrams_lost - lost_before);
@@ -407,13 +402,8 @@ impl Node {
             Frame::Neighbours(neighbours) => membership.on_neighbours(fx, from, neighbours),
             Frame::Unlink => membership.on_unlink(fx, from),
             Frame::Leave => membership.on_leave(fx, from),
-            Frame::Probe { on_behalf_of } if releases::is_probe_by(from, *on_behalf_of) => {
+            Frame::Probe { on_behalf_of: Some(peer) } if peer.node == from => {
                 self.on_capability_probe(from);
-            }
-            Frame::Answer { on_behalf_of }
-                if releases::is_probe_by(fx.config.node, *on_behalf_of) =>
-            {
-                self.on_old_peer(from);
             }
             Frame::Probe { on_behalf_of } => membership.on_probe(fx, from, *on_behalf_of),
             Frame::Answer { on_behalf_of } => {

@@ -358,7 +358,7 @@ counters! {
     dropped_empty,
     /// Datagrams dropped because they were too short or lacked the magic bytes.
     dropped_magic,
-    /// Datagrams dropped because of an unsupported wire version, or a peer whose release is too old.
+    /// Datagrams dropped because of an unsupported wire version.
     dropped_version,
     /// Datagrams dropped because authentication failed.
     dropped_tag,

@@ -31,7 +31,6 @@ mod medium_messages;
 #[cfg(test)]
 pub(crate) mod network;
 #[cfg(test)]
-mod old_peers;
 #[cfg(test)]
 mod parts;
 #[cfg(test)]

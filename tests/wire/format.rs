@@ -92,13 +92,13 @@ impl Fixture {
         Self::build(change, |config| Node::new(config, at(0)))
     }
 
-    /// Node 9 with joined neighbours that were started separately, so their features are unknown.
-    fn with_unknown_features() -> Self {
-        Self::started_separately(|_| {})
+    /// Node 9 with joined neighbours that were started separately, so each made a handshake.
+    fn started_separately() -> Self {
+        Self::started_separately_with(|_| {})
     }
 
-    /// Like [`Fixture::with_unknown_features`], with a configuration that `change` adjusts.
-    fn started_separately(change: impl FnOnce(&mut Config)) -> Self {
+    /// Like [`Fixture::started_separately`], with a configuration that `change` adjusts.
+    fn started_separately_with(change: impl FnOnce(&mut Config)) -> Self {
         let mut fixture = Self::with_config(|config| {
             config.launch = None;
             change(config);
@@ -289,10 +289,8 @@ const TIMESTAMP: &str = "15 00";
 const ECHO: &str = "16 00";
 /// Node 9's advertised address, as a shuffle reply that lists only itself.
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
-/// Asks which extensions the receiver supports. Older releases take it for an ordinary probe.
+/// Node 9 asks which extensions the receiver supports.
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
-/// The reply to `CAPABILITY_PROBE` from a release that has no extension frames.
-const OLD_ANSWER: &str = "0c 01 09 00 00000000 00";
 const CAPABILITIES: &str = "17 00 03 fbff03";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 // A survey's requests, and two responses that report failures.
@@ -347,13 +345,11 @@ const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 
 const OWN_RUMOR: &str = "00 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 62616e616e61";
 /// Requests message 8.1.
 const WANT_FIRST: &str = "03 01 08 01 01 00";
-/// The capabilities of release 0.1.7.
-const WITHOUT_PARTS: &str = "17 00 03 fbff01";
 /// The first byte of every extension frame.
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 78] = [
+const ALL: [&str; 77] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -390,7 +386,6 @@ const ALL: [&str; 78] = [
     ECHO,
     ADVERTISED,
     CAPABILITY_PROBE,
-    OLD_ANSWER,
     CAPABILITIES,
     UNKNOWN_EXTENSION,
     REQUEST,
@@ -744,8 +739,6 @@ mod handshake;
 mod heads;
 
 mod large_messages;
-
-mod old_peer;
 
 mod receipts;
 mod refused;

@@ -51,8 +51,8 @@ pub(crate) struct Identity {
     pub(crate) wants_links: bool,
     /// Random other nodes. They spread the load of joining beyond the seed.
     pub(crate) contacts: Vec<PeerAddr>,
-    /// The sender's own address, if it knows that. It follows the other fields, where release 0.1.9
-    /// ignores it. As a contact, that release would prefer it to the address that it polled.
+    /// The sender's own address, if it knows that. It follows the other fields, and is left out
+    /// otherwise.
     #[serde(skip)]
     pub(crate) addr: Option<SocketAddr>,
 }

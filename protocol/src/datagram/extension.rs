@@ -1,8 +1,7 @@
 //! Extension frames, with which the protocol can grow.
 //!
 //! An extension is a kind and a length-prefixed body. Unknown kinds, invalid bodies and bytes after
-//! the known fields are skipped. A peer that lacks any of today's kinds is refused; see
-//! `node::releases`.
+//! the known fields are skipped.
 //!
 //! Requests and responses belong to a *survey*, in which one node sends a query to every member.
 //! Each travels along a *route* of nodes, and a long answer comes back in *pages*.
@@ -18,7 +17,8 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
-/// The feature bits in [`Extension::Capabilities`]. A peer that lacks any of them is too old.
+/// The feature bits in [`Extension::Capabilities`]. The last release requires all ten, and ignores
+/// higher ones.
 pub(crate) const FEATURES: u64 = 0x3ff;
 
 /// The maximum number of nodes on a route, including both ends.

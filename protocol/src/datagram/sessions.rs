@@ -37,7 +37,6 @@ use std::time::Duration;
 use incoming::Incoming;
 use keyring::{KeySerial, Keyring};
 use loss::RecentLoss;
-pub(crate) use session::Release;
 use session::Session;
 use waiting::Waiting;
 
@@ -301,7 +300,7 @@ impl Entry {
     /// handshake could recreate it with an empty replay window. The new session is therefore
     /// refused, unless it cannot wait that long: when the peer has removed a key, or when two
     /// handshakes cross and need both slots. The displaced session is then remembered as [`Ended`].
-    fn add_session(&mut self, mut session: Session) -> bool {
+    fn add_session(&mut self, session: Session) -> bool {
         let now = session.created_at;
         let replayable = || self.ended().filter(|ended| ended.is_replayable(now));
         if replayable().any(|ended| ended.id == session.id()) {
@@ -323,9 +322,6 @@ impl Entry {
             self.newest = Some(session);
             return true;
         };
-        if session.incarnation == newest.incarnation {
-            session.release = session.release.or(newest.release);
-        }
 
         let nonce_life = handshake::NONCE_LIFE_MAX;
         let previous_addr = newest.addr;
@@ -404,9 +400,7 @@ impl Sessions {
         self.add_without_handshake(peer.node, session);
     }
 
-    fn add_without_handshake(&mut self, node: NodeId, mut session: Session) {
-        // Nodes of one launch run the same program.
-        session.release = Some(Release::Compatible);
+    fn add_without_handshake(&mut self, node: NodeId, session: Session) {
         let index = self.index_of(node).unwrap_or_else(|index| {
             self.peers.insert(index, Entry::new(node));
             index
@@ -759,23 +753,9 @@ impl Sessions {
         Some(self.peers[self.index_of(node).ok()?].last_heard_session()?.heard)
     }
 
-    /// A peer's reply to a capability probe, if its current incarnation has given one.
-    pub(crate) fn release_of(&self, node: NodeId) -> Option<Release> {
-        self.peers[self.index_of(node).ok()?].newest.as_ref()?.release
-    }
-
     /// The incarnation of a peer, if there is a session with it.
     pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
         Some(self.peers[self.index_of(node).ok()?].newest.as_ref()?.incarnation)
-    }
-
-    /// Records a peer's reply to a capability probe, which holds until it restarts.
-    pub(crate) fn set_release(&mut self, node: NodeId, release: Release) {
-        let Ok(index) = self.index_of(node) else { return };
-        let Entry { newest, previous, .. } = &mut self.peers[index];
-        for session in newest.iter_mut().chain(previous.as_deref_mut()) {
-            session.release = Some(release);
-        }
     }
 
     /// The address that datagrams to a peer go to, if there is a session with it.

@@ -9,7 +9,7 @@ use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{Extension, Response};
+use crate::datagram::extension::{Extension, FEATURES, Response};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
 use crate::effects::Effects;
@@ -179,6 +179,14 @@ impl Node {
         self.fx.sessions.addr_of(node).map(|addr| PeerAddr { node, addr })
     }
 
+    /// Replies to a probe on behalf of its own sender. The last release sends that to each neighbour,
+    /// and drops one that gives an ordinary answer.
+    pub(super) fn on_capability_probe(&mut self, from: NodeId) {
+        if let Some(from) = self.peer_addr(from) {
+            self.fx.send_extension(from, &Extension::Capabilities(FEATURES));
+        }
+    }
+
     pub(super) fn on_extension(&mut self, from: NodeId, kind: u32, body: &[u8]) {
         let Some(from) = self.peer_addr(from) else { return };
         if let Some(frame) = TableFrame::decode(kind, body) {
@@ -187,7 +195,8 @@ impl Node {
 
         let Some(extension) = Extension::decode(kind, body) else { return };
         match extension {
-            Extension::Capabilities(features) => self.on_capabilities(from.node, features),
+            // No feature depends on them yet.
+            Extension::Capabilities(_) => {}
             Extension::Clock(reading) => self.on_clock(from, reading),
             Extension::Signal(signal) if !is_registered_tag(signal.strategy) => {
                 self.report_once.on_unknown_strategy(from.addr);

@@ -5,7 +5,6 @@
 
 use super::Node;
 use crate::config::SlowPeers;
-use crate::datagram::sessions::Release;
 use crate::membership::peers::{Peer, PeerStatus};
 
 /// What the node knows of other members, for the time when it has no live neighbour.
@@ -27,11 +26,8 @@ impl Node {
             return false;
         }
 
-        // A peer that is too old was never a member.
-        let is_lost = |peer: &Peer| {
-            (peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. }))
-                && self.fx.sessions.release_of(peer.addr.node) != Some(Release::TooOld)
-        };
+        let is_lost =
+            |peer: &Peer| peer.is_lost() || matches!(peer.status, PeerStatus::Suspected { .. });
         let has_failed = self.member_table.as_ref().is_some_and(|table| table.has_failed_members());
         if has_failed || self.membership.peers.iter().any(is_lost) {
             self.isolation = Isolation::Lost;

@@ -26,7 +26,6 @@ enum Condition {
     OtherVersion(SocketAddr),
     SilentSeed(SocketAddr),
     BlackHole(SocketAddr),
-    OldPeer(SocketAddr),
     UnknownStrategy(SocketAddr),
     Encryption(SocketAddr),
     ClockOffset(SocketAddr),
@@ -68,12 +67,6 @@ impl ReportOnce {
     pub(super) fn on_black_hole(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::BlackHole(addr)) {
             self.notices.insert(0, Notice::LongDatagramsLost { addr });
-        }
-    }
-
-    pub(super) fn on_old_peer(&mut self, addr: SocketAddr) {
-        if self.insert_bounded(Condition::OldPeer(addr)) {
-            self.notices.insert(0, Notice::PeerTooOld { addr });
         }
     }
 

@@ -32,13 +32,6 @@ pub enum Notice {
         /// The seed's address.
         addr: SocketAddr,
     },
-    /// A peer runs a release before 0.1.8, so the node drops its datagrams. Reported once per
-    /// address, for at most 16 addresses.
-    #[non_exhaustive]
-    PeerTooOld {
-        /// The peer's address.
-        addr: SocketAddr,
-    },
     /// A peer has the key but does not encrypt, so this node, which requires it, ignores that peer.
     /// Reported once per address, for at most 16 addresses.
     #[non_exhaustive]
@@ -171,10 +164,6 @@ impl fmt::Display for Notice {
                 f,
                 "has an incomplete member table, because the peer at {addr} keeps none; turn \
                  that peer's table on"
-            ),
-            Self::PeerTooOld { addr } => write!(
-                f,
-                "refuses the peer at {addr}, which runs a release before 0.1.8; upgrade that peer"
             ),
         }
     }

@@ -71,7 +71,7 @@ impl Input<'_> {
         }
     }
 
-    /// A capability probe, an old node's answer to one, or an advertised address.
+    /// A capability probe, an answer on this node's own behalf, or an advertised address.
     ///
     /// All three reuse ordinary frames. A capability probe asks which extensions a peer supports:
     /// it is a probe on behalf of its own sender, with an unspecified address. An address is

@@ -10,16 +10,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use crate::datagram::codec;
-use crate::datagram::extension::{Extension, FEATURES};
 use crate::datagram::frame::Frame;
 use crate::datagram::outbox::is_loopback;
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, Manifest, PacketAck, TransferFrame,
 };
-use crate::ids::{MessageId, NodeId, PeerAddr};
+use crate::ids::{MessageId, NodeId};
 use crate::inspect;
 use crate::node::Node;
-use crate::node::releases;
 use crate::testing::input::{Input, ME, NODES, addr};
 use crate::testing::transfer_input::{payload_of, put_transfer};
 
@@ -32,9 +30,6 @@ const REMOTE_BYTES_MAX: usize = 1_200;
 
 /// A frame from the node under test that a peer would answer.
 enum Prompt {
-    /// Asks which extensions the peer supports. A peer without extensions returns this address in
-    /// its answer.
-    CapabilityProbe(PeerAddr),
     /// A timestamp to echo.
     Timestamp(u32),
     /// A copy or announcement of a large message, which the peer fetches.
@@ -88,11 +83,6 @@ impl TransferPeers {
         let peer = (1..=NODES).find(|peer| addr(*peer) == to).map(|peer| NodeId(peer.into()));
         for frame in &frames {
             let prompt = match frame {
-                Frame::Probe { on_behalf_of }
-                    if releases::is_probe_by(NodeId(ME), *on_behalf_of) =>
-                {
-                    on_behalf_of.map(Prompt::CapabilityProbe)
-                }
                 Frame::Timestamp(stamp) => Some(Prompt::Timestamp(*stamp)),
                 // These are the kinds of the transfer frames.
                 Frame::Extension { kind: kind @ 3..=10, body } => {
@@ -127,7 +117,6 @@ impl TransferPeers {
     pub(super) fn answer(&mut self, input: &mut Input<'_>) -> Option<(NodeId, Vec<Vec<u8>>)> {
         let (peer, prompt) = self.prompts.pop_front()?;
         let frame = match prompt {
-            Prompt::CapabilityProbe(prober) => capability_reply(peer, prober),
             Prompt::Timestamp(stamp) => codec::encode(&Frame::Echo(stamp)),
             Prompt::Fetch(id, ranges) => return Some((peer, self.serve(input, peer, id, &ranges))),
             Prompt::Offer(id, manifest) => {
@@ -213,15 +202,6 @@ impl TransferPeers {
         }
         datagrams
     }
-}
-
-/// A peer's reply to a capability probe. Every fourth peer is too old.
-fn capability_reply(peer: NodeId, prober: PeerAddr) -> Vec<u8> {
-    if peer.0.is_multiple_of(4) {
-        return codec::encode(&Frame::Answer { on_behalf_of: Some(prober) });
-    }
-    let (kind, body) = Extension::Capabilities(FEATURES).encode();
-    codec::encode(&Frame::Extension { kind, body: &body })
 }
 
 /// The message and manifest that a frame offers, if it is a copy or an announcement.

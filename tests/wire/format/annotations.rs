@@ -56,8 +56,8 @@ fn relays_annotation_with_unknown_fields() {
 /// Node 9 receives message 8.1 and sends its own at the same instant. The new message must be
 /// ordered later, so its stamp leads its send time by 1 ns.
 #[test]
-fn clock_lead_needs_no_capabilities() {
-    let mut fixture = Fixture::with_unknown_features();
+fn message_after_a_later_one_has_a_clock_lead() {
+    let mut fixture = Fixture::started_separately();
     fixture.feed(8, RUMOR);
     fixture.node.send(at(0), b"cherry", 3).unwrap();
     assert_sent(&fixture.flush(), 10, WITH_LEAD);
@@ -86,7 +86,7 @@ fn retained_messages_are_annotated() {
 #[test]
 fn annotation_follows_manifest() {
     // Without repair, the payload cannot go in parts.
-    let mut fixture = Fixture::started_separately(|config| {
+    let mut fixture = Fixture::started_separately_with(|config| {
         std::sync::Arc::make_mut(&mut config.spreading).repair = false;
     });
     fixture.node.send_on(at(0), &cache(), &payload(), 3).unwrap();

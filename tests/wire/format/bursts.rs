@@ -12,7 +12,7 @@ const PADDING: &str = "17 1e 02 0000";
 fn late_echo_states_its_delay() {
     assert!(is_documented(ACK_DELAY));
     for (wait_us, expected) in [(2_000, &[ACK_DELAY, ECHO][..]), (100, &[ECHO])] {
-        let mut fixture = Fixture::with_unknown_features();
+        let mut fixture = Fixture::started_separately();
         fixture.node.set_socket_wait(Duration::from_micros(wait_us));
         let expected = Vec::from_iter(expected.iter().map(|frame| (addr(10), hex(frame))));
         assert_eq!(fixture.feed(10, TIMESTAMP), expected);

@@ -23,8 +23,8 @@ fn replies_and_forwards_later_stamp_clock() {
 
 /// Node 8's request begins the exchange with node 10 too.
 #[test]
-fn clock_needs_no_capabilities() {
-    let sent = Fixture::with_unknown_features().feed(8, CLOCK_REQUEST);
+fn clock_request_is_passed_on() {
+    let sent = Fixture::started_separately().feed(8, CLOCK_REQUEST);
     let is_clock = |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&[0x17, 0x0e]);
     assert!(sent.iter().any(is_clock));
 }

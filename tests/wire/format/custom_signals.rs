@@ -49,9 +49,3 @@ fn signal_carries_strategy_hash() {
     // A node with another strategy ignores the signal.
     assert_eq!(Fixture::new().feed(8, CUSTOM_DATA), []);
 }
-
-#[test]
-fn signal_needs_no_capabilities() {
-    let mut fixture = with_example(Fixture::with_unknown_features());
-    assert_sent(&fixture.feed(8, RUMOR), 10, CUSTOM_SIGNAL);
-}

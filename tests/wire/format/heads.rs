@@ -49,14 +49,14 @@ fn head_without_value_is_passed_on() {
 #[test]
 fn answers_only_if_caught_up() {
     assert_sent(&with_value().feed(8, CATCHING_UP_WITH_LEAD), 8, CAUGHT_UP);
-    let mut starting = Fixture::with_unknown_features();
+    let mut starting = Fixture::started_separately();
     let sent = starting.feed(8, CATCHING_UP_WITH_LEAD);
     assert!(sent.iter().all(|(_, frame)| !frame.starts_with(&hex(CAUGHT_UP)[..2])));
 }
 
 #[test]
 fn answer_must_echo_the_current_attempt() {
-    let mut fixture = Fixture::with_unknown_features();
+    let mut fixture = Fixture::started_separately();
     let asking_heartbeat = HEARTBEAT.replacen("07 00", "07 01", 1);
     assert_sent(&fixture.feed(8, &asking_heartbeat), 8, CATCHING_UP);
     fixture.feed(8, CAUGHT_UP);
@@ -66,20 +66,11 @@ fn answer_must_echo_the_current_attempt() {
     assert!(fixture.node.knows_stamps());
 }
 
-#[test]
-fn summary_of_the_store_needs_no_capabilities() {
-    let mut fixture = Fixture::with_unknown_features();
-    fixture.feed(8, SETS_VALUE);
-    let is_summary =
-        |(to, frame): &Sent| *to == addr(10) && frame.starts_with(&hex(STORE_SUMMARY)[..2]);
-    assert!(fixture.advance(1_000).iter().any(is_summary));
-}
-
 /// The node keeps no member table, so it lacks only the message.
 #[test]
 fn hearsay_is_passed_on_if_the_node_lacks_it_too() {
     for has_message in [false, true] {
-        let mut fixture = Fixture::with_unknown_features();
+        let mut fixture = Fixture::started_separately();
         if has_message {
             fixture.feed(8, RUMOR);
         }

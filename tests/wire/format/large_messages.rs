@@ -114,7 +114,7 @@ fn whole_rumor_cancels_fetch() {
 fn consecutive_messages_are_fetched_together() {
     let copies = with_hash(&[COPY, &COPY.replacen("08 01 01", "08 01 02", 1)].join(" "));
     assert_sent(&Fixture::new().joined().feed(8, &copies), 8, FETCH_RUN);
-    assert_sent(&Fixture::with_unknown_features().feed(8, &copies), 8, FETCH_RUN);
+    assert_sent(&Fixture::started_separately().feed(8, &copies), 8, FETCH_RUN);
     // The node has only the first of the two.
     let sent = holding().feed(10, FETCH_RUN);
     assert_sent(&sent, 10, RUN_REPLY);

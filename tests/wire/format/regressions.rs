@@ -61,16 +61,6 @@ fn outdated_wave_is_not_answered_during_a_pause() {
     assert_sent(&fixture.feed(10, outdated), 10, BACK_PRESSURE);
 }
 
-#[test]
-fn repeated_capabilities_cause_no_further_clock_request() {
-    let mut fixture = Fixture::with_unknown_features();
-    let clock_far_ahead = "17 0e 14 00 05 fd15cd853dfe9c9717 fd0000000000000020";
-    assert_eq!(count(&fixture.feed(8, clock_far_ahead), 10, clock_far_ahead), 1);
-    for _ in 0..3 {
-        assert_eq!(fixture.feed(10, CAPABILITIES), []);
-    }
-}
-
 /// Node 8 requests a message that it has sent itself. At first the two may have crossed, so it gets
 /// no copy, and no date either, which would stand for an eviction. Later it must have forgotten
 /// the message, and the copy tells it the age.
@@ -84,18 +74,6 @@ fn request_for_a_returned_message_gets_no_date_and_then_a_copy() {
     assert_eq!((count(&sent, 8, DATES), count(&sent, 8, a_minute_old)), (0, 0));
     advance_with_neighbours(&mut fixture, 2);
     assert_eq!(count(&fixture.feed(8, WANT_FIRST), 8, a_minute_old), 1);
-}
-
-/// A capability probe prompts node 12 for dates. That of 8.1 says nothing about 8.2 to 8.5.
-#[test]
-fn higher_evicted_id_needs_another_date() {
-    let mut fixture = Fixture::new().joined();
-    fixture.establish_session(12);
-    let lacks_first = "12 01 08 01 01 00";
-    assert_sent(&fixture.feed(12, lacks_first), 12, CAPABILITY_PROBE);
-    fixture.feed(12, DATES);
-    assert_eq!(fixture.feed(12, lacks_first), []);
-    assert_sent(&fixture.feed(12, LACKS), 12, CAPABILITY_PROBE);
 }
 
 /// Failure detection does not watch node 12, and each request to it delays the gap.

@@ -32,8 +32,3 @@ fn held_message_is_requested_and_passed_on_as_coming() {
     assert_sent(&sent, 8, WANT_FIRST);
     assert_sent(&sent, 10, COMING);
 }
-
-#[test]
-fn search_needs_no_capabilities() {
-    assert_sent(&Fixture::with_unknown_features().feed(8, SOUGHT), 10, SOUGHT);
-}

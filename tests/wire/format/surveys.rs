@@ -118,7 +118,7 @@ fn skips_unknown_and_invalid_extensions() {
 /// node 12, so it reports that node as unreachable.
 #[test]
 fn requests_and_responses_follow_their_route() {
-    let mut fixture = Fixture::with_unknown_features();
+    let mut fixture = Fixture::started_separately();
     assert_eq!(fixture.feed(8, REQUEST_FOR_10), [(addr(10), hex(REQUEST_FOR_10))]);
     assert_eq!(fixture.feed(10, UNSUPPORTED), [(addr(8), hex(UNSUPPORTED))]);
     let for_12 = REQUEST_FOR_10.replace("0a", "0c");

@@ -105,22 +105,10 @@ impl Context<'_> {
         self.send_dates(to, &evicted);
     }
 
-    /// Records the ids that a peer reports as evicted. If any of them needs a date and the peer is
-    /// not a neighbour, sends a capability probe. Release 0.1.9 sends dates to such a node only then.
+    /// Records the ids that a peer reports as evicted.
     pub(in crate::broadcast) fn on_evicted(&mut self, from: NodeId, ranges: &[IdRange]) {
         let ranges = self.relevant(from, ranges);
-        let ledger = &mut self.store.ledger;
-        ledger.expect(self.fx.now, &ranges);
-        let needs_date = |id: MessageId| {
-            let entry = ledger.entry(id.origin);
-            entry.is_some_and(|it| id.sequence > it.given_up.max(it.date.sequence))
-                && ledger.known().common_with(IdRange::starting_at(id)).next().is_none()
-        };
-        if self.links.to(from).is_none()
-            && ranges.iter().filter_map(IdRange::last_id).any(needs_date)
-        {
-            self.fx.send(from, &self.fx.capability_probe());
-        }
+        self.store.ledger.expect(self.fx.now, &ranges);
     }
 }
 

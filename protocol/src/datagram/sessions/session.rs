@@ -13,13 +13,6 @@ use crate::ids::{Incarnation, Origin, same_addr};
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
-/// What a peer's reply to a capability probe shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Release {
-    Compatible,
-    TooOld,
-}
-
 /// For this long, a session that the peer has not yet confirmed is kept instead of being replaced
 /// by a new one. It is less than a nonce's lifetime.
 const OPENING_PERIOD: Duration = Duration::from_secs(3);
@@ -41,8 +34,6 @@ pub(super) struct Session {
     /// The handshake's nonces, which the initiator includes in each datagram until the peer
     /// confirms the session. Always `None` for the responder.
     nonces: Option<Box<Nonces>>,
-    /// The peer's reply to a capability probe, once it has come.
-    pub(super) release: Option<Release>,
     /// The counter of the next datagram that this node sends.
     next_counter: u64,
     window: ReplayWindow,
@@ -69,7 +60,6 @@ impl Session {
             incarnation,
             addr,
             nonces,
-            release: None,
             next_counter: 0,
             window,
             heard: now,

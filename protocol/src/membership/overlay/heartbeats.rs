@@ -106,7 +106,7 @@ impl Membership {
         self.ask_names(fx);
     }
 
-    /// Learns the RTT of all neighbours before it is needed, and whether their release is too old.
+    /// Learns the RTT of all neighbours before it is needed.
     fn measure_paths(&mut self, fx: &mut Effects) {
         // Distances are compared, so all of them must be up to date.
         let is_in_doubt =
@@ -126,21 +126,15 @@ impl Membership {
             let needs_rtt =
                 peer.rtt_schedule.on_heartbeat(fx, node, is_loopback, self.cluster.is_some())
                     || compares;
-            let needs_probe = fx.sessions.release_of(node).is_none();
-
-            if needs_rtt {
-                fx.send_timestamp(node);
-            }
-            if needs_probe {
-                // An explicit address keeps the probe out of the heartbeat's datagram. The oldest
-                // peers drop every datagram that has an extension.
-                fx.send_to(peer.addr, &fx.capability_probe());
+            if !needs_rtt {
+                continue;
             }
 
+            fx.send_timestamp(node);
             // On loopback, an unanswered first timestamp was probably lost, not delayed. It is
             // therefore repeated with every heartbeat.
             let repeats_at_once = is_loopback && rtt.latest().is_none();
-            if (needs_rtt || needs_probe) && !repeats_at_once {
+            if !repeats_at_once {
                 peer.rtt_schedule.on_measurement_sent(fx.now, rtt, &fx.config.timing);
             }
         }
