@@ -79,8 +79,6 @@ pub(crate) struct Batch {
     pub(crate) read: Vec<u64>,
     /// Sets entries of [`Contents::retained`], or deletes them with `None`.
     pub(crate) retained: Vec<(u64, Option<Vec<u8>>)>,
-    /// Sets further entries, which releases before 0.1.5 must not see.
-    pub(crate) passed_over: Vec<(u64, Vec<u8>)>,
 }
 
 impl Batch {
@@ -88,7 +86,6 @@ impl Batch {
     fn bytes(&self) -> usize {
         let evicted = self.prune.as_ref().map(|(_, evicted)| evicted);
         let values = self.retained.iter().filter_map(|(_, value)| value.as_ref());
-        let values = values.chain(self.passed_over.iter().map(|(_, message)| message));
         self.messages.iter().chain(&self.identity).chain(evicted).chain(values).map(Vec::len).sum()
     }
 }

@@ -70,6 +70,7 @@ impl Client {
     /// takes two round trips, and makes a stream of messages cheaper.
     pub fn prefer_unix_socket(&mut self) -> Result<(), Error> {
         let directory: String = match self.ask_named(names::UNIX_SOCKET, &()) {
+            // A node without a usable directory answers as if it did not know the request.
             Err(Error::Outdated(_)) => return Ok(()),
             directory => directory?,
         };
@@ -228,11 +229,7 @@ impl Client {
         set: &Tags,
         remove: &[String],
     ) -> Result<Result<Tags, PersistError>, Error> {
-        match self.ask_wrapped(names::PERSIST_TAGS, &(set, remove)) {
-            // A build without the feature `storage` need not know the request.
-            Err(Error::Outdated(_)) => Ok(Err(PersistError::NoDataDir)),
-            answer => answer,
-        }
+        self.ask_wrapped(names::PERSIST_TAGS, &(set, remove))
     }
 
     /// See [`Handle::forget_member`](crate::Handle::forget_member).

@@ -33,9 +33,8 @@
 //! | The keys of records | `H(client key, node's nonce)` from the client, and `H(node key, node's nonce)` from the node |
 //!
 //! A node answers a first hello with *other version* and closes the connection if its version is
-//! not 0, or if only the tag fits. It does the same for a second hello of a version that it does
-//! not serve. An invalid record ends the connection. A client whose first hello gets *not allowed*
-//! gives up, and never sends the token.
+//! not 0. It does the same for a second hello of a version that it does not serve. An invalid record
+//! ends the connection. A client whose first hello is refused gives up, and never sends the token.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -183,17 +182,15 @@ impl Opening {
         let addresses = [stream.peer_addr()?, stream.local_addr()?];
         // The nonce is the first half of the opening; see `Transcript::opening`.
         let client_nonce = std::array::from_fn(|index| given[index]);
-        let matching = tokens.iter().find_map(|&token| {
-            let transcript = Transcript { token, client_nonce };
-            let is_marked = constant_time_eq(&transcript.marked_nonce(), &client_nonce);
-            match (is_marked, is_given(&transcript.opening(addresses))) {
-                (true, true) => Some(Self::Tag(transcript)),
-                (true, false) => Some(Self::Forwarded(transcript)),
-                (false, true) => Some(Self::OtherVersion),
-                (false, false) => None,
-            }
-        });
-        Ok(matching.unwrap_or(Self::WrongTag))
+        let mut transcripts = tokens.iter().map(|&token| Transcript { token, client_nonce });
+        let is_marked =
+            |transcript: &Transcript| constant_time_eq(&transcript.marked_nonce(), &client_nonce);
+
+        Ok(match transcripts.find(is_marked) {
+            Some(transcript) if is_given(&transcript.opening(addresses)) => Self::Tag(transcript),
+            Some(transcript) => Self::Forwarded(transcript),
+            None => Self::WrongTag,
+        })
     }
 
     /// Completes the authentication. Returns the channel and the version that the client wants, or
@@ -204,7 +201,6 @@ impl Opening {
                 let refusal = Response::OtherVersion(wire::VERSION);
                 return frame::write(&mut stream, &refusal).map(|()| None);
             }
-            // Do not reply `NotAllowed`, to which the commands of 0.1.9 respond with their token.
             Self::WrongTag => return write_challenge(&mut stream, None).map(|()| None),
             Self::Tag(transcript) | Self::Forwarded(transcript) => transcript,
         };

@@ -304,10 +304,9 @@ mod tests {
         assert_eq!(open(addr, token, 11).1, Response::OtherVersion(VERSION));
     }
 
-    /// The last release's commands judge a node by these names, and confirm a lone message by its id.
     #[test]
-    fn answers_what_only_the_last_release_asks() {
-        let (node, addr, token) = start();
+    fn only_an_unknown_name_gets_no_result() {
+        let (_node, addr, token) = start();
         let (mut channel, _) = open(addr, token, VERSION);
         let mut ask = |call: Call| {
             frame::write(&mut channel, &call).unwrap();
@@ -318,12 +317,6 @@ mod tests {
             let reply = ask(Call::Named { name: name.into(), fields: Fields::default() });
             assert_eq!(reply == Reply::Named(None), name == "unheard-of", "{name}");
         }
-
-        let id = node.send("", "pear").unwrap();
-        assert_eq!(
-            ask(Call::Replicas { id, wanted: 1, timeout: Duration::ZERO }),
-            Reply::Replicas(0)
-        );
     }
 
     #[test]

@@ -63,8 +63,8 @@ pub(super) enum Call {
     SendTexts { texts: Vec<String>, relays: u8, topic: Topic },
     /// Answered with `Delivery`.
     Delivery,
-    /// Answered with `Replicas`, once `wanted` other nodes hold the message or after the timeout.
-    Replicas { id: MessageId, wanted: u64, timeout: Duration },
+    /// An unused variant number.
+    Reserved,
     /// Adds positions to the cursor for `Follow`. Answered with `Proceed`.
     Seek(Vec<Position>),
     /// Begins a subscription after the cursor, or now. Answered with `Proceed`.
@@ -104,8 +104,8 @@ pub(super) enum Reply {
     },
     StorageFailed(StorageFailure),
     Delivery(DeliveryStatus),
-    /// How many other nodes are known to hold the message.
-    Replicas(u64),
+    /// An unused variant number.
+    Reserved,
     Batch(Batch),
     Security(SecurityStatus),
     /// `None` if the node does not know the request.
@@ -275,8 +275,6 @@ pub(super) struct StampWait {
 /// What a client asks of the subscription that it is about to begin.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FollowOptions {
-    /// Always set. Without it, the last release omits the positions that remove a sender from a cursor.
-    pub(super) prunes_cursor: bool,
     /// Skips the messages that were sent before the host reached this uptime.
     pub since: Option<Duration>,
     /// Whether the topic is a prefix.

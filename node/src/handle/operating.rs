@@ -44,10 +44,6 @@ impl Handle {
         let _ = self.shared.queue.submit(|runtime| update(&mut runtime.node, runtime.clock.now()));
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
-        self.shared.queue.is_stopped()
-    }
-
     /// See [`Launch::confirm_within`](crate::Launch::confirm_within). Returns the node's number.
     pub(crate) fn confirm_startup(&self) -> Result<NodeId, Error> {
         Ok(self.shared.queue.call(Runtime::confirm_startup)?)

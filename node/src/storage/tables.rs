@@ -5,8 +5,8 @@
 //! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
 //! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
-//! | `retained` | index | a retained value, or an own message that has left the log |
-//! | `passed-over` | index | any other message that has left the log. Releases before 0.1.5 ignore it |
+//! | `retained` | index | a retained value, or another message that has left the log |
+//! | `passed-over` | index | the same, from releases 0.1.5 to 0.2.0. Its rows are only read and deleted |
 //!
 //! The last two are created when they are first needed.
 //!
@@ -121,7 +121,7 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
     log.write(batch.first, &batch.messages)?;
     log.mark(&batch.read)?;
 
-    if !batch.retained.is_empty() || !batch.passed_over.is_empty() {
+    if !batch.retained.is_empty() {
         let mut retained = transaction.open_table(RETAINED)?;
         let mut passed_over = transaction.open_table(PASSED_OVER)?;
         for (index, value) in &batch.retained {
@@ -130,10 +130,6 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
                 Some(value) => row::put(&mut retained, *index, value.clone())?,
                 None => drop(retained.remove(index)?),
             }
-        }
-        for (index, message) in &batch.passed_over {
-            retained.remove(index)?;
-            row::put(&mut passed_over, *index, message.clone())?;
         }
     }
 
@@ -252,4 +248,30 @@ fn mark_position(index: u64) -> (usize, u8) {
 
 fn not_contiguous() -> ErrorCause {
     ErrorCause::corrupt("the message indexes are not contiguous")
+}
+
+#[cfg(test)]
+mod tests {
+    use redb::backends::InMemoryBackend;
+    use redb::{Database, ReadableDatabase};
+
+    use super::*;
+
+    #[test]
+    fn passed_over_rows_are_kept_replaced_and_deleted() {
+        let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
+        let transaction = database.begin_write().unwrap();
+        create(&transaction).unwrap();
+        for index in 1..=3 {
+            let mut table = transaction.open_table(PASSED_OVER).unwrap();
+            row::put(&mut table, index, b"old".to_vec()).unwrap();
+        }
+
+        let retained = vec![(2, Some(b"new".to_vec())), (3, None)];
+        apply(&transaction, &Batch { retained, ..Batch::default() }).unwrap();
+        transaction.commit().unwrap();
+
+        let contents = load(&database.begin_read().unwrap()).unwrap();
+        assert_eq!(contents.retained, [(1, b"old".to_vec()), (2, b"new".to_vec())].into());
+    }
 }

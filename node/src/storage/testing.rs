@@ -208,7 +208,6 @@ impl Contents {
             self.retained.remove(&index);
             self.retained.extend(value.map(|value| (index, value)));
         }
-        self.retained.extend(batch.passed_over.iter().cloned());
         for &index in &batch.read {
             if (self.first..self.end()).contains(&index) {
                 let (_, is_read) = &mut self.messages[(index - self.first) as usize];
@@ -238,6 +237,5 @@ pub(super) fn appending(rng: &mut Xoshiro256PlusPlus, contents: &Contents, count
         retained: (0..count / 4)
             .map(|n| (n, rng.random_bool(0.7).then(|| bytes(rng, 60))))
             .collect(),
-        passed_over: (0..count / 8).map(|_| (rng.random_range(0..count), bytes(rng, 60))).collect(),
     }
 }

@@ -109,15 +109,6 @@ impl Node {
         self.broadcast.store.lasting_slots().map(|slot| slot.0)
     }
 
-    /// Returns whether a stored message was sent to be retained, or by this node. Release 0.1.4 can
-    /// restore no others outside the log. Not a stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_value_or_own(&self, index: u64) -> bool {
-        let record = self.broadcast.store.at(Slot(index));
-        record.is_some_and(|record| record.is_own() || record.first_copy().retained().is_some())
-    }
-
     /// Returns a number that changes when a driver should save as it does after deleting messages,
     /// although [`Node::stored`] may be the same. Not a stable API.
     #[doc(hidden)]

@@ -154,7 +154,7 @@ impl Attachment<'_> {
 }
 
 fn is_authentication_failure(error: &client::Error) -> bool {
-    matches!(error, client::Error::NotAllowed(_) | client::Error::Outdated(_))
+    matches!(error, client::Error::NotAllowed(_))
 }
 
 fn unreachable(port: u16, error: &client::Error) -> Error {

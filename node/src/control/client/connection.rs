@@ -70,9 +70,6 @@ impl Connection {
         frame::write(&mut socket, &opening).map_err(&failed)?;
 
         let response = frame::read(&mut timed(&mut socket, timeout)).map_err(&failed)?;
-        if response == Response::NotAllowed {
-            return Err(Error::Outdated(addr));
-        }
         expect_done(addr, response)?;
 
         let challenge: Challenge =

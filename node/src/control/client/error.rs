@@ -25,8 +25,8 @@ pub enum Error {
     /// The node rejected the token, because it has a different key.
     #[error("the node on {0} has a different key")]
     NotAllowed(SocketAddr),
-    /// The program on the port does not know the handshake or the request.
-    #[error("the program on {0} does not know this request; if it is a node, upgrade it")]
+    /// The node does not know the request.
+    #[error("the node on {0} does not know this request; upgrade it")]
     Outdated(SocketAddr),
     /// The node uses another version of the control protocol.
     #[error("the node on {0} uses control protocol version {1}, but this program uses {VERSION}")]

@@ -50,7 +50,7 @@ impl Client {
         self.prefer_unix_socket()?;
 
         let is_retained = *start == StartAt::Retained;
-        let options = FollowOptions { prunes_cursor: true, is_retained, ..options };
+        let options = FollowOptions { is_retained, ..options };
         self.ask_named::<()>(names::FOLLOW_OPTIONS, &options)?;
 
         self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;

@@ -81,7 +81,7 @@ fn program_that_refuses_the_handshake_gets_no_token() {
         frame::write(&mut stream, &Response::NotAllowed).unwrap();
         assert_eq!(frame::read::<Hello>(&mut stream).unwrap_err().kind(), ErrorKind::UnexpectedEof);
     });
-    assert!(matches!(result, Err(Error::Outdated(_))), "{result:?}");
+    assert!(matches!(result, Err(Error::NotAllowed(_))), "{result:?}");
 }
 
 /// A program without the token echoes the client's opening as its proof. The client must
@@ -97,18 +97,6 @@ fn sends_nothing_after_a_wrong_proof() {
         assert_eq!(next.unwrap_err().kind(), ErrorKind::UnexpectedEof);
     });
     assert!(matches!(result, Err(Error::Rubbish(_))), "{result:?}");
-}
-
-#[test]
-fn opening_without_a_mark_is_refused() {
-    let listener = listener();
-    let mut stream = dial(&listener);
-    let addresses = [stream.local_addr().unwrap(), stream.peer_addr().unwrap()];
-    let token = Transcript { token: TOKEN, client_nonce: [3; 16] }.opening(addresses);
-
-    frame::write(&mut stream, &Hello { version: VERSION, token }).unwrap();
-    assert_eq!(serve_as_node(&listener, &[TOKEN]), None);
-    assert_eq!(frame::read::<Response>(&mut stream).unwrap(), Response::OtherVersion(13));
 }
 
 #[test]

@@ -1,8 +1,7 @@
-//! Serves one connection: decodes each request, and makes its call on the node's [`Handle`].
+//! Serves one connection: decodes each request, and makes its call on the node's [`Handle`](crate::Handle).
 
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
@@ -18,13 +17,10 @@ use crate::control::fields::Fields;
 use crate::control::wire::{Call, Excerpt, FollowOptions, Reply, Request, Response, names};
 use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
-use crate::handle::Handle;
 use crate::retained;
 
 mod sending;
 
-/// The longest that a node waits for replicas in one request.
-const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(20);
 /// The most senders in the cursor of a follower.
 const CURSOR_SENDERS_MAX: usize = 1_000_000;
 
@@ -107,7 +103,6 @@ impl Session<'_> {
             Call::Check { bytes } => {
                 sending::check_length(self.port, bytes).map(|()| Reply::Proceed)?
             }
-            Call::Replicas { id, wanted, timeout } => replicas(node, id, wanted, timeout)?,
 
             Call::Seek(positions) if self.cursor.positions().len() < CURSOR_SENDERS_MAX => {
                 self.cursor.extend(positions);
@@ -116,6 +111,7 @@ impl Session<'_> {
             Call::Follow { topic, from_now } => return self.follow(topic, from_now),
             // The cursor is too large, or no subscription has begun.
             Call::Seek(_) | Call::Read => return Err(Exit::Close),
+            Call::Reserved => return Err(Exit::Close),
             Call::Get(id) => return self.download(id),
             Call::Named { name, .. } if name == names::UNIX_SOCKET => {
                 let parent = self.port.socket_dir.as_deref();
@@ -280,17 +276,6 @@ impl Session<'_> {
             _ => Vec::new(),
         };
         frame::write_up_to(&mut self.stream, &[reply], RESPONSE_BYTES_MAX)
-    }
-}
-
-fn replicas(node: &Handle, id: MessageId, wanted: u64, timeout: Duration) -> Result<Reply, Exit> {
-    let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-    match node.confirm(id, wanted, timeout.min(REPLICAS_WAIT_MAX)) {
-        Ok(replicas) => Ok(Reply::Replicas(replicas as u64)),
-        Err(Error::Unconfirmed { replicas, .. }) if !node.is_stopped() => {
-            Ok(Reply::Replicas(replicas as u64))
-        }
-        Err(error) => Err(error.into()),
     }
 }
 

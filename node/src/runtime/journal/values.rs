@@ -52,12 +52,8 @@ impl SavedValues {
         self.writing.extend(rows.symmetric_difference(&self.rows));
         self.rows = rows;
         for &index in &self.writing {
-            match self.rows.get(&index).and_then(|index| node.save_message(*index)) {
-                Some(message) if !node.is_value_or_own(index) => {
-                    batch.passed_over.push((index, message))
-                }
-                value => batch.retained.push((index, value)),
-            }
+            let message = self.rows.get(&index).and_then(|index| node.save_message(*index));
+            batch.retained.push((index, message));
         }
     }
 
