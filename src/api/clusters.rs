@@ -106,7 +106,7 @@ pub(crate) struct MembersListed {
 pub(crate) enum MemberState {
     /// The node answered.
     Alive,
-    /// The node is running, but its release does not support cluster queries.
+    /// The node is running, but its answer exceeds 768 KiB.
     Unsupported,
     /// The node did not answer in time, or could not be asked.
     NoAnswer,

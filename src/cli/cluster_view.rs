@@ -45,7 +45,7 @@ pub(crate) fn require_complete(cluster: &Cluster, what: &str) -> Result<(), Erro
     let Some(gaps) = gaps_text(cluster) else { return Ok(()) };
     let has = |state| cluster.unanswered().any(|member| member.state == state);
     let next = if cluster.members().any(|member| member.state == MemberState::Unsupported) {
-        "upgrade the nodes that run an earlier release, and check any others"
+        "run the command on the hosts whose answers are too large, and check any other nodes"
     } else if has(MemberState::Dead) && !has(MemberState::NoAnswer) {
         "check those nodes and the paths to them; `gossip forget-member N` removes one that is gone"
     } else {

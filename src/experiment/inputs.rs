@@ -116,7 +116,7 @@ impl Inputs {
     }
 
     /// Calls `parse` with the rules of this release. If they refuse a stored input, it is read as
-    /// the last release did. When merging, the result is `None` if that fails too.
+    /// release 0.1.9 did. When merging, the result is `None` if that fails too.
     pub(super) fn parse<T>(
         &mut self,
         mut parse: impl FnMut(&mut Self, Release) -> Result<T, Error>,

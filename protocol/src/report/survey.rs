@@ -167,7 +167,7 @@ pub struct Member {
 pub enum MemberState {
     /// It answered.
     Alive,
-    /// It is running, but its release does not support the query.
+    /// It is running, but its answer exceeds 768 KiB, or it does not know the query.
     Unsupported,
     /// It did not answer before the timeout.
     NoAnswer,

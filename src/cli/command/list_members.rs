@@ -22,7 +22,7 @@ Examples:
   gossip list-members --json | jq -r '.members[].name'
 
 A node on this host asks every member for its state, over the links of the network. The states are
-alive, no_answer, dead (as declared by its neighbours) and unsupported (its release is too old).
+alive, no_answer, dead (as declared by its neighbours) and unsupported (its answer exceeds 768 KiB).
 Members that left cleanly are not listed. Tags come from the member table. With --tag, the command
 waits up to 40 s for the node to catch up, and exits with 1 if the table is still incomplete.
 

@@ -70,8 +70,7 @@ pub(crate) struct Contents {
     format: u64,
     #[schemars(with = "Option<String>")]
     topic: Option<Topic>,
-    /// Whether `topic` is a prefix. Release 0.1.1 then resumes only for that exact topic, of which
-    /// the cursor has skipped nothing.
+    /// Whether `topic` is a prefix.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_prefix: bool,
     positions: Vec<Entry>,

@@ -86,7 +86,7 @@ pub(crate) fn gaps_text(cluster: &Cluster) -> Option<String> {
     let reasons = [
         ("no answer from", with(api::MemberState::NoAnswer), ""),
         ("neighbours declared", with(api::MemberState::Dead), " dead"),
-        ("an earlier release runs on", with(api::MemberState::Unsupported), ""),
+        ("too large an answer from", with(api::MemberState::Unsupported), ""),
         ("no live neighbour at", members_text(cluster.cut_off()), ""),
     ];
 
