@@ -586,10 +586,6 @@ table! {
     ///
     /// Default: 1s.
     ack_retry_max = Duration::from_secs(1);
-    /// Deprecated and unused: congestion control paces repair.
-    ///
-    /// Default: 5ms.
-    repair_reply_interval = Duration::from_millis(5);
     /// Wait for the reply to a listing of known ids before resending the listing. A long RTT
     /// extends it.
     ///

@@ -312,7 +312,7 @@ counters! {
     repair_bytes_sent,
     /// Message copies received for a pending repair request.
     repairs_received,
-    /// Always 0.
+    /// Always 0. It keeps its place, because counters travel by position.
     messages_stuck,
     /// Datagrams sent with only control frames.
     control_datagrams_sent,

@@ -141,7 +141,6 @@ const TUNING_TIMINGS: &[Row] = &[
     ("ack_timeout_max", "", "Longest wait for an acknowledgement before asking for it"),
     ("ack_timeout_initial", "", "Wait for the first acknowledgements"),
     ("ack_retry_max", "", "Longest interval between requests for an acknowledgement"),
-    ("repair_reply_interval", "", "Has no effect"),
     ("listing_timeout", "", "Wait for the reply to a list of message ids"),
     ("probe_interval", "", "Interval between pings of a suspected neighbour"),
     ("first_contact_timeout", "", "Wait for a new neighbour's first datagram"),

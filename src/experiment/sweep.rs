@@ -73,6 +73,7 @@ impl Parameter {
                 None => vec![(key.into(), value.into())],
             },
         };
+        entries.retain(|(key, value)| !is_removed_timing(key, value));
         entries.extend(self.at.iter().map(|at| ("at".into(), at.clone())));
         entries
     }
@@ -97,6 +98,11 @@ impl Parameter {
             None => self.key.clone(),
         }
     }
+}
+
+/// Whether an entry sets a timing that had no effect, and that stored experiments may still name.
+fn is_removed_timing(key: &str, value: &str) -> bool {
+    key == "timing" && value.replace('_', "-").starts_with("repair-reply-interval=")
 }
 
 fn scenario(entries: Vec<(String, String)>) -> Result<Scenario, DeError> {

@@ -23,7 +23,7 @@ pub(crate) enum LimitsError {
     },
 }
 
-/// All that `--timing` sets. [`Timing`] travels by position, so it cannot gain a field.
+/// All that `--timing` sets.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Timings {
     #[serde(flatten)]

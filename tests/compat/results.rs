@@ -172,6 +172,14 @@ fn unchanged_cases_combine_and_each_run_keeps_its_version() {
     }
 }
 
+#[test]
+fn experiment_that_names_a_removed_timing_opens() {
+    for key in ["timing.repair-reply-interval = '9ms'", "timing = 'repair_reply_interval=9ms'"] {
+        let lab = lab_with_shards(&format!("num-nodes = 4\n{key}"), "", "0.2.0");
+        assert_eq!(lab.json("merge-results part-1 part-2 --out all")["run_count"], 2);
+    }
+}
+
 /// Release 0.1.9 ran this case, which is now refused.
 #[test]
 fn folder_of_a_refused_case_opens() {

@@ -156,15 +156,6 @@ fn failed_handover_fails_stop() {
 }
 
 #[test]
-fn confirmed_only_is_accepted_with_replicas() {
-    let lab = Lab::new();
-    lab.start("circular -n 2");
-    let send = "send-message 1 apple --confirmed-only";
-    lab.run(send).fails_usage("no replicas");
-    assert_eq!(lab.ok(&format!("{send} --replicas 1 --timeout 60s")), "1.1\n");
-}
-
-#[test]
 fn confirmed_pipe_prints_no_id_that_a_crash_loses() {
     let lab = Lab::new();
     lab.start("circular -n 2");

@@ -203,6 +203,8 @@ impl Reports<'_> {
             .chain(table(OF_SECURITY, security))
             .chain(table(SecurityStatus::STATISTICS, security))
             .chain(table(Recorded::STATISTICS, recorded))
+            // This one only keeps its place in `Counters`.
+            .filter(|(statistic, _)| statistic.name != "messages_stuck")
     }
 }
 

@@ -23,9 +23,6 @@ pub(super) struct Options {
     /// Print the id only once K other nodes hold the message
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
-    /// Has no effect: with --replicas, only confirmed ids are printed
-    #[arg(long, requires = "replicas", hide = true)]
-    confirmed_only: bool,
     /// Fail unless the message is accepted and confirmed in this time [default: no limit to accept,
     /// 10s to confirm]
     ///
