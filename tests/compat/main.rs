@@ -6,7 +6,6 @@ mod harness;
 mod cursor;
 mod data_dir;
 mod documented;
-mod forwarded;
 mod http;
 mod results;
 mod surface;

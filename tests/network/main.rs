@@ -15,6 +15,7 @@ mod durability;
 mod faults;
 mod files;
 mod follow;
+mod forwarded;
 mod handlers;
 #[cfg(target_os = "linux")]
 mod hosts;

@@ -1,4 +1,4 @@
-//! Commands reach a node through a forwarded port, as with `ssh -L`, like those of release 0.1.1.
+//! Commands reach a node through a forwarded port, as with `ssh -L`.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
