@@ -573,6 +573,9 @@ impl Node {
         for addr in self.membership.silent_seeds(now.monotonic) {
             self.report_once.on_silent_seed(addr);
         }
+        if let Some(addr) = self.membership.pinned_seed() {
+            self.report_once.on_pinned_seed(addr);
+        }
         self.check_encryption();
         self.compare_clocks();
         self.report_black_holes();

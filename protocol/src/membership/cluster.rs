@@ -157,6 +157,16 @@ impl Membership {
         self.needed_seeds().map(|seeds| seeds.silent(now).collect()).unwrap_or_default()
     }
 
+    /// Returns a seed that is not this node's own address, but has only led back to it.
+    pub(crate) fn seed_leading_back(&self) -> Option<SocketAddr> {
+        self.needed_seeds()?.leading_back()
+    }
+
+    /// Returns a seed that may be a load balancer with client affinity; see `seeds`.
+    pub(crate) fn pinned_seed(&self) -> Option<SocketAddr> {
+        self.cluster.as_ref()?.seeds.pinned()
+    }
+
     /// Returns a seed to poll from a new port, and that poll; see `seeds`.
     pub(crate) fn take_fresh_poll(&mut self, fx: &Effects) -> Option<(SocketAddr, Discover)> {
         let (nonce, seed) = self.cluster.as_mut()?.seeds.take_fresh_poll()?;
@@ -249,7 +259,6 @@ impl Membership {
         let alive = self.peers.iter().filter(|peer| peer.status == PeerStatus::Alive);
         let known = alive.map(Peer::public_addr).chain(self.sample.list.iter());
         let others = known.filter(|peer| peer.node != discover.sender.node);
-        let advertised = self.advertised(fx).map(|me| me.addr);
         Some(Identity {
             sender: fx.me(),
             nonce: discover.nonce,
@@ -257,8 +266,19 @@ impl Membership {
             component: self.component(fx.now),
             wants_links: self.wants_links(),
             contacts: others.sample(&mut fx.rng, CONTACTS_MAX),
-            addr: self.arrival_addr.map(|arrival| advertised.unwrap_or(arrival)),
+            addr: self.own_addr_for(fx, discover),
         })
+    }
+
+    /// The address that the answer to a poll names as this node's own. A node that has polled itself
+    /// directly does not name the advertised one, or it would take that seed for translated.
+    fn own_addr_for(&self, fx: &Effects, discover: &Discover) -> Option<SocketAddr> {
+        let arrival = self.arrival_addr?;
+        let is_direct = |cluster: &Cluster| cluster.seeds.is_direct_poll(&discover.nonce, arrival);
+        match self.advertised(fx) {
+            Some(me) if !self.cluster.as_deref().is_some_and(is_direct) => Some(me.addr),
+            _ => Some(arrival),
+        }
     }
 
     /// Handles a seed's answer. Returns false if it matches no pending poll.

@@ -15,6 +15,11 @@
 //!
 //! After the first few, fresh polls are 5 s apart. Once one node has answered them while another
 //! still answers the usual poll, the node uses the addresses that they name.
+//!
+//! A balancer with client affinity passes all polls from one host to the same node, and so looks
+//! like a port mapping. A node that reaches only itself in that way does not take itself for the
+//! whole cluster, and one that keeps reaching a single node reports that. The answer of a node that
+//! advertises its mapped address names the polled one, so neither rule applies to it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -42,6 +47,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// other within the discovery time.
 const EARLY_FRESH_POLLS: usize = 16;
 const EARLY_FRESH_INTERVAL: Duration = Duration::from_millis(250);
+/// A seed is reported once this many fresh polls in a row have reached the usual node. That takes
+/// about 25 s, in which the other nodes of a new cluster have usually started.
+const PINNED_AFTER_POLLS: usize = 20;
 
 /// The seed addresses and their polling schedule.
 #[derive(Debug, Default)]
@@ -60,7 +68,7 @@ pub(super) struct Seeds {
     isolated_polls: u8,
     /// The number of nonces generated, from which the next nonce is derived.
     nonces: u64,
-    /// Whether any seed has ever answered.
+    /// Whether any seed has ever answered, other than by leading back to this node.
     has_answered: bool,
     fresh: FreshPolls,
 }
@@ -73,6 +81,8 @@ struct FreshPolls {
     pending: Option<([u8; 16], SocketAddr)>,
     /// Whether the driver has yet to take it.
     is_unsent: bool,
+    /// How many in a row have reached the same node as the usual poll.
+    unvaried: usize,
 }
 
 /// What lies between a seed's address and the node that answers there.
@@ -91,8 +101,7 @@ enum Route {
 impl Route {
     /// Returns the route after a node at `own` has answered the usual poll of `polled`.
     fn after_answer(self, polled: SocketAddr, own: Option<SocketAddr>) -> Self {
-        // The wire has no scope ids.
-        let other = own.filter(|own| (own.ip(), own.port()) != (polled.ip(), polled.port()));
+        let other = own.filter(|own| !is_same_socket(*own, polled));
         match (self, other) {
             (Self::Balanced, _) => Self::Balanced,
             (_, None) => Self::Direct,
@@ -100,6 +109,13 @@ impl Route {
             (_, Some(own)) => Self::Translated(own),
         }
     }
+}
+
+/// Whether two addresses may name one socket. The wire has no scope ids, and an unspecified IP
+/// address stands for any of its host.
+fn is_same_socket(one: SocketAddr, other: SocketAddr) -> bool {
+    let is_any = one.ip().is_unspecified() || other.ip().is_unspecified();
+    one.port() == other.port() && (is_any || one.ip() == other.ip())
 }
 
 /// What an [`Identity`] answers.
@@ -120,6 +136,18 @@ struct Seed {
     /// The nonce of unanswered polls, and when the first was sent.
     pending: Option<([u8; 16], Monotonic)>,
     route: Route,
+}
+
+impl Seed {
+    /// Whether the address is this node's own, so that no other node can be behind it.
+    fn is_own(&self) -> bool {
+        self.is_self && self.route == Route::Direct
+    }
+
+    /// Whether the address is not this node's own, but has led to no other node.
+    fn leads_back(&self) -> bool {
+        self.is_self && matches!(self.route, Route::Translated(_))
+    }
 }
 
 impl Seeds {
@@ -148,13 +176,13 @@ impl Seeds {
 
     /// Whether any seed may be a node other than this one.
     pub(super) fn has_others(&self) -> bool {
-        self.unresolved || self.list.iter().any(|seed| !seed.is_self)
+        self.unresolved || self.list.iter().any(|seed| !seed.is_own())
     }
 
     /// Whether this node is a seed that started too recently for a running cluster to have polled
     /// it.
     pub(super) fn may_be_unpolled(&self, fx: &Effects) -> bool {
-        self.list.iter().any(|seed| seed.is_self) && fx.running_time() < self.polling_time(fx)
+        self.list.iter().any(Seed::is_own) && fx.running_time() < self.polling_time(fx)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -274,7 +302,7 @@ impl Seeds {
         seed.node = Some(identity.sender.node);
         seed.is_self = is_self;
         seed.route = seed.route.after_answer(seed.addr, identity.addr);
-        self.has_answered = true;
+        self.has_answered |= !seed.leads_back();
         if !is_self {
             self.polls_left = 0;
         }
@@ -289,6 +317,9 @@ impl Seeds {
         own: SocketAddr,
     ) -> Option<SocketAddr> {
         let seed = self.list.iter_mut().find(|seed| seed.addr == polled)?;
+        let is_usual = seed.route == Route::Translated(own);
+        self.fresh.unvaried = if is_usual { self.fresh.unvaried + 1 } else { 0 };
+
         match seed.route {
             Route::Balanced => Some(own),
             Route::Translated(usual) if usual != own => {
@@ -300,6 +331,27 @@ impl Seeds {
             }
             Route::Direct | Route::Translated(_) | Route::Ambiguous(_) => None,
         }
+    }
+
+    /// Whether the poll with this nonce is this node's own, and has arrived where it was sent.
+    pub(super) fn is_direct_poll(&self, nonce: &[u8; 16], arrival: SocketAddr) -> bool {
+        self.list.iter().any(|seed| {
+            seed.pending.is_some_and(|(sent, _)| constant_time_eq_16(&sent, nonce))
+                && is_same_socket(seed.addr, arrival)
+        })
+    }
+
+    /// Returns a seed that is not this node's own address, but has only led back to it.
+    pub(super) fn leading_back(&self) -> Option<SocketAddr> {
+        self.list.iter().filter(|seed| seed.leads_back()).map(|seed| seed.addr).min()
+    }
+
+    /// Returns a seed if all are translated, and keep leading to one and the same node.
+    pub(super) fn pinned(&self) -> Option<SocketAddr> {
+        let first = self.list.first().filter(|_| self.fresh.unvaried >= PINNED_AFTER_POLLS)?;
+        let is_pinned =
+            |seed: &Seed| matches!(seed.route, Route::Translated(_)) && seed.node == first.node;
+        self.list.iter().all(is_pinned).then_some(first.addr)
     }
 
     /// The addresses of other nodes that have not answered their last poll.
@@ -351,7 +403,9 @@ mod tests {
 
     use super::*;
     use crate::testing::start;
-    use crate::{ClusterOptions, Config, Key, Node, Now, Outputs, PeerState, Wall};
+    use crate::{
+        ClusterOptions, Config, Connectivity, Key, Node, Notice, Now, Outputs, PeerState, Wall,
+    };
 
     const STEP: Duration = Duration::from_millis(10);
 
@@ -377,7 +431,8 @@ mod tests {
     impl Pods {
         fn new(pinned: Vec<usize>, seed: SocketAddr) -> Self {
             let now = Now { monotonic: Monotonic(0), wall: Wall(0) };
-            let nodes = (0..pinned.len()).map(|index| Self::node(now, index as u32 + 1, seed));
+            let nodes =
+                (0..pinned.len()).map(|index| Self::node(now, index as u32 + 1, seed, None));
             let is_balanced = seed == service();
             Self {
                 now,
@@ -389,10 +444,11 @@ mod tests {
             }
         }
 
-        fn node(now: Now, number: u32, seed: SocketAddr) -> Node {
+        fn node(now: Now, number: u32, seed: SocketAddr, advertise: Option<SocketAddr>) -> Node {
             let config =
                 Config::new(NodeId(number), start(number.into()), Key([1; 32]), number.into());
-            let mut node = Node::with_cluster(&config, &ClusterOptions::default(), now);
+            let options = ClusterOptions { advertise, ..ClusterOptions::default() };
+            let mut node = Node::with_cluster(&config, &options, now);
             node.set_seeds(now, &[seed], false);
             node
         }
@@ -440,6 +496,11 @@ mod tests {
             self.deliver(if is_tracked { service() } else { addr(from) }, to, bytes);
         }
 
+        fn has_warned(&mut self, index: usize) -> bool {
+            let mut notices = std::iter::from_fn(|| self.nodes[index].next_notice());
+            notices.any(|notice| notice == Notice::PinnedSeed { addr: service() })
+        }
+
         fn is_connected(&self) -> bool {
             let mut reached = vec![0];
             for visited in 0..self.nodes.len() {
@@ -476,6 +537,49 @@ mod tests {
 
         pods.run(Duration::from_secs(30), || 0);
         assert!(pods.is_connected());
+    }
+
+    #[test]
+    fn node_that_reaches_only_itself_is_cut_off_until_it_finds_another() {
+        let mut pods = Pods::new(vec![0, 1], service());
+        let mut themselves = [0, 1].into_iter().cycle();
+        pods.run(Duration::from_secs(60), || themselves.next().unwrap());
+        for index in 0..2 {
+            let node = &pods.nodes[index];
+            assert!(!node.is_ready() && node.connectivity() == Connectivity::CutOff);
+            assert!(node.catch_up_wait().unwrap().contains(&service().to_string()));
+            assert!(pods.has_warned(index));
+        }
+
+        pods.run(Duration::from_secs(30), || 0);
+        assert!(pods.nodes.iter().all(|node| node.connectivity() == Connectivity::CaughtUp));
+    }
+
+    #[test]
+    fn only_a_balancer_with_affinity_is_reported() {
+        for has_affinity in [true, false] {
+            let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+            let mut pods = Pods::new(vec![0, 0], service());
+            let pick = || if has_affinity { 0 } else { rng.random_range(0..2) };
+            pods.run(Duration::from_secs(60), pick);
+
+            assert!(pods.nodes.iter().all(|node| node.connectivity() == Connectivity::CaughtUp));
+            assert_eq!([pods.has_warned(0), pods.has_warned(1)], [has_affinity; 2]);
+        }
+    }
+
+    /// It may name itself by the mapped address, or by the one behind the mapping.
+    #[test]
+    fn sole_seed_that_advertises_its_mapping_starts_alone() {
+        let unspecified = ([0, 0, 0, 0], addr(0).port()).into();
+        for seed in [service(), addr(0), unspecified] {
+            let mut pods = Pods::new(vec![0], seed);
+            pods.nodes[0] = Pods::node(pods.now, 1, seed, Some(service()));
+            pods.run(Duration::from_secs(60), || 0);
+
+            assert_eq!(pods.nodes[0].connectivity(), Connectivity::CaughtUp, "{seed}");
+            assert_eq!(pods.nodes[0].next_notice(), None, "{seed}");
+        }
     }
 
     #[test]

@@ -91,6 +91,12 @@ impl Node {
                 Vec::from_iter(silent.iter().take(NAMED_SEEDS_MAX).map(ToString::to_string));
             let rest = if silent.len() > named.len() { " and others" } else { "" };
             format!("waiting for a seed to answer: {}{rest}", named.join(", "))
+        } else if let Some(addr) = self.membership.seed_leading_back() {
+            format!(
+                "waiting for another node, because the seed at {addr} only leads back to it; for \
+                 a load balancer, turn off client affinity; for a port mapping, pass --advertise \
+                 {addr}"
+            )
         } else if self.lacks_members() {
             let wanted = self.options().min_members;
             format!("waiting for {wanted} live members, and knows of {}", self.live_members())

@@ -25,6 +25,7 @@ enum Condition {
     OtherKey(SocketAddr),
     OtherVersion(SocketAddr),
     SilentSeed(SocketAddr),
+    PinnedSeed(SocketAddr),
     BlackHole(SocketAddr),
     UnknownStrategy(SocketAddr),
     Encryption(SocketAddr),
@@ -61,6 +62,12 @@ impl ReportOnce {
     pub(super) fn on_silent_seed(&mut self, addr: SocketAddr) {
         if self.insert_bounded(Condition::SilentSeed(addr)) {
             self.notices.insert(0, Notice::SilentSeed { addr });
+        }
+    }
+
+    pub(super) fn on_pinned_seed(&mut self, addr: SocketAddr) {
+        if self.insert_bounded(Condition::PinnedSeed(addr)) {
+            self.notices.insert(0, Notice::PinnedSeed { addr });
         }
     }
 

@@ -32,6 +32,13 @@ pub enum Notice {
         /// The seed's address.
         addr: SocketAddr,
     },
+    /// The seeds keep leading to one node, whose own address is another. Behind a load balancer with
+    /// client affinity, the cluster may be split. Reported once per address, for at most 16 addresses.
+    #[non_exhaustive]
+    PinnedSeed {
+        /// The seed's address.
+        addr: SocketAddr,
+    },
     /// A peer has the key but does not encrypt, so this node, which requires it, ignores that peer.
     /// Reported once per address, for at most 16 addresses.
     #[non_exhaustive]
@@ -140,6 +147,12 @@ impl fmt::Display for Notice {
                 f,
                 "gets no answer from the seed at {addr}; check that it is running \
                  with the same key and cluster label, and that no firewall blocks UDP"
+            ),
+            Self::PinnedSeed { addr } => write!(
+                f,
+                "always reaches the same node through the seed at {addr}, which is not that \
+                 node's address; for a load balancer, turn off client affinity, or the cluster \
+                 can stay split; for a port mapping, start that node with --advertise {addr}"
             ),
             Self::UnknownStrategy { addr } => write!(
                 f,
