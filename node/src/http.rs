@@ -59,8 +59,19 @@ struct Policy {
     /// The timeout for the next request and for each write; `None` to close after one response.
     /// Hand-written probes expect that, and may also leave out the version.
     keep_alive: Option<Duration>,
-    /// The `Content-Type` header and the body of a refusal, given its status and reason.
-    refusal: (&'static str, fn(&str, &str) -> String),
+    /// The `Content-Type` header and the body of a refusal.
+    refusal: (&'static str, fn(Rejection<'_>) -> String),
+}
+
+/// A request that the server refuses by itself, because it is invalid or exceeds the limits.
+#[derive(Clone, Copy, Debug)]
+pub struct Rejection<'a> {
+    /// The status line, such as `400 Bad Request`.
+    pub status: &'a str,
+    /// The reason.
+    pub why: &'a str,
+    /// Whether the request's method is `POST`.
+    pub is_post: bool,
 }
 
 /// Stops accepting connections when dropped.
@@ -118,14 +129,13 @@ impl Server {
         let policy = Policy {
             timeout: Duration::from_secs(2),
             keep_alive: None,
-            refusal: ("Content-Type: text/plain", |_, why| format!("{why}\n")),
+            refusal: ("Content-Type: text/plain", |rejection| format!("{}\n", rejection.why)),
         };
         Self::start(name, listener, limits, policy, Arc::new(handle))
     }
 
     /// Like [`Server::spawn`], but keeps connections open, and lets new ones wait at the limit.
-    /// `refusal` gives the JSON body for a request that is invalid or exceeds the limits, from the
-    /// status and the reason.
+    /// `refusal` gives the JSON body for a request that is invalid or exceeds the limits.
     ///
     /// # Errors
     ///
@@ -134,7 +144,7 @@ impl Server {
         name: &'static str,
         listener: TcpListener,
         limits: Limits,
-        refusal: fn(&str, &str) -> String,
+        refusal: fn(Rejection<'_>) -> String,
         handle: impl Fn(Request) -> io::Result<()> + Send + Sync + 'static,
     ) -> io::Result<Self> {
         rustix::net::listen(&listener, BACKLOG)?;
@@ -244,9 +254,9 @@ impl Policy {
         self.refuse(connection, HEAD_TOO_LARGE, &why)
     }
 
-    fn refuse(self, connection: Connection, status: &str, why: &str) -> io::Result<()> {
+    fn refuse(self, mut connection: Connection, status: &str, why: &str) -> io::Result<()> {
         let content_type = self.refusal.0;
-        let body = self.refusal.1(status, why);
+        let body = self.refusal.1(Rejection { status, why, is_post: connection.is_post() });
         let headers = [content_type, &content_length(&body), CLOSE];
         connection.client.write_head((head(status, headers) + &body).as_bytes())?;
         connection.linger();

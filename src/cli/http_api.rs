@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use gossip_node::http::{Budget, Limits, Request, Server};
+use gossip_node::http::{Budget, Limits, Rejection, Request, Server};
 use gossip_node::runtime::clock;
 use gossip_node::{Handle, PayloadPool};
 use gossip_protocol::Keys;
@@ -117,10 +117,10 @@ impl Port {
             let _counted = counter.upgrade();
             api.serve(request)
         };
-        let refusal = |status: &str, why: &str| {
-            responses::record_unrouted(status, why);
+        let refusal = |rejection: Rejection<'_>| {
+            responses::record_rejection(rejection);
             let next = "send valid HTTP/1.1 within the limits, and reuse or close connections";
-            reply::json(&Error::failed("cannot take the request", why, next).document())
+            reply::json(&Error::failed("cannot take the request", rejection.why, next).document())
         };
 
         let server = Server::spawn_persistent("api", listener, LIMITS, refusal, handle);

@@ -17,6 +17,9 @@ use crate::runtime::clock;
 const READ_BYTES: usize = 16 << 10;
 /// How long a closing connection discards input. A reset would destroy the unread response.
 const LINGER: Duration = Duration::from_secs(2);
+/// How long a connection that is refused unread may take to reveal its method.
+const METHOD_TIMEOUT: Duration = Duration::from_secs(1);
+const POST: &[u8] = b"POST ";
 /// A longer body needs room in a [`Budget`].
 const SHORT_BODY_BYTES: usize = 64 << 10;
 /// While others wait for that room, a body is dropped unless it brings [`STEP_BYTES`] in this time. On a
@@ -29,6 +32,8 @@ pub(super) struct Connection {
     pub(super) client: Arc<Client>,
     /// What has arrived and is not parsed yet.
     input: Vec<u8>,
+    /// Whether the last head that was read is a post; `None` if the next has yet to be read.
+    is_post: Option<bool>,
 }
 
 /// A request's head, and the state from which its body is read.
@@ -57,7 +62,8 @@ impl Connection {
     ) -> io::Result<Self> {
         stream.set_write_timeout(Some(write_timeout))?;
         stream.set_nodelay(true)?;
-        Ok(Self { client: Arc::new(Client::new(stream, has_waited)), input: Vec::new() })
+        let client = Arc::new(Client::new(stream, has_waited));
+        Ok(Self { client, input: Vec::new(), is_post: None })
     }
 
     /// Waits for more input.
@@ -86,18 +92,31 @@ impl Connection {
     ) -> io::Result<Option<Vec<u8>>> {
         let deadline = clock::monotonic() + timeout;
         let mut searched = 0;
+        self.is_post = None;
         loop {
             let input = &self.input[..self.input.len().min(bytes_max)];
             let ends_head = |end: &usize| {
                 matches!(input[..*end], [.., b'\n', b'\r', b'\n'] | [.., b'\n', b'\n'])
             };
             match (searched..=input.len()).find(ends_head) {
-                Some(end) => return Ok(Some(self.input.drain(..end).collect())),
+                Some(end) => {
+                    self.is_post = Some(input.starts_with(POST));
+                    return Ok(Some(self.input.drain(..end).collect()));
+                }
                 None if input.len() == bytes_max => return Ok(None),
                 None => searched = input.len(),
             }
             self.fill(deadline)?;
         }
+    }
+
+    /// Returns whether the current request is a post, even if its head is invalid or unread.
+    pub(super) fn is_post(&mut self) -> bool {
+        self.is_post.unwrap_or_else(|| {
+            let deadline = clock::monotonic() + METHOD_TIMEOUT;
+            while self.input.len() < POST.len() && self.fill(deadline).is_ok() {}
+            self.input.starts_with(POST)
+        })
     }
 
     /// Returns the body, or `None` as soon as it is known to exceed `bytes_max`.

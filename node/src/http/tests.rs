@@ -73,7 +73,7 @@ fn persistent_server() -> Server {
         request.respond("200 OK", &[], &echo)
     };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    Server::spawn_persistent("test", listener, limits, |_, _| "<refused>".into(), echo).unwrap()
+    Server::spawn_persistent("test", listener, limits, |_| "<refused>".into(), echo).unwrap()
 }
 
 /// Sends all `parts`, and returns the bodies of the responses.
@@ -154,7 +154,7 @@ fn server_with(
 ) -> Server {
     let limits = Limits { connections_max, head_bytes_max: 1_000, stack_bytes: 256 << 10 };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    Server::spawn_persistent("test", listener, limits, |_, why| why.into(), handle).unwrap()
+    Server::spawn_persistent("test", listener, limits, |it| it.why.into(), handle).unwrap()
 }
 
 fn send(server: &Server, request: &str) -> TcpStream {
@@ -200,6 +200,24 @@ fn wait_for_a_slot_ends_at_its_timeout_or_with_the_server() {
     assert!(slots.take(Duration::from_millis(1)).is_none());
     slots.close();
     assert!(slots.take(Duration::MAX).is_none());
+}
+
+#[test]
+fn rejection_says_whether_it_is_of_a_post() {
+    let policy = Policy {
+        timeout: Duration::ZERO,
+        keep_alive: Some(Duration::from_secs(60)),
+        refusal: ("Content-Type: text/plain", |it| format!("<{} {}>", &it.status[..3], it.is_post)),
+    };
+    // Without any slot, the server refuses a request before it has read the head.
+    let limits = Limits { connections_max: 0, head_bytes_max: 100, stack_bytes: 128 << 10 };
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = Server::start("test", listener, limits, policy, Arc::new(|_| Ok(()))).unwrap();
+
+    for (method, expected) in [("POST", "503 true"), ("GET", "503 false")] {
+        let request = format!("{method} / HTTP/1.1\r\n\r\n");
+        assert_eq!(bodies(&server, [request.as_bytes()]), [expected]);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use gossip_node::http::Request;
+use gossip_node::http::{Rejection, Request};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Monotonic, NodeId};
 
@@ -21,9 +21,6 @@ static RESPONSES: Mutex<BTreeMap<Kind, Tally>> = Mutex::new(BTreeMap::new());
 
 /// The method and path of a route.
 type RouteName = (&'static str, &'static str);
-
-/// Stands for every request without a known route.
-const OTHER: RouteName = ("other", "other");
 
 /// The labels of a series. They never come from a request, which bounds their number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +38,10 @@ struct Tally {
 
 /// Records the response that `answer` stands for.
 pub(super) fn record(request: &Request, answer: &Result<Reply, Refusal>) {
-    let route = super::find_route(request).map_or(OTHER, |route| (route.method, route.path));
+    let route = match super::find_route(request) {
+        Some(route) => (route.method, route.path),
+        None => unknown_route(request.method == "POST"),
+    };
     match answer {
         Ok(Reply::Partial { cause, .. }) => {
             add(route, Status::UNCERTAIN.line, || {
@@ -58,8 +58,13 @@ pub(super) fn record(request: &Request, answer: &Result<Reply, Refusal>) {
 }
 
 /// Records a refusal by the server itself, which knows no route.
-pub(super) fn record_unrouted(status_line: &str, why: &str) {
-    add(OTHER, status_line, || why.into());
+pub(super) fn record_rejection(Rejection { status, why, is_post }: Rejection<'_>) {
+    add(unknown_route(is_post), status, || why.into());
+}
+
+/// Stands for the requests without a known route. Posts count apart, because each may lose messages.
+fn unknown_route(is_post: bool) -> RouteName {
+    (if is_post { "POST" } else { "other" }, "other")
 }
 
 /// The counts in the Prometheus text format.

@@ -30,6 +30,8 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
         assert_eq!(ask_with(&lab, "POST /v1/lines", &long_head, SECRET).0, 431);
         ask(&lab, &format!("POST /v1/lines?{SECRET}"), SECRET, 400);
         ask(&lab, &format!("POST /{SECRET}"), SECRET, 404);
+        ask(&lab, &format!("GET /{SECRET}"), "", 404);
+        assert_eq!(ask_with(&lab, "GET /v1/members", &long_head, "").0, 431);
         ask(&lab, "POST /v1/reads", &format!("\"{SECRET}\""), 422);
         ask(&lab, "POST /v1/messages?replicas=1&timeout=10ms", SECRET, 504);
     }
@@ -40,6 +42,8 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
         "POST /v1/lines 401 3",
         "POST /v1/messages 504 3",
         "POST /v1/reads 422 3",
+        "POST other 404 3",
+        "POST other 431 3",
         "other other 404 3",
         "other other 431 3",
     ];
@@ -47,8 +51,8 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
 
     let (_, log) = node.stop();
     assert!(!log.contains(SECRET), "{log}");
-    for status in [400, 401, 404, 422, 431, 504] {
-        assert_eq!(log.matches(&format!("status={status}")).count(), 1, "{status}: {log}");
+    for (status, routes) in [(400, 1), (401, 1), (404, 2), (422, 1), (431, 2), (504, 1)] {
+        assert_eq!(log.matches(&format!("status={status}")).count(), routes, "{status}: {log}");
     }
     assert!(!log.contains("status=200"), "{log}");
 }
