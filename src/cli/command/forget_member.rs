@@ -108,14 +108,11 @@ fn resolve(
     }
 }
 
-/// Whether a node on this host may be waiting for a member, which can outlast the member's record: for
-/// a missing message, or to fetch the messages that only that node has.
+/// Whether a node on this host is waiting for a member, which can outlast the member's record.
 fn is_awaited(record: &Record, cluster: &Cluster, member: NodeId) -> bool {
     let local = cluster.members().filter(|it| it.is_local && it.peers.is_some());
     local.filter_map(|it| record.client(it.node).ok()).any(|mut client| {
         let waits = client.partition_waits().unwrap_or_default();
-        let statistics = client.statistics().unwrap_or_default();
         waits.iter().any(|wait| wait.absent.contains(&member))
-            || statistics.get("senders_held_for_only_copies") == Some(1)
     })
 }

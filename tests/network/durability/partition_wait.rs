@@ -7,6 +7,7 @@ use gossip_protocol::{Effect, FaultRule};
 use serde_json::json;
 
 use super::{addr, connector, lab, start};
+use crate::harness::wait_for;
 
 #[test]
 #[ignore = "slow"]
@@ -45,4 +46,28 @@ fn wait_for_two_dead_members_shows_until_they_are_forgotten() {
     let read = lab.ok("follow-messages 3 --json --count 2 --timeout 60s");
     assert!(read.contains("\"gap\"") && read.contains("behind"), "{read}");
     lab.until("status", |it| it["networks"][0]["waiting_nodes"] == json!([]));
+}
+
+#[test]
+#[ignore = "slow"]
+fn only_a_real_member_can_be_forgotten_while_senders_are_held() {
+    let lab = lab();
+    let _first = start(&lab, 1, "1 --limit messages-max=32");
+    let second = start(&lab, 2, &format!("2 --peer 1@{}", addr(&lab, 1)));
+    lab.ok("send-message 1 first --replicas 1 --timeout 60s");
+    drop(second);
+
+    let is_held = || {
+        let statistics = connector(&lab)(1).unwrap().statistics().unwrap();
+        statistics.get("senders_held_for_only_copies") == Some(1)
+    };
+    wait_for("the hold", || {
+        lab.run("send-message 1 more --timeout 100ms");
+        is_held()
+    });
+
+    lab.fails("forget-member 99");
+    assert!(is_held());
+    wait_for("node 2 to fail", || lab.run("forget-member 2").code == Some(0));
+    lab.ok("send-message 1 last --timeout 60s");
 }
