@@ -108,7 +108,11 @@ impl Status {
     pub(super) const NOT_FOUND: Self = Self::new("404 Not Found", SEE_DOCUMENT);
     pub(super) const METHOD_NOT_ALLOWED: Self = Self::new("405 Method Not Allowed", SEE_DOCUMENT);
     pub(super) const TIMEOUT: Self = Self::new("408 Request Timeout", "send it again");
-    const NO_ROOM: Self = Self::new("409 Conflict", "reuse a topic, or clear other values");
+    const NO_TOPIC: Self = Self::new(
+        "409 Conflict",
+        "reuse a topic, or raise the limit id-ranges-max on all nodes, by 10 for each topic",
+    );
+    const NO_ROOM: Self = Self::new("409 Conflict", "shorten the value, or clear other values");
     const NO_TABLE: Self = Self::new("409 Conflict", "run the nodes with `--member-table on`");
     pub(super) const TOO_LARGE: Self = Self::new("413 Content Too Large", "send less at a time");
     pub(super) const UNSUPPORTED_ENCODING: Self =
@@ -167,6 +171,7 @@ impl From<gossip_node::Error> for Refusal {
             E::Refused(Refused::Empty) | E::Retain(RetainError::NoTopic) | E::Members(_) => {
                 Status::UNPROCESSABLE
             }
+            E::Retain(RetainError::TooManyTopics { .. }) => Status::NO_TOPIC,
             E::Retain(_) => Status::NO_ROOM,
             _ => Status::UNAVAILABLE,
         };

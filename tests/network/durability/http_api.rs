@@ -63,6 +63,25 @@ fn next_event(stream: &mut Lines) -> Value {
 }
 
 #[test]
+fn advice_for_too_many_topics_works() {
+    let lab = lab();
+    let options = "--timing discovery-time=1ms --limit id-ranges-max";
+    let node = serve(&lab, &format!("{options}=10"));
+    ask(&lab, "POST /v1/messages?topic=a&retain=true", "x", 200);
+    ask(&lab, "DELETE /v1/retained?topic=a", "", 200);
+
+    // Clearing has freed no topic.
+    let refusal = ask(&lab, "POST /v1/messages?topic=b&retain=true", "x", 409);
+    assert!(refusal["next"].as_str().unwrap().contains("id-ranges-max"), "{refusal}");
+    node.stop();
+
+    let _node = serve(&lab, &format!("{options}=20"));
+    for topic in ["a", "b"] {
+        ask(&lab, &format!("POST /v1/messages?topic={topic}&retain=true"), "x", 200);
+    }
+}
+
+#[test]
 fn status_says_whether_the_message_was_sent() {
     let lab = lab();
     let _node = serve(&lab, &format!("--limit text-bytes-max=2000 --join {}", addr(&lab, 2)));
