@@ -2,6 +2,8 @@
 //!
 //! They have no name, so the system frees them when they are closed, also after a crash. A spool
 //! appends to one file after another, and closes each once all of it has been read.
+//!
+//! A record consists of *parts*. Each is encrypted in *blocks*, so that a piece of it can be read alone.
 
 use std::fs::{File, Permissions};
 use std::ops::Range;
@@ -10,6 +12,16 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::{env, io};
+
+#[cfg(feature = "encryption")]
+use cipher::{Cipher, TAG_BYTES};
+#[cfg(not(feature = "encryption"))]
+use no_cipher::{Cipher, TAG_BYTES};
+
+#[cfg(feature = "encryption")]
+mod cipher;
+#[cfg(not(feature = "encryption"))]
+mod no_cipher;
 
 /// The default limit on the spools of a process.
 pub const SPOOL_BYTES_MAX: u64 = 1 << 30;
@@ -21,6 +33,11 @@ const FILES_MAX: u64 = 64;
 const FILE_BYTES_MIN: u64 = 1 << 20;
 /// Each record also has an entry in memory, so this bounds their number.
 const RECORD_BYTES_MIN: u64 = 4 << 10;
+/// A read decrypts whole blocks, and the HTTP API reads a payload in pieces of about this size.
+const BLOCK_BYTES: usize = 4 << 10;
+const SEALED_BLOCK_BYTES: usize = BLOCK_BYTES + TAG_BYTES;
+/// How many encrypted bytes are collected for one write.
+const WRITE_BYTES: usize = 64 << 10;
 
 /// The bytes in all spools of this process.
 static USED_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -78,16 +95,19 @@ pub(crate) struct Files {
 #[derive(Debug)]
 struct SpoolFile {
     file: File,
+    cipher: Cipher,
     /// Its length, which counts in `held` and in [`USED_BYTES`].
     bytes: AtomicU64,
     held: Arc<AtomicU64>,
 }
 
-/// Consecutive bytes in a file.
-#[derive(Debug)]
+/// A part in a file.
+#[derive(Clone, Debug)]
 pub(crate) struct Extent {
     file: Arc<SpoolFile>,
     start: u64,
+    /// Its length without encryption.
+    bytes: usize,
 }
 
 impl Files {
@@ -95,9 +115,10 @@ impl Files {
         Self { options, share, held: Arc::default(), last: Weak::new() }
     }
 
-    /// Writes the `parts` one after another.
+    /// Writes the `parts` one after another, and returns the first.
     pub(crate) fn append(&mut self, parts: &[&[u8]]) -> Result<Extent, SpoolError> {
-        let bytes = parts.iter().map(|part| part.len() as u64).sum::<u64>().max(RECORD_BYTES_MIN);
+        let bytes =
+            parts.iter().map(|part| sealed_bytes(part.len())).sum::<u64>().max(RECORD_BYTES_MIN);
         let file = self.file_with_room()?;
         check_free_space(&file.file, bytes)?;
         self.reserve(bytes)?;
@@ -105,13 +126,9 @@ impl Files {
 
         // The file takes further records only if this one is written.
         self.last = Weak::new();
-        let mut offset = start;
-        for part in parts {
-            file.file.write_all_at(part, offset)?;
-            offset += part.len() as u64;
-        }
+        file.write(start, parts)?;
         self.last = Arc::downgrade(&file);
-        Ok(Extent { file, start })
+        Ok(Extent { file, start, bytes: parts.first().map_or(0, |part| part.len()) })
     }
 
     fn file_with_room(&self) -> Result<Arc<SpoolFile>, SpoolError> {
@@ -125,7 +142,13 @@ impl Files {
             Some(dir) => create(dir).map_err(|error| SpoolError::Create(dir.clone(), error))?,
             None => create_on_disk().ok_or(SpoolError::NoDirectory)?,
         };
-        Ok(Arc::new(SpoolFile { file, bytes: AtomicU64::new(0), held: Arc::clone(&self.held) }))
+        let cipher = Cipher::new()?;
+        Ok(Arc::new(SpoolFile {
+            file,
+            cipher,
+            bytes: AtomicU64::new(0),
+            held: Arc::clone(&self.held),
+        }))
     }
 
     fn reserve(&self, bytes: u64) -> Result<(), SpoolError> {
@@ -141,6 +164,21 @@ impl Files {
     }
 }
 
+impl SpoolFile {
+    fn write(&self, mut offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        let mut sealed = Vec::with_capacity(WRITE_BYTES + SEALED_BLOCK_BYTES);
+        for block in parts.iter().flat_map(|part| part.chunks(BLOCK_BYTES)) {
+            self.cipher.seal(offset + sealed.len() as u64, block, &mut sealed)?;
+            if sealed.len() >= WRITE_BYTES {
+                self.file.write_all_at(&sealed, offset)?;
+                offset += sealed.len() as u64;
+                sealed.clear();
+            }
+        }
+        self.file.write_all_at(&sealed, offset)
+    }
+}
+
 impl Drop for SpoolFile {
     fn drop(&mut self) {
         let bytes = *self.bytes.get_mut();
@@ -150,16 +188,41 @@ impl Drop for SpoolFile {
 }
 
 impl Extent {
-    /// Returns the extent without its first `bytes`.
-    pub(crate) fn after(&self, bytes: usize) -> Self {
-        Self { file: Arc::clone(&self.file), start: self.start + bytes as u64 }
+    /// Returns the part after this one, which has this length.
+    pub(crate) fn next(&self, bytes: usize) -> Self {
+        Self { file: Arc::clone(&self.file), start: self.start + sealed_bytes(self.bytes), bytes }
+    }
+
+    pub(crate) fn read_all(&self) -> io::Result<Vec<u8>> {
+        self.read(0..self.bytes)
     }
 
     pub(crate) fn read(&self, range: Range<usize>) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; range.len()];
-        self.file.file.read_exact_at(&mut bytes, self.start + range.start as u64)?;
+        let SpoolFile { file, cipher, .. } = &*self.file;
+        let skipped = range.start % BLOCK_BYTES;
+        let start = sealed_bytes(range.start - skipped);
+        let end = sealed_bytes(range.end.next_multiple_of(BLOCK_BYTES).min(self.bytes));
+        let mut bytes = vec![0; (end - start) as usize];
+        file.read_exact_at(&mut bytes, self.start + start)?;
+
+        // Each block's content moves up to that of the blocks before it.
+        let mut filled = 0;
+        for at in (0..bytes.len()).step_by(SEALED_BLOCK_BYTES) {
+            let block = at..bytes.len().min(at + SEALED_BLOCK_BYTES);
+            let opened = cipher.open(self.start + start + at as u64, &mut bytes[block])?.len();
+            bytes.copy_within(at..at + opened, filled);
+            filled += opened;
+        }
+
+        bytes.truncate(skipped + range.len());
+        bytes.drain(..skipped);
         Ok(bytes)
     }
+}
+
+/// The space that a part of this length takes in a file.
+fn sealed_bytes(bytes: usize) -> u64 {
+    (bytes + bytes.div_ceil(BLOCK_BYTES) * TAG_BYTES) as u64
 }
 
 fn create(dir: &Path) -> io::Result<File> {
@@ -203,6 +266,48 @@ fn leaves_room(size: u64, free: u64, bytes: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn append(parts: &[&[u8]]) -> Extent {
+        let options = Options { dir: Some(env::temp_dir()), ..Options::default() };
+        Files::new(options, Share::Half).append(parts).unwrap()
+    }
+
+    #[test]
+    fn reads_any_range_of_any_part() {
+        let long =
+            Vec::from_iter((0..WRITE_BYTES + 2 * BLOCK_BYTES + 1).map(|at| (at % 251) as u8));
+        let first = append(&[b"apple", b"", &long, b"pear"]);
+        let third = first.next(0).next(long.len());
+        assert_eq!(first.read_all().unwrap(), b"apple");
+        assert_eq!(third.next(4).read_all().unwrap(), b"pear");
+
+        let ends =
+            [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, long.len() - 1, long.len()];
+        for (index, start) in ends.into_iter().enumerate() {
+            for &end in &ends[index..] {
+                assert!(third.read(start..end).unwrap() == long[start..end], "{start}..{end}");
+            }
+        }
+    }
+
+    #[test]
+    #[cfg(feature = "encryption")]
+    fn file_shows_no_content_and_a_change_is_noticed() {
+        let text = b"hunter2.".repeat(2 * BLOCK_BYTES / 8);
+        let extents = [append(&[&text]), append(&[&text])];
+        let stored = extents.each_ref().map(|extent| {
+            let mut bytes = vec![0; 2 * SEALED_BLOCK_BYTES];
+            extent.file.file.read_exact_at(&mut bytes, 0).unwrap();
+            bytes
+        });
+        // Equal blocks differ within a file, and between files.
+        assert!(stored[0][..BLOCK_BYTES] != stored[0][SEALED_BLOCK_BYTES..][..BLOCK_BYTES]);
+        assert!(stored[0] != stored[1]);
+        assert!(!stored[0].windows(8).any(|window| window == b"hunter2."));
+
+        extents[0].file.file.write_all_at(&[!stored[0][9]], 9).unwrap();
+        assert!(extents[0].read_all().is_err());
+    }
 
     #[test]
     fn leaves_a_gibibyte_or_half_of_a_small_disk() {

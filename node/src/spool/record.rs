@@ -1,12 +1,12 @@
 //! A batch in a spool: in memory, or as a record in a file.
 //!
-//! A record has the batch's [shared payloads](crate::payload_pool), a list of those, and the batch.
+//! A record has a header, which is a list of the [shared payloads](crate::payload_pool) and the batch,
+//! and then those payloads.
 //! Shared payloads stay in the file until they are written out, so that many readers of large
 //! messages need no memory for them.
 
 use std::collections::BTreeSet;
 use std::io;
-use std::ops::Range;
 use std::sync::Arc;
 
 use gossip_protocol::{Batch, Connectivity, Item, Position, Stamp, codec};
@@ -29,9 +29,7 @@ pub(super) struct Loaded {
 
 #[derive(Debug)]
 pub(super) struct Stored {
-    extent: Extent,
-    /// Where the list and the batch are.
-    header: Range<usize>,
+    header: Extent,
     pub(super) connectivity: Option<Connectivity>,
 }
 
@@ -104,14 +102,9 @@ impl Loaded {
         }
         let header = codec::encode(&(list, &self.batch));
 
-        let mut parts = Vec::from_iter(payloads.iter().map(|payload| &payload[..]));
-        let start = parts.iter().map(|part| part.len()).sum();
-        parts.push(&header);
-        Ok(Stored {
-            extent: files.append(&parts)?,
-            header: start..start + header.len(),
-            connectivity: self.batch.connectivity,
-        })
+        let mut parts = vec![&header[..]];
+        parts.extend(payloads.iter().map(|payload| &payload[..]));
+        Ok(Stored { header: files.append(&parts)?, connectivity: self.batch.connectivity })
     }
 }
 
@@ -126,20 +119,20 @@ impl Stored {
     }
 
     fn read(&self) -> io::Result<(Batch, SharedPayloads)> {
-        let header = self.extent.read(self.header.clone())?;
+        let header = self.header.read_all()?;
         let (list, used) =
             codec::decode_prefix::<Vec<Listed>>(&header).map_err(io::Error::other)?;
         let batch = Batch::decode(&header[used..]).ok_or(io::ErrorKind::InvalidData)?;
 
         let mut shared = SharedPayloads::new();
-        let mut start = 0;
+        let mut part = self.header.clone();
         for Listed { stamp, bytes, is_text } in list {
+            part = part.next(bytes.unwrap_or(0));
             let payload = match bytes {
-                Some(bytes) => SharedPayload::spooled(self.extent.after(start), bytes, is_text),
+                Some(bytes) => SharedPayload::spooled(part.clone(), bytes, is_text),
                 None => SharedPayload::revoked(),
             };
             shared.insert(stamp, Arc::new(payload));
-            start += bytes.unwrap_or(0);
         }
         Ok((batch, shared))
     }
