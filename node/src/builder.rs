@@ -116,6 +116,8 @@ pub struct Builder {
     further_series: fn(NodeId) -> String,
     #[cfg(feature = "storage")]
     data_dir: Option<PathBuf>,
+    #[cfg(feature = "storage")]
+    adopted_fingerprint: Option<String>,
 }
 
 impl Builder {
@@ -159,6 +161,8 @@ impl Builder {
             further_series: |_| String::new(),
             #[cfg(feature = "storage")]
             data_dir: None,
+            #[cfg(feature = "storage")]
+            adopted_fingerprint: None,
         }
     }
 
@@ -346,7 +350,8 @@ impl Builder {
     /// that they lose nothing that the node evicts. The default is 1 GiB, and 0 turns the spool off.
     ///
     /// No subscription takes more than it leaves to the others, or the last GiB of the disk. One
-    /// that finds no room gets a gap, and a warning is logged.
+    /// that finds no room gets a gap, and a warning is logged. With the `encryption` feature, the spool
+    /// is encrypted with keys that exist only in memory.
     pub fn spool_bytes_max(mut self, bytes: u64) -> Self {
         self.spool.bytes_max = bytes;
         self
@@ -393,10 +398,19 @@ impl Builder {
     }
 
     /// Keeps the node's number, peers, stored messages and read marks in a directory, which is
-    /// created if it is missing.
+    /// created if it is missing. A directory is refused if it was last used with another
+    /// [label](Self::cluster), or with none of the node's keys.
     #[cfg(feature = "storage")]
     pub fn data_dir(self, path: impl Into<PathBuf>) -> Self {
         Self { data_dir: Some(path.into()), ..self }
+    }
+
+    /// Accepts a data directory with this fingerprint, which
+    /// [`StorageError::OtherCluster`](crate::StorageError::OtherCluster) names. Use it for a directory
+    /// that has missed a whole key rotation: its messages and values spread to the node's cluster.
+    #[cfg(feature = "storage")]
+    pub fn adopt_data_dir(self, fingerprint: impl Into<String>) -> Self {
+        Self { adopted_fingerprint: Some(fingerprint.into()), ..self }
     }
 
     /// Sets [`NodeOptions::commit_interval`], up to a minute. It needs a [data directory](Self::data_dir).

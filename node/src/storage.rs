@@ -9,11 +9,13 @@
 //! must outlive the pruning of its message.
 //!
 //! - [`directory`] locks the directory, checks the format version and makes creation atomic.
+//! - [`claim`] keeps other nodes and clusters out.
 //! - [`header`] adds a checksum to redb's header, which is the root of its tree of checksums.
 //! - [`overlay`] lets redb verify that tree without writing to the file.
 //! - [`device`] is redb's access to the file afterwards, and outlives I/O errors.
 //! - [`tables`] maps [`Batch`] and [`Contents`] to [`row`]s.
 
+mod claim;
 mod device;
 mod directory;
 mod error;
@@ -31,10 +33,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use gossip_protocol::NodeId;
 use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
 
+pub(crate) use self::claim::{Claim, fingerprints};
 use self::device::Device;
 use self::directory::{Directory, State};
 use self::error::ErrorCause;
@@ -113,12 +115,9 @@ impl DataDir {
     /// # Errors
     ///
     /// A directory that is locked, corrupt, newer or foreign is left untouched, as is one that
-    /// belongs to a node other than `node`.
-    pub(crate) fn open_for(
-        path: &Path,
-        node: Option<NodeId>,
-    ) -> Result<(Self, Contents), StorageError> {
-        Self::open_checked(path, node, |file| Arc::new(file))
+    /// belongs to another node or cluster than that of the `claim`.
+    pub(crate) fn open_for(path: &Path, claim: &Claim) -> Result<(Self, Contents), StorageError> {
+        Self::open_checked(path, claim, |file| Arc::new(file))
     }
 
     /// Like [`open`](Self::open), but tests can `wrap` the database file to inject faults.
@@ -127,13 +126,13 @@ impl DataDir {
         path: &Path,
         wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
     ) -> Result<(Self, Contents), StorageError> {
-        Self::open_checked(path, None, wrap)
+        Self::open_checked(path, &Claim::default(), wrap)
     }
 
     /// The implementation of `open_for`. `wrap` turns the database file into redb's backend.
     fn open_checked(
         path: &Path,
-        node: Option<NodeId>,
+        claim: &Claim,
         wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
     ) -> Result<(Self, Contents), StorageError> {
         let open = || {
@@ -145,11 +144,8 @@ impl DataDir {
                 State::Vacant => (create(&directory, &device)?, Contents::default()),
                 State::Complete => {
                     let contents = verify(&device)?;
-                    let owner = contents.identity.as_deref().and_then(Identity::decode);
-                    if let (Some(owner), Some(node)) = (owner, node)
-                        && owner.node != node
-                    {
-                        return Err(ErrorCause::OtherNode(owner.node));
+                    if let Some(owner) = contents.identity.as_deref().and_then(Identity::decode) {
+                        claim.check(&owner)?;
                     }
                     // The process that created the database may have been killed after renaming the
                     // file into place, but before syncing the directory.

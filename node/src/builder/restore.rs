@@ -5,7 +5,7 @@ use std::path::Path;
 use super::bound::Bound;
 use super::{Builder, SpawnError};
 use crate::runtime::{self, ClusterConfig, Options};
-use crate::storage::{Batch, DataDir, Identity, SavedTags, StorageError};
+use crate::storage::{Batch, Claim, DataDir, Identity, SavedTags, StorageError, fingerprints};
 
 impl Builder {
     /// Opens the data directory at `path`, binds the node with the identity stored there, and
@@ -17,7 +17,12 @@ impl Builder {
         mut cluster: ClusterConfig,
     ) -> Result<Bound, SpawnError> {
         let corrupt = |detail: String| StorageError::Corrupt { path: path.to_owned(), detail };
-        let (mut directory, contents) = DataDir::open_for(path, self.number)?;
+        let claim = Claim {
+            node: self.number,
+            fingerprints: fingerprints(&self.keys, self.label.as_deref()),
+            adopted: self.adopted_fingerprint.clone(),
+        };
+        let (mut directory, contents) = DataDir::open_for(path, &claim)?;
 
         let config = &mut options.config;
         let mut peers = Vec::new();
@@ -54,6 +59,7 @@ impl Builder {
             peers,
             clock: stamp_clock,
             tags,
+            fingerprints: claim.fingerprints,
         };
 
         let mut bound = self.bind_ports(&options, &cluster)?;

@@ -233,6 +233,15 @@ impl Journal {
         }
     }
 
+    /// Saves the fingerprints of new keys at once, because the next start may have only those.
+    pub(super) fn on_keys_changed(&mut self, fingerprints: Vec<String>) {
+        if fingerprints != self.identity.fingerprints {
+            self.identity.fingerprints = fingerprints;
+            self.is_identity_saved = false;
+            self.is_urgent = true;
+        }
+    }
+
     /// Begins to save what is left, because the process may be killed before its handover ends.
     pub(super) fn on_shutdown(&mut self, node: &Node) {
         self.update_identity(node);

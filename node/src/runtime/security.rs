@@ -67,6 +67,11 @@ impl Runtime {
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
         }
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            let label = self.security_state.security.label.as_deref();
+            journal.on_keys_changed(crate::storage::fingerprints(&keys, label));
+        }
 
         if self.security_state.keys.as_ref().is_some_and(|before| *before != keys) {
             let fingerprints: Vec<_> =

@@ -45,6 +45,18 @@ pub enum StorageError {
         /// The number that is stored in it.
         node: NodeId,
     },
+    /// The directory was last used with other keys or another cluster label. Nothing changed.
+    #[error(
+        "data directory {path} belongs to a cluster with another key or label, whose fingerprint is \
+         {fingerprint}; nothing was changed"
+    )]
+    OtherCluster {
+        /// The data directory.
+        path: PathBuf,
+        /// What to pass to [`Builder::adopt_data_dir`](crate::Builder::adopt_data_dir), if the
+        /// directory is this cluster's after all.
+        fingerprint: String,
+    },
     /// The disk is full, or a quota or file size limit is reached. Earlier commits are intact, and
     /// the failed one is stored completely or not at all.
     #[error("no space left for data directory {path}; data stored earlier is unchanged")]
@@ -71,6 +83,7 @@ pub(super) enum ErrorCause {
     Newer(u32),
     Foreign,
     OtherNode(NodeId),
+    OtherCluster(String),
     Io(io::Error),
 }
 
@@ -91,6 +104,7 @@ impl ErrorCause {
             Self::Newer(version) => StorageError::Newer { path, version },
             Self::Foreign => StorageError::Foreign { path },
             Self::OtherNode(node) => StorageError::OtherNode { path, node },
+            Self::OtherCluster(fingerprint) => StorageError::OtherCluster { path, fingerprint },
             Self::Io(source) if is_full(&source) => StorageError::Full { path },
             Self::Io(source) => StorageError::Io { path, source },
         }

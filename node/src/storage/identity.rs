@@ -33,6 +33,9 @@ pub(crate) struct Identity {
     pub(crate) clock: Vec<u8>,
     /// Releases up to 0.1.2 ignore them and write none.
     pub(crate) tags: SavedTags,
+    /// See [`claim`](super::claim). Releases up to 0.2.0 ignore them and write none, so keys may
+    /// rotate during a rollback.
+    pub(crate) fingerprints: Vec<String>,
 }
 
 impl Identity {
@@ -40,21 +43,26 @@ impl Identity {
     /// ignores trailing bytes.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let tags = (TAGS_VERSION, &self.tags.0);
-        codec::encode(&(self.node, self.incarnation, &self.peers, &self.clock, tags))
+        let Self { node, incarnation, peers, clock, fingerprints, .. } = self;
+        codec::encode(&(node, incarnation, peers, clock, tags, fingerprints))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let ((node, incarnation, peers), used) = codec::decode_prefix(bytes).ok()?;
         // A record from release 0.1.1 ends before the clock.
         let (clock, clock_bytes) = codec::decode_prefix(&bytes[used..]).unwrap_or_default();
-        let tags = match &bytes[used + clock_bytes..] {
-            [] => SavedTags::default(),
+        let (tags, rest) = match &bytes[used + clock_bytes..] {
+            [] => Default::default(),
             rest => match codec::decode_prefix(rest).ok()? {
-                ((TAGS_VERSION, tags), _) => SavedTags(tags),
+                ((TAGS_VERSION, tags), used) => (SavedTags(tags), &rest[used..]),
                 _ => return None,
             },
         };
-        Some(Self { node, incarnation, peers, clock, tags })
+        let fingerprints = match rest {
+            [] => Vec::new(),
+            rest => codec::decode_prefix(rest).ok()?.0,
+        };
+        Some(Self { node, incarnation, peers, clock, tags, fingerprints })
     }
 
     /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while
@@ -75,7 +83,7 @@ impl Identity {
                 peers.push(peer);
             }
         }
-        Self { node, incarnation, peers, clock, tags: self.tags.clone() }
+        Self { node, incarnation, peers, clock, ..self.clone() }
     }
 }
 
@@ -89,10 +97,20 @@ mod tests {
     #[test]
     fn saved_tags_keep_their_format() {
         let identity = Identity::decode(GOLDEN).unwrap();
-        assert_eq!(identity.encode(), GOLDEN);
+        assert!(identity.encode().starts_with(GOLDEN));
         let configured = ["a", "b", "c"].map(|key| (key.into(), "old".into())).into();
         let expected = Tags::from([("a".into(), "x".into()), ("c".into(), "old".into())]);
         assert_eq!(identity.tags.applied_to(&configured), expected);
+    }
+
+    #[test]
+    fn fingerprints_follow_what_earlier_releases_read() {
+        assert_eq!(Identity::decode(GOLDEN).unwrap().fingerprints, [""; 0]);
+        let bytes = [GOLDEN, b"\x02\x02ab\x02cd"].concat();
+        let identity = Identity::decode(&bytes).unwrap();
+        assert_eq!(identity.fingerprints, ["ab", "cd"]);
+        assert_eq!(identity.encode(), bytes);
+        assert_eq!(Identity::decode(&bytes[..bytes.len() - 1]), None);
     }
 
     #[test]

@@ -99,6 +99,9 @@ pub(crate) struct Args {
     /// Keep the node's number, peers and messages across restarts
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Accept a data directory that has missed a key rotation; the refusal names its fingerprint
+    #[arg(long, value_name = "FINGERPRINT", requires = "data_dir")]
+    adopt_data_dir: Option<String>,
     /// How long a stopping node tries to pass on its messages [default: 8s]
     #[arg(long, value_name = "TIME", value_parser = value::positive_time)]
     handover_timeout: Option<Duration>,
@@ -340,6 +343,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         builder = builder.further_series(http_api::responses::series);
     }
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
+    builder = args.adopt_data_dir.iter().fold(builder, Builder::adopt_data_dir);
     let spool = args.spool.options();
     builder =
         spool.dir.into_iter().fold(builder.spool_bytes_max(spool.bytes_max), Builder::spool_dir);

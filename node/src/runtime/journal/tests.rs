@@ -32,6 +32,7 @@ impl Fixture {
             peers: Vec::new(),
             clock: Vec::new(),
             tags: Default::default(),
+            fingerprints: Vec::new(),
         };
         let journal = Journal::open(data, identity, 0..0, Weak::new()).unwrap();
         let now = Now { monotonic: Monotonic(0), ..clock::now() };

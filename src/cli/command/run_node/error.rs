@@ -44,6 +44,10 @@ fn unusable_directory(error: &StorageError) -> Error {
                 format!("cannot access data directory {}: {}", path.display(), reason(source));
             return Error::failed(CANNOT_RUN, why, "check the path and its permissions");
         }
+        StorageError::OtherCluster { fingerprint, .. } => &format!(
+            "check --key-file and --cluster, or use an empty directory; if the directory is this \
+             cluster's and has missed a key rotation, start once with --adopt-data-dir {fingerprint}"
+        ),
         StorageError::Corrupt { .. } => {
             "restore it from a backup, or move it away; the node then fetches what its peers retain"
         }
