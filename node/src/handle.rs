@@ -488,7 +488,7 @@ impl Handle {
 
     /// Replaces the network keys: the first is used, and all are accepted. To rotate without
     /// interruption, add the new key on every node, then put it first on every node, and then
-    /// remove the old one.
+    /// remove the old one. The control connections of a removed key end.
     ///
     /// # Errors
     ///

@@ -3,6 +3,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::fd::AsFd;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -320,6 +321,12 @@ impl Request {
     #[must_use]
     pub fn client(&self) -> Arc<dyn Requester> {
         self.connection.client.clone()
+    }
+
+    /// Returns the connection's socket, which stays open while the result exists.
+    #[must_use]
+    pub fn socket(&self) -> impl AsFd + Send + Sync + use<> {
+        Arc::clone(&self.connection.client)
     }
 
     /// Returns the length of the unread body, if the head states it.

@@ -161,6 +161,9 @@
 //! ignore = [{ id = "RUSTSEC-2025-0141", reason = "gossip pins bincode, and bounds every decode" }]
 //! ```
 
+#[cfg(any(feature = "control", feature = "metrics"))]
+#[doc(hidden)]
+pub mod access;
 mod addresses;
 mod builder;
 mod catch_up_goal;

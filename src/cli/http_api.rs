@@ -164,8 +164,9 @@ impl Api {
 
     fn answer(&self, request: &mut Request) -> Result<Reply, Refusal> {
         // A stranger must not keep one of the connections.
-        self.tokens.admit(request).inspect_err(|_| request.close_after_response())?;
+        let access = self.tokens.admit(request).inspect_err(|_| request.close_after_response())?;
         let route = route(request)?;
+        let _tie = route.is_read().then(|| access.tie(request.socket()));
         (route.handle)(self, &Query::parse(&request.query, route.parameters)?, request)
     }
 }

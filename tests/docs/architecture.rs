@@ -86,7 +86,7 @@ const NODE_LAYERS: [&[&str]; 5] = [
         "storage",
         "sync",
     ],
-    &["runtime"],
+    &["access", "runtime"],
     &["error", "handle", "reader", "send", "subscription"],
     NODE_FRONT_ENDS,
     &["builder"],

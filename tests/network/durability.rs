@@ -17,6 +17,7 @@ mod handover;
 mod http_api;
 mod partition_wait;
 mod pipe;
+mod rotation;
 
 /// A `run-node` process, which is killed when it is dropped.
 struct NodeProcess {

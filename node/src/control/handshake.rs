@@ -193,6 +193,14 @@ impl Opening {
         })
     }
 
+    /// Returns the token with which the client has begun.
+    pub(super) fn token(&self) -> Option<Token> {
+        match self {
+            Self::Tag(transcript) | Self::Forwarded(transcript) => Some(transcript.token),
+            Self::OtherVersion | Self::WrongTag => None,
+        }
+    }
+
     /// Completes the authentication. Returns the channel and the version that the client wants, or
     /// `None` after rejecting the client.
     pub(super) fn answer(self, mut stream: TcpStream) -> io::Result<Option<(Channel, u32)>> {

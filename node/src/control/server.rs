@@ -7,7 +7,7 @@ use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use super::channel::Channel;
 use super::handshake::Opening;
 use super::wire::{CLUSTER_VERSION, Response, VERSION};
 use super::{Token, frame};
+use crate::access::{Access, Secrets};
 use crate::handle::Handle;
 use crate::listener::{Listening, STACK_BYTES, listen};
 use crate::runtime::{self, bind_error};
-use crate::sync::lock;
 
 mod cluster;
 mod permits;
@@ -58,7 +58,7 @@ pub(crate) struct Server {
 struct Port {
     node: Handle,
     /// One for each of the node's keys.
-    tokens: Mutex<Vec<Token>>,
+    tokens: Secrets<Token>,
     /// Where connections may [move](super::unix) to a Unix socket.
     socket_dir: Option<PathBuf>,
     connections_max: usize,
@@ -87,7 +87,7 @@ impl Server {
         let exit_guard = Arc::new(exit_guard);
         let port = Arc::new(Port {
             node,
-            tokens: Mutex::default(),
+            tokens: Secrets::default(),
             socket_dir,
             connections_max: limits.control_connections_max,
             message_bytes_max: limits.message_bytes_max(),
@@ -101,10 +101,10 @@ impl Server {
         Ok(Self { port, open: Some((listening, exit_guard)), released })
     }
 
-    /// Returns a function that sets the keys whose tokens admit new connections.
+    /// Returns a function that sets the keys whose tokens admit connections.
     pub(crate) fn key_setter(&self) -> impl FnMut(&Keys) + Send + use<> {
         let port = Arc::clone(&self.port);
-        move |keys: &Keys| *lock(&port.tokens) = keys.iter().map(Token::of).collect()
+        move |keys: &Keys| port.tokens.replace(&Vec::from_iter(keys.iter().map(Token::of)))
     }
 }
 
@@ -180,25 +180,27 @@ fn spawn_connection(
     let builder = thread::Builder::new().name("connection".into()).stack_size(STACK_BYTES);
     builder.spawn(move || {
         // On any error the connection closes, which the client reports.
-        if let Some((channel, version)) = authenticate(stream, &port, &is_decided) {
-            let _ = serve(channel, version, &port, &authenticated);
+        if let Some((channel, version, access)) = authenticate(stream, &port, &is_decided) {
+            let _ = serve(channel, version, &access, &port, &authenticated);
         }
         drop(open);
     })?;
     Ok(pending)
 }
 
-/// Returns the channel and the version that the client wants, if it has a token.
+/// Returns the channel, the version that the client wants and its access, if it has a token.
 fn authenticate(
     shared: Arc<TcpStream>,
     port: &Port,
     is_decided: &AtomicBool,
-) -> Option<(Channel, u32)> {
+) -> Option<(Channel, u32, Access)> {
     let mut stream = shared.try_clone().ok()?;
-    let tokens = lock(&port.tokens).clone();
+    let tokens = port.tokens.list();
     let keep = || !is_decided.swap(true, Ordering::AcqRel);
 
-    let answered = match Opening::read(&mut stream, &tokens) {
+    let opening = Opening::read(&mut stream, &tokens);
+    let token = opening.as_ref().ok().and_then(Opening::token);
+    let answered = match opening {
         // This may be a replay, so the client remains a stranger until its proof.
         Ok(opening @ Opening::Forwarded(_)) => {
             let answered = opening.answer(stream);
@@ -206,13 +208,15 @@ fn authenticate(
         }
         opening => keep().then(|| opening?.answer(stream)),
     };
-    answered?.ok()?
+    let (channel, version) = answered?.ok()??;
+    Some((channel, version, port.tokens.access(&token?)?))
 }
 
 /// Serves an authenticated connection, unless its version is unknown or there are too many.
 fn serve(
     mut stream: Channel,
     version: u32,
+    access: &Access,
     port: &Port,
     authenticated: &Weak<()>,
 ) -> io::Result<()> {
@@ -231,8 +235,11 @@ fn serve(
     // Accept the `Hello`.
     frame::write(&mut stream, &Response::Done)?;
     match version {
-        CLUSTER_VERSION => cluster::serve(stream, &port.node),
-        _ => session::serve(stream, port),
+        CLUSTER_VERSION => {
+            let _tie = access.tie(stream.socket.duplicate()?);
+            cluster::serve(stream, &port.node)
+        }
+        _ => session::serve(stream, access, port),
     }
 }
 
@@ -241,11 +248,11 @@ mod tests {
     use std::assert_matches;
     use std::io::{ErrorKind, Read, Write};
 
-    use gossip_protocol::{Event, Key, MessageId};
+    use gossip_protocol::{Event, Key, MessageId, Refused, StartAt};
 
     use super::*;
     use crate::Builder;
-    use crate::control::client::{Client, Error};
+    use crate::control::client::{Client, Error, SendError};
     use crate::control::fields::Fields;
     use crate::control::handshake::{Challenge, Transcript};
     use crate::control::wire::{Call, Reply, Request, names};
@@ -332,6 +339,35 @@ mod tests {
         let (_node, addr, _) = start();
         let refused = Client::connect(addr, &Token::of(&Key([2; 32])), TIMEOUT);
         assert_matches!(refused, Err(Error::NotAllowed(_)), "{refused:?}");
+    }
+
+    #[test]
+    fn removed_key_ends_every_kind_of_connection() {
+        let (node, addr, token) = start();
+        let (old, new) = (Key([1; 32]), Key([2; 32]));
+        let connect = |token| Client::connect(addr, &token, TIMEOUT).unwrap();
+        let follow =
+            |token| connect(token).follow(None, &StartAt::Now, Default::default()).unwrap();
+        node.set_keys(Keys::new([old, new]).unwrap()).unwrap();
+
+        let (mut follower, mut kept) = (follow(token), follow(Token::of(&new)));
+        let mut events = connect(token).subscribe().unwrap();
+        let [mut asking, mut surveying, mut sending] = [token; 3].map(connect);
+        surveying.member().unwrap();
+        let (ids, _) = sending.send_texts(&["apple"], 1).unwrap();
+        node.set_keys(new).unwrap();
+
+        assert!(follower.read().is_err() && asking.ask(&Request::Peers).is_err());
+        assert!(surveying.member().is_err());
+        assert!((0..100).any(|_| events.wait().is_err()));
+        assert!((0..100).any(|_| !kept.read().unwrap().items.is_empty()));
+
+        // A sender learns for certain what was sent.
+        assert_eq!(sending.send_texts(&["pear"], 1).unwrap(), (vec![], Some(Refused::Leaving)));
+        let upload = sending.send(&[0xff], 1, &mut || true);
+        assert_matches!(upload, Err(SendError::Refused(Refused::Leaving)));
+        assert_eq!(sending.confirmed(&ids, 1, Duration::ZERO).unwrap().messages, 0);
+        assert_eq!(node.status().unwrap().messages, 1);
     }
 
     #[test]

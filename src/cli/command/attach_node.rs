@@ -115,7 +115,9 @@ impl Attachment<'_> {
 
         let mut is_lost = false;
         while printed.is_ok() && !is_lost && self.pause() && !self.is_removed(node) {
-            if self.reload_keys() {
+            // The connection would end with the removal of its key.
+            if let Some(renewed) = self.reload_keys() {
+                client = renewed;
                 self.state.record_key(network, self.keys.first())?;
             }
             // The node may also have drawn another number.
@@ -130,14 +132,13 @@ impl Attachment<'_> {
         printed.map(|()| is_lost)
     }
 
-    /// Follows a key rotation, once the node accepts the new first key. Returns whether it did.
-    fn reload_keys(&mut self) -> bool {
+    /// Follows a key rotation, once the node accepts the new first key. Returns a connection with it.
+    fn reload_keys(&mut self) -> Option<Client> {
         let keys = self.key_file.is_file().then(|| read_keys(self.key_file).ok()).flatten();
-        let connects = |keys: &Keys| {
-            Client::connect(self.addr, &Token::of(keys.first()), CONTROL_TIMEOUT).is_ok()
-        };
-        let changed = keys.filter(|keys| keys.first() != self.keys.first() && connects(keys));
-        changed.map(|keys| self.keys = keys).is_some()
+        let keys = keys.filter(|keys| keys.first() != self.keys.first())?;
+        let client = Client::connect(self.addr, &Token::of(keys.first()), CONTROL_TIMEOUT).ok()?;
+        self.keys = keys;
+        Some(client)
     }
 
     fn is_removed(&self, node: NodeId) -> bool {

@@ -13,7 +13,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Event, Gap, NodeId, Wall};
 
 use crate::cli::Error;
-use crate::network::{NodeRecord, ProcessId, Record};
+use crate::network::{NodeRecord, ProcessId, Record, StateDir};
 
 /// A small stack, so that a thousand followers are cheap.
 const STACK_BYTES: usize = 128 << 10;
@@ -65,8 +65,8 @@ pub(crate) fn start(
 /// Forwards a node's events until it exits.
 fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
     let mut forwarder = Forwarder { node, sender, lost: 0 };
-    let subscribe = || record.client(node).ok()?.subscribe().ok();
-    let mut events = subscribe()?;
+    let subscribe = |record: &Record| record.client(node).ok()?.subscribe().ok();
+    let mut events = subscribe(record)?;
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
 
@@ -86,10 +86,13 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
             Ok(Excerpt { response: Response::Lost(lost), .. }) => forwarder.lost += lost,
             Ok(Excerpt { response: Response::Done, .. }) => {}
             Ok(_) => return None,
-            // The node exited, or disconnected us because this process was suspended for too long.
+            // The node exited, or disconnected us because this process was suspended for too long, or
+            // because the key has changed.
             Err(_) => {
                 let runs = record.is_running(record.find(node).ok()?);
-                events = runs.then(subscribe)??;
+                let current =
+                    runs.then(|| StateDir::from_env().ok()?.load(&record.name).ok())??;
+                events = subscribe(&current)?;
                 sender.send((node, Update::Lost(None))).ok()?;
             }
         }

@@ -23,6 +23,13 @@ pub(super) struct Route {
     pub(super) handle: fn(&Api, &Query, &mut Request) -> Result<Reply, Refusal>,
 }
 
+impl Route {
+    /// Whether the route changes nothing, so that its client loses nothing with the connection.
+    pub(super) fn is_read(&self) -> bool {
+        self.method == "GET" || self.path == "/v1/reads"
+    }
+}
+
 /// A media type and its schema. For JSON lines, that describes one line.
 pub(super) type Content = (&'static str, fn(&mut SchemaGenerator) -> Schema);
 

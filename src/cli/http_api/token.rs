@@ -8,8 +8,9 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use gossip_node::access::{Access, Secrets};
 use gossip_node::http::Request;
 use gossip_node::secret_file::{self, Watcher};
 use gossip_node::{Handle, shown_key_path};
@@ -25,7 +26,9 @@ const KEY_DIGITS: usize = 2 * size_of::<Key>();
 /// The tokens that are in force.
 pub(super) struct Tokens {
     path: PathBuf,
-    current: Arc<RwLock<TokenList>>,
+    /// What the file had at the start.
+    first: TokenList,
+    current: Arc<Secrets<blake3::Hash>>,
     watcher: Option<Watcher>,
 }
 
@@ -49,22 +52,24 @@ impl Tokens {
                 "create a file of its own with `gossip new-key FILE`",
             )
         })?;
-        Ok(Self { path: path.into(), current: Arc::new(RwLock::new(list)), watcher: None })
+
+        let current = Arc::new(Secrets::default());
+        current.replace(&list.hashes);
+        Ok(Self { path: path.into(), first: list, current, watcher: None })
     }
 
     /// Follows the file from now on. No token may be one of the keys that `node` has at the time.
     pub(super) fn watch(&mut self, node: Handle) -> io::Result<()> {
         let current = Arc::clone(&self.current);
-        let first = current.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let first = self.first.clone();
         let what = cannot_use(&self.path);
 
         let apply = move |found: Result<TokenList, String>| {
             let Ok(security) = node.security_status() else { return false };
             match found.and_then(|list| list.unless_key(&security.fingerprints)) {
                 Ok(list) => {
-                    let count = list.hashes.len();
-                    *current.write().unwrap_or_else(PoisonError::into_inner) = list;
-                    tracing::info!(count, "changed the API tokens");
+                    current.replace(&list.hashes);
+                    tracing::info!(count = list.hashes.len(), "changed the API tokens");
                 }
                 Err(why) => tracing::error!("{what}: {why}; the tokens from before stay in force"),
             }
@@ -76,7 +81,7 @@ impl Tokens {
         Ok(())
     }
 
-    pub(super) fn admit(&self, request: &Request) -> Result<(), Refusal> {
+    pub(super) fn admit(&self, request: &Request) -> Result<Access, Refusal> {
         if request.headers("origin").next().is_some() {
             return Err(Status::FORBIDDEN
                 .refuse("web pages cannot use the API", "the request has an Origin header"));
@@ -84,16 +89,13 @@ impl Tokens {
 
         let given = request.headers("authorization").next().and_then(|it| it.split_once(' '));
         let why = match given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")) {
-            Some((_, token)) if self.contains(token.trim()) => return Ok(()),
-            Some(_) => "the token is wrong",
+            Some((_, token)) => match self.current.access(&blake3::hash(token.trim().as_bytes())) {
+                Some(access) => return Ok(access),
+                None => "the token is wrong",
+            },
             None => "the request has no bearer token",
         };
         Err(Status::UNAUTHORIZED.refuse("access denied", why))
-    }
-
-    fn contains(&self, token: &str) -> bool {
-        let hash = blake3::hash(token.as_bytes());
-        self.current.read().unwrap_or_else(PoisonError::into_inner).hashes.contains(&hash)
     }
 }
 

@@ -16,7 +16,7 @@ use super::{addr, command_line, connector, lab, start, texts};
 use crate::harness::wait_for;
 
 /// The contents of each file in a directory.
-fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(super) fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }

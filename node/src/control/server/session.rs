@@ -1,4 +1,8 @@
 //! Serves one connection: decodes each request, and makes its call on the node's [`Handle`](crate::Handle).
+//!
+//! Once its key has been removed, a connection closes at its next request, or at once if it is a
+//! stream. A sender could not tell whether such a request had taken effect. So its sends are refused
+//! as by a node that is leaving, and it may still ask about earlier ones, before it reconnects.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -11,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{IDLE_TIMEOUT, PERMIT_TIMEOUT, Port, streams};
+use crate::access::Access;
 use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
@@ -23,10 +28,13 @@ mod sending;
 
 /// The most senders in the cursor of a follower.
 const CURSOR_SENDERS_MAX: usize = 1_000_000;
+/// How long a sender is answered after its key has been removed.
+const REVOKED_SENDER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a connection remembers between requests.
 struct Session<'a> {
     port: &'a Port,
+    access: &'a Access,
     stream: Channel,
     /// These two are collected for a later `Follow`.
     cursor: Cursor,
@@ -65,9 +73,10 @@ impl From<io::Error> for Exit {
 }
 
 /// Serves requests until the connection closes or sends an invalid frame.
-pub(super) fn serve(stream: Channel, port: &Port) -> io::Result<()> {
+pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result<()> {
     let mut session = Session {
         port,
+        access,
         stream,
         cursor: Cursor::default(),
         follow_options: FollowOptions::default(),
@@ -88,6 +97,11 @@ pub(super) fn serve(stream: Channel, port: &Port) -> io::Result<()> {
 
 impl Session<'_> {
     fn on_call(&mut self, call: Call) -> Result<(), Exit> {
+        let is_revoked = |time| time >= REVOKED_SENDER_TIMEOUT || !sending::is_of_sender(&call);
+        if self.access.revoked_for().is_some_and(is_revoked) {
+            return Err(Exit::Close);
+        }
+
         let node = &self.port.node;
         let retain = self.retaining.next.take();
 
@@ -154,6 +168,7 @@ impl Session<'_> {
             Request::Peers => Response::Peers(node.inspect(Node::peers)?),
             Request::Status => Response::Status(Box::new(node.status()?)),
             Request::Subscribe => {
+                let _tie = self.access.tie(self.stream.socket.duplicate()?);
                 streams::subscribe(&mut self.stream, &node.excerpts()?)?;
                 return Err(Exit::Close);
             }
@@ -252,6 +267,7 @@ impl Session<'_> {
         };
 
         let reader = self.port.node.store_reader(topic, start, options.since)?;
+        let _tie = self.access.tie(self.stream.socket.duplicate()?);
         streams::follow(&mut self.stream, reader, options)?;
         Err(Exit::Close)
     }

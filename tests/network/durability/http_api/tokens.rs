@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{ask_with, lab, serve};
-use crate::harness::{Lab, wait_for};
+use super::{answer, ask_with, lab, next_event, open, serve};
+use crate::harness::{Lab, Lines, wait_for};
 
 const OLD: &str = "0123456789abcdef";
 const NEW: &str = "the token that replaces it";
@@ -33,6 +33,38 @@ fn a_token_changes_without_a_refusal() {
         assert_eq!(status(&lab, NEW), 200);
         status(&lab, OLD) == 401
     });
+}
+
+#[test]
+fn reads_end_with_their_token_and_a_send_gets_its_answer() {
+    let lab = lab();
+    let mut node = serve(&lab, "");
+    let mut reload = |text: &str| {
+        node.log.forget();
+        write_tokens(&lab, text);
+        node.log.until("the reload", |line| line.contains("changed the API tokens"));
+    };
+    let request =
+        |line, token, body| open(&lab, line, &format!("Authorization: Bearer {token}"), body);
+    reload(&format!("{OLD}\n{NEW}\n"));
+
+    let poll = request("POST /v1/reads?topic=secret&timeout=5min", OLD, "");
+    let send = request("POST /v1/messages?replicas=1&timeout=5min", OLD, "before");
+    let [mut revoked, mut kept] =
+        [OLD, NEW].map(|it| Lines::of(request("GET /v1/messages", it, "")));
+    for stream in [&mut revoked, &mut kept] {
+        assert_eq!(next_event(stream)["text"], "before");
+    }
+
+    reload(NEW);
+    lab.ok("send-message 1 --topic secret hunter2");
+    assert_eq!(next_event(&mut kept)["text"], "hunter2");
+    let rest = revoked.rest();
+    assert!(rest.iter().all(|line| !line.contains("hunter2") && line.trim() != "0"), "{rest:?}");
+    assert!(!std::io::read_to_string(poll).unwrap_or_default().contains("hunter2"));
+
+    let _replica = super::start(&lab, 2, &format!("2 --peer 1@{}", super::addr(&lab, 1)));
+    assert_eq!(answer(send).0, 200);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::control::fields::Fields;
 use crate::control::frame;
 use crate::control::server::permits::Permit;
 use crate::control::server::{IDLE_TIMEOUT, PERMIT_TIMEOUT, Port};
-use crate::control::wire::{EXCERPT_BYTES_MAX, Reply, StampWait};
+use crate::control::wire::{Call, EXCERPT_BYTES_MAX, Reply, StampWait, names};
 use crate::error::Error;
 use crate::listener::timed;
 use crate::payloads::Payloads;
@@ -78,6 +78,10 @@ impl Session<'_> {
         request: SendRequest<()>,
     ) -> Result<Reply, Exit> {
         let mut ids = Vec::new();
+        if self.access.revoked_for().is_some() {
+            return Ok(Reply::SentTexts { ids, refused: Some(Refused::Leaving) });
+        }
+
         let request = request.with([Payloads::many(texts)]);
         let sent = self.port.node.submit(request, None, Some(&mut ids));
 
@@ -96,6 +100,10 @@ impl Session<'_> {
 
         let mut upload = None;
         loop {
+            if self.access.revoked_for().is_some() {
+                return Ok(Reply::Refused(Refused::Leaving));
+            }
+
             // A retained value holds no permit while it waits for the stamp.
             let read = || read_upload(&mut self.stream, port, bytes as usize);
             let payloads = iter::once_with(|| upload.get_or_insert_with(read).clone().ok());
@@ -139,6 +147,17 @@ impl Session<'_> {
             Some(Error::Storage(failure)) => Err(Reply::StorageFailed(failure).into()),
             Some(error) => Err(error.into()),
         }
+    }
+}
+
+/// Whether `call` is a step of a send, or asks about the outcome of one.
+pub(super) fn is_of_sender(call: &Call) -> bool {
+    match call {
+        Call::SendTexts { .. } | Call::Send { .. } => true,
+        Call::Named { name, .. } => {
+            [names::RETAIN, names::CONFIRM, names::UNSAVED, names::WAS_UNORDERED].contains(&&**name)
+        }
+        _ => false,
     }
 }
 
