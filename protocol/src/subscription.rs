@@ -88,7 +88,8 @@ pub struct Batch {
     /// [`StartAt::Now`]. Add them to a saved [`Cursor`] once all `items` are handled. Otherwise a
     /// resumed subscription reports those messages as a gap once they are evicted.
     ///
-    /// A position with sequence number 0 removes a sender that the node has forgotten.
+    /// A position with sequence number 0 names no message. It removes a sender that the node has
+    /// forgotten, or gives the cursor the time of this read.
     pub skipped: Vec<Position>,
     /// The state after `items`, if it has changed and the subscription
     /// [asked for it](Subscription::report_connectivity). It is not serialised.
@@ -150,6 +151,8 @@ pub struct Subscription {
     /// The senders of a resumed cursor whose positions may stem from an earlier network that used
     /// the same ids; see [`Subscription::verify_position`].
     unverified: BTreeSet<Origin>,
+    /// Whether the cursor began empty, and has yet to get a read time.
+    is_undated: bool,
     /// The senders that may have something to read.
     pending: BTreeSet<Origin>,
     /// The state of the store when `pending` was last updated.
@@ -307,7 +310,9 @@ impl Subscription {
                 };
                 let newest = cursor.positions().filter_map(stamp_of).max();
                 let began = Moment::before(now, Duration::ZERO);
-                new.losses.since = newest.map_or(Since::New, |stamp| Since::Stamp(stamp, began));
+                let undated = cursor.read_time().map_or(Since::New, Since::ReadTime);
+                new.losses.since = newest.map_or(undated, |stamp| Since::Stamp(stamp, began));
+                new.is_undated = cursor == Cursor::default();
 
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
                 let missed_stamp =
@@ -330,6 +335,7 @@ impl Subscription {
                 }
 
                 new.losses.since = Since::Start;
+                new.is_undated = cursor == Cursor::default();
                 let start = Some(Moment::before(now, Duration::ZERO));
                 let known_at_start = cursor.positions().map(|position| position.id).collect();
                 let read_version = store.ledger.version;
@@ -481,7 +487,19 @@ impl Subscription {
         }
 
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
+        self.add_read_time(now.wall.0.max(broadcast.stamps.floor), &entries, &mut batch.skipped);
         (entries, batch)
+    }
+
+    /// Adds the read time to a batch that may leave the consumer's cursor without a stamp.
+    fn add_read_time(&mut self, time: u64, entries: &[Entry<'_>], skipped: &mut Vec<Position>) {
+        let is_needed = std::mem::take(&mut self.is_undated)
+            || entries.iter().any(|entry| matches!(entry, Entry::Gap(_)))
+            || skipped.iter().any(Position::lacks_stamp);
+        // A node that has stopped has no wall clock.
+        if is_needed && time > 0 {
+            skipped.push(Position::of_read_time(time));
+        }
     }
 
     /// Reads the retained values from slot `first` on, and returns whether all of them fitted the
@@ -597,7 +615,7 @@ impl Subscription {
         let store = &broadcast.store;
         let mut frontier = Vec::new();
         for origin in std::mem::take(&mut self.pending) {
-            self.verify_position(store, origin);
+            self.verify_position(now, store, origin);
             frontier.extend(self.next_of(now, store, origin).map(Reverse));
         }
 
@@ -666,6 +684,8 @@ impl Subscription {
     fn move_cursor(&mut self, merge: &mut Merge<'_>, progress: Progress) {
         let (Progress::Yielded(position) | Progress::Skipped(position)) = progress;
         self.cursor.extend([position]);
+        // From here on, the position is one of this network.
+        self.unverified.remove(&position.id.origin);
 
         // Forgotten messages are reported once the cursor passes them. Any sooner, and a consumer
         // that resumes for each batch would get the gap again and again.
@@ -688,10 +708,7 @@ impl Subscription {
             entries.insert(0, Entry::Gap(Gap::unnamed()));
             self.losses.on_gap(now, store, misses, Gap::unnamed());
         }
-        if matches!(self.losses.since, Since::New) {
-            let began = Moment::before(now.monotonic, Duration::ZERO);
-            self.losses.since = Since::FirstBatch(began, ledger.version);
-        }
+        self.losses.on_batch(now, ledger.version);
 
         // An idle sender has no stored message, so with only those next, none is left to read.
         let is_stored = |Reverse(next): &Reverse<Next>| matches!(next, Next::Message { .. });
@@ -717,21 +734,32 @@ impl Subscription {
 
     /// Forgets a resumed position if it belongs to an earlier network that used the same ids.
     /// Within one network, stamps rise with sequence numbers. So the position is from an earlier
-    /// one if a stored message at or before it has a later stamp than the position itself.
-    fn verify_position(&mut self, store: &Store, origin: Origin) {
+    /// one if a message at or before it is later than the position's stamp, or else than the read
+    /// time of the resumed cursor.
+    fn verify_position(&mut self, now: Now, store: &Store, origin: Origin) {
         if !self.unverified.contains(&origin) {
             return;
         }
-        let Some(Position { id, stamp_time: Some(time) }) = self.cursor.get(origin) else { return };
+        let Some(Position { id, stamp_time }) = self.cursor.get(origin) else { return };
+        let Some(time) = stamp_time.or(self.cursor.read_time()) else { return };
         let Some(more) = id.sequence.checked_sub(1) else { return };
+
         // The oldest stored message among numbers 1 to `id.sequence`. A range's `more` is the
         // number of ids after its first.
         let oldest = store.held().common_with(IdRange { origin, first: 1, more }).next();
-        if let Some(record) = oldest.and_then(|range| store.get(range.first_id())) {
-            self.unverified.remove(&origin);
-            if record.first_copy().stamp() > time {
-                self.cursor.remove(origin);
-            }
+        let stored = oldest.and_then(|range| store.get(range.first_id()));
+        // A stamp is never below the send time. One in the future comes from a wrong clock.
+        let evicted =
+            store.ledger.entry(origin).map(|entry| entry.date).filter(|date| {
+                (1..=id.sequence).contains(&date.sequence) && date.sent_at <= now.wall
+            });
+        let stamp = stored.map(|record| record.first_copy().stamp());
+        let Some(found) = stamp.or(evicted.map(|date| date.sent_at.0)) else { return };
+
+        self.unverified.remove(&origin);
+        if found > time {
+            self.cursor.remove(origin);
+            self.skipped.set(Position::new(MessageId { sequence: 0, ..id }, None));
         }
     }
 

@@ -1,11 +1,20 @@
 //! A consumer's position in every sender's messages.
+//!
+//! Stamps tell a cursor's own network from a recreated one, and its losses from history. A cursor
+//! has no stamp after a gap, or before its first message, so it then also keeps the time of that
+//! read. This *read time* travels as the position `0.0`, which earlier releases take for the removal
+//! of a sender that does not exist.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{MessageId, Origin};
+use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::delivery::Item;
+
+/// The id of the position that carries a read time. No node has number 0.
+const READ_TIME_ID: MessageId =
+    MessageId { origin: Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
 
 /// The last message of one sender that a consumer has dealt with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,13 +43,35 @@ impl Position {
             Item::Gap(gap) => Self::new(gap.last, None),
         }
     }
+
+    /// Returns the position that sets a cursor's [read time](Cursor::read_time). Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_read_time(time: u64) -> Self {
+        Self::new(READ_TIME_ID, Some(time))
+    }
+
+    /// Returns whether this sets a read time, and moves no sender. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_read_time(&self) -> bool {
+        self.id == READ_TIME_ID
+    }
+
+    /// Whether this is after a message whose stamp is unknown.
+    pub(super) fn lacks_stamp(&self) -> bool {
+        self.id.sequence > 0 && self.stamp_time.is_none()
+    }
 }
 
 /// One [`Position`] per sender. It does not depend on the node that was read, so it stays valid
 /// across restarts and at any node of the network. The default cursor is before all messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Position>", into = "Vec<Position>")]
-pub struct Cursor(BTreeMap<Origin, Position>);
+pub struct Cursor {
+    positions: BTreeMap<Origin, Position>,
+    read_time: Option<u64>,
+}
 
 impl Cursor {
     /// Moves past `item`. Call it once the item has been handled.
@@ -50,11 +81,19 @@ impl Cursor {
 
     /// Returns the positions, ordered by sender.
     pub fn positions(&self) -> impl ExactSizeIterator<Item = Position> {
-        self.0.values().copied()
+        self.positions.values().copied()
+    }
+
+    /// Returns the time of the last read that gave the cursor no stamp, on the scale of stamps. The
+    /// messages up to each position without a stamp are no later. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_time(&self) -> Option<u64> {
+        self.read_time
     }
 
     pub(super) fn get(&self, origin: Origin) -> Option<Position> {
-        self.0.get(&origin).copied()
+        self.positions.get(&origin).copied()
     }
 
     /// Replaces a sender's position. Unlike `extend`, it stores sequence number 0.
@@ -62,15 +101,15 @@ impl Cursor {
     /// A subscription also uses a `Cursor` to queue the positions that it has yet to report. There,
     /// a stored 0 tells the consumer to remove the sender from its own cursor.
     pub(super) fn set(&mut self, position: Position) {
-        self.0.insert(position.id.origin, position);
+        self.positions.insert(position.id.origin, position);
     }
 
     pub(super) fn remove(&mut self, origin: Origin) {
-        self.0.remove(&origin);
+        self.positions.remove(&origin);
     }
 
     pub(super) fn pop_first(&mut self) -> Option<Position> {
-        self.0.pop_first().map(|(_, position)| position)
+        self.positions.pop_first().map(|(_, position)| position)
     }
 }
 
@@ -79,6 +118,7 @@ impl Extend<Position> for Cursor {
     fn extend<T: IntoIterator<Item = Position>>(&mut self, positions: T) {
         for position in positions {
             match position.id.sequence {
+                0 if position.is_read_time() => self.read_time = position.stamp_time,
                 0 => self.remove(position.id.origin),
                 _ => self.set(position),
             }
@@ -96,6 +136,7 @@ impl From<Vec<Position>> for Cursor {
 
 impl From<Cursor> for Vec<Position> {
     fn from(cursor: Cursor) -> Self {
-        cursor.0.into_values().collect()
+        let read_time = cursor.read_time.map(Position::of_read_time);
+        cursor.positions.into_values().chain(read_time).collect()
     }
 }

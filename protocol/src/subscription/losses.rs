@@ -3,6 +3,11 @@
 //! If a resumed cursor has no position for a sender, a gap counts only if its messages are newer
 //! than the cursor's newest stamp, by the sender's clock. The count can therefore be wrong after a
 //! follower resumes from a retained value. The follower itself always gets its gaps.
+//!
+//! If a resumed cursor has no stamp at all, a gap counts if its messages were sent after the
+//! cursor's read time.
+
+use std::time::Duration;
 
 use super::STEPS_MAX;
 use crate::broadcast::ledger::Moment;
@@ -19,6 +24,8 @@ pub(super) enum Since {
     /// It reads from the beginning, and has yet to get its first batch.
     #[default]
     New,
+    /// It has resumed a cursor that has only this read time, and has yet to get its first batch.
+    ReadTime(u64),
     /// Its first batch, at this version of the ledger.
     FirstBatch(Moment, u64),
     /// It has resumed a cursor whose newest message has this stamp, at this moment.
@@ -43,6 +50,16 @@ impl Losses {
     pub(crate) fn move_to(&mut self, misses: &mut Misses) {
         self.uncounted.drain(..).for_each(|ids| misses.count(ids));
         self.stopped_at.drain(..).for_each(|id| misses.on_reader_stopped(id));
+    }
+
+    /// Notes the end of a batch, at this version of the ledger.
+    pub(super) fn on_batch(&mut self, now: Now, version: u64) {
+        let began = match self.since {
+            Since::New => Moment::before(now.monotonic, Duration::ZERO),
+            Since::ReadTime(time) => moment_of(time, now),
+            _ => return,
+        };
+        self.since = Since::FirstBatch(began, version);
     }
 
     /// Notes that nothing can be read after the message `last` yet.
@@ -74,6 +91,9 @@ impl Losses {
         match (self.since, store.ledger.entry(first.origin)) {
             (Since::New, _) => false,
             (Since::Start, _) | (_, None) => true,
+            (Since::ReadTime(time), Some(_)) => {
+                store.last_sent_before(moment_of(time, now), now, last).is_none()
+            }
             // A new consumer that resumes for each batch gets the history of a node that has just
             // joined in a later batch. That gap begins at 1, and is older than what it has read.
             (Since::Stamp(stamp, began), Some(sender)) => {
@@ -102,6 +122,10 @@ impl Losses {
             }
         }
     }
+}
+
+fn moment_of(read_time: u64, now: Now) -> Moment {
+    Moment::before(now.monotonic, Duration::from_nanos(now.wall.0.saturating_sub(read_time)))
 }
 
 fn is_value(record: &Record) -> bool {

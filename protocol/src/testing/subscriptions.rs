@@ -58,6 +58,68 @@ fn stale_cursor_skips_nothing() {
     }
 }
 
+/// Reads all that node 1 has, with a new subscription for each batch.
+fn resume(network: &mut TestNetwork, cursor: &mut Cursor) -> Vec<String> {
+    let (now, node) = (network.now(), network.node(1));
+    let mut items = Vec::new();
+    loop {
+        // The cursor passes through the form in which it is saved.
+        let start = StartAt::Cursor(Vec::from(cursor.clone()).into());
+        let mut subscription = node.subscribe("jobs".parse().ok(), start);
+        let batch = node.read(now, &mut subscription);
+        node.count_losses(&mut subscription);
+        if batch.is_empty() {
+            return describe(&items);
+        }
+
+        batch.items.iter().for_each(|item| cursor.advance(item));
+        cursor.extend(batch.skipped);
+        items.extend(batch.items);
+    }
+}
+
+/// Node 1 sends two jobs, and node 2 then sends `noise` messages, of which four evict them.
+fn send_jobs(network: &mut TestNetwork, noise: usize) {
+    network.send_on(1, "jobs", "a");
+    network.send_on(1, "jobs", "b");
+    for _ in 0..noise {
+        network.run(SECOND);
+        network.send_on(2, "noise", "x");
+    }
+    network.run(SECOND);
+}
+
+#[test]
+fn cursor_that_ends_in_a_gap_hides_nothing_of_a_recreated_network() {
+    let mut earlier = pair(4);
+    let mut cursor = Cursor::default();
+    send_jobs(&mut earlier, 4);
+    assert_eq!(resume(&mut earlier, &mut cursor), ["1..=2"]);
+    earlier.run(SECOND);
+    assert_eq!(resume(&mut earlier, &mut cursor), [""; 0]);
+
+    for (noise, expected) in [(0, &["a", "b"][..]), (4, &["1..=2"])] {
+        let mut later = pair(4);
+        later.run(10 * SECOND);
+        send_jobs(&mut later, noise);
+        assert_eq!(resume(&mut later, &mut cursor.clone()), expected);
+    }
+}
+
+#[test]
+fn loss_of_a_cursor_without_positions_is_counted_and_history_is_not() {
+    let mut network = pair(4);
+    let mut early = Cursor::default();
+    assert_eq!(resume(&mut network, &mut early), [""; 0]);
+    network.run(SECOND);
+    send_jobs(&mut network, 4);
+
+    for (mut cursor, counted) in [(Cursor::default(), 0), (early, 1)] {
+        assert_eq!(resume(&mut network, &mut cursor), ["1..=2"]);
+        assert_eq!(network.node(1).delivery_status().gaps, counted);
+    }
+}
+
 #[test]
 fn start_now_yields_only_later_messages() {
     let mut network = pair(2);

@@ -11,7 +11,8 @@
 //! | `topic` | The value of `--topic` or `--topic-prefix`; null for all topics |
 //! | `is_prefix` | True with `--topic-prefix`, and otherwise absent |
 //! | `positions[].id` | The last message of one sender that was delivered, skipped or in a gap |
-//! | `positions[].stamp_time` | The first 16 digits of its stamp, which show whether a recreated network has reused the id. After a gap it is null, and reused ids would be skipped |
+//! | `positions[].stamp_time` | The first 16 digits of its stamp, which show whether a recreated network has reused the id. After a gap it is null |
+//! | `read_time` | The time of the last read that gave the cursor no stamp, in the same form. It stands in for a null `stamp_time`, and tells the losses of a cursor without positions from history |
 //! | `since` | With `--from now`: the host's `boot_id`, and its `uptime_us` when the follower first began. On another host or after a reboot, only the positions count |
 //! | `caught_up` | From reads with `connectivity`: the state that was reported last |
 //!
@@ -74,6 +75,9 @@ pub(crate) struct Contents {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_prefix: bool,
     positions: Vec<Entry>,
+    /// When the cursor last passed a gap, or began without a position: 16 hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    read_time: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
     /// Only from reads with `connectivity`: whether the state reported last was `caught_up`.
@@ -114,7 +118,7 @@ pub(crate) fn encode_with(
 ) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
-        stamp_time: position.stamp_time.map(|time| format!("{time:016x}")),
+        stamp_time: position.stamp_time.map(format_time),
     };
     let positions = cursor.positions().map(entry).collect();
     let contents = Contents {
@@ -123,6 +127,7 @@ pub(crate) fn encode_with(
         topic: topics.start().cloned(),
         is_prefix: topics.topic_prefix.is_some(),
         positions,
+        read_time: cursor.read_time().map(format_time),
         since: since.cloned(),
         caught_up,
     };
@@ -157,7 +162,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Err(_) => return Err(FormatError::Foreign),
     }
 
-    let Contents { topic, is_prefix, positions, since, caught_up, .. } =
+    let Contents { topic, is_prefix, positions, read_time, since, caught_up, .. } =
         serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
@@ -170,9 +175,14 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Ok(Position::new(id, entry.stamp_time.as_deref().map(time).transpose()?))
     };
     let positions: Result<Vec<_>, _> = positions.iter().enumerate().map(position).collect();
+    let mut cursor = Cursor::from(positions?);
+    if let Some(text) = read_time {
+        let invalid = || FormatError::Corrupt("the read_time is invalid".into());
+        cursor.extend([Position::of_read_time(parse_time(&text).ok_or_else(invalid)?)]);
+    }
 
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
-    Ok(((Topics { topic, topic_prefix }, positions?.into(), since), caught_up))
+    Ok(((Topics { topic, topic_prefix }, cursor, since), caught_up))
 }
 
 /// Checks the strings before the parser does, which would copy them, also into its errors.
@@ -189,6 +199,10 @@ fn has_long_text(json: &[u8]) -> bool {
         }
     }
     false
+}
+
+fn format_time(time: u64) -> String {
+    format!("{time:016x}")
 }
 
 fn parse_time(text: &str) -> Option<u64> {
@@ -216,7 +230,9 @@ mod tests {
             let id = MessageId::new((number() as u32).max(1), number(), number());
             Position::new(id, Some(number()).filter(|time| time % 3 > 0))
         };
-        (Topics { topic, topic_prefix }, (0..senders).map(position).collect::<Vec<_>>().into())
+        let mut cursor = Cursor::from(Vec::from_iter((0..senders).map(position)));
+        cursor.extend(rng.random_bool(0.5).then(|| Position::of_read_time(rng.random())));
+        (Topics { topic, topic_prefix }, cursor)
     }
 
     #[test]

@@ -154,7 +154,9 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
         let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
         let boot_id = api.boot_id.clone().filter(|_| from == StartAt::Now);
         let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
-        return Ok(Beginning { topics: query.topics.clone(), start: from, since, caught_up: None });
+        // Only a subscription with a cursor dates it.
+        let start = if from == StartAt::Now { from } else { StartAt::Cursor(Cursor::default()) };
+        return Ok(Beginning { topics: query.topics.clone(), start, since, caught_up: None });
     }
 
     let why = match cursor_format::decode_with(body) {

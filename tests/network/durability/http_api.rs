@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{NodeProcess, addr, command_line, lab, start, texts};
 use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
+mod cursors;
 mod lines;
 mod responses;
 mod tokens;

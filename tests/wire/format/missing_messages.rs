@@ -49,7 +49,8 @@ fn subscription_from_now_skips_gap_dated_before_it() {
         }
     }
     let batch = fixture.node.read(at(fixture.now_ms), &mut subscription);
-    assert_eq!((batch.items.len(), batch.skipped.len()), (0, 1));
+    let skipped = batch.skipped.iter().filter(|position| !position.is_read_time());
+    assert_eq!((batch.items.len(), skipped.count()), (0, 1));
     // The node itself still reports the gap.
     assert_eq!(fixture.node.next_gap().map(|gap| gap.count()), Some(1));
 }

@@ -55,7 +55,7 @@ impl Client {
 
         self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
-            StartAt::Cursor(cursor) => cursor.positions().collect(),
+            StartAt::Cursor(cursor) => cursor.clone().into(),
             _ => Vec::new(),
         };
         let seeks = positions.chunks(POSITIONS_MAX).map(|part| Call::Seek(part.to_vec()));
