@@ -9,6 +9,7 @@ use super::{Error, Global};
 use crate::network::{Record, StateDir};
 
 pub(super) mod cursor_format;
+mod guard;
 mod handler;
 mod stop;
 

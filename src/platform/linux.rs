@@ -17,8 +17,11 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use nix::sys::signal::SigSet;
+use nix::sys::socket::getsockopt;
+use nix::{getsockopt_impl, libc, sockopt_impl};
 use procfs::FromRead;
 use procfs::process::Stat;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, pwritev2};
@@ -38,7 +41,7 @@ pub(crate) use memory::available_memory_bytes;
 pub(crate) use ports::{tcp_port_holder, udp_port_holder};
 pub(crate) use task_limits::task_limits;
 
-pub(super) const DESCRIPTORS_DIRECTORY: &str = "/proc/self/fd";
+pub(crate) const DESCRIPTORS_DIRECTORY: &str = "/proc/self/fd";
 
 /// Holds a few dozen inotify events.
 const EVENTS_BYTES: usize = 4_096;
@@ -132,6 +135,19 @@ pub(crate) fn pipe(descriptor: BorrowedFd<'_>) -> Option<Pipe> {
     let unread_bytes = ioctl_fionread(descriptor).ok()?.try_into().ok()?;
     Some(Pipe { capacity_bytes, unread_bytes })
 }
+
+/// Returns an upper bound on the bytes that the peer of a Unix socket has yet to read, which is 0 once
+/// it has read all. Returns `None` if the kernel does not say, as in gVisor, or the peer has gone.
+pub(crate) fn socket_backlog_bytes(socket: BorrowedFd<'_>) -> Option<usize> {
+    let memory = getsockopt(&socket, MemoryInfo).ok()?;
+    // A peer that closes discards the backlog, so this check must come second.
+    let has_peer =
+        poll(&mut [PollFd::new(&socket, PollFlags::empty())], Some(&Timespec::default()));
+    (has_peer == Ok(0)).then_some(memory[libc::SK_MEMINFO_WMEM_ALLOC as usize] as usize)
+}
+
+// The first fields of `SO_MEMINFO`. Neither rustix nor nix has this option, or `SIOCOUTQ`.
+sockopt_impl!(MemoryInfo, GetOnly, libc::SOL_SOCKET, libc::SO_MEMINFO, [u32; 3]);
 
 /// Writes as much as fits a pipe, without blocking or changing its flags. Returns `None` if nothing
 /// fits, or the kernel cannot do that, as before Linux 6.4.

@@ -17,7 +17,7 @@
 //! | Signals ignored at startup, as under `nohup` | Read from `/proc` | Found by running `/bin/sh` once |
 //! | The process that has a busy port | Named in the error | Not named |
 //! | Limits on processes | Checked before the first node starts | Reported when a node cannot start |
-//! | A cursor passes a line in a pipe | Once its reader has read again | Once it is written |
+//! | A cursor passes a line in a pipe or socket | Once its reader has read again | Once more than that can hold has followed, or at `--count` or `--timeout` |
 //! | Overwriting a picture on a full disk | Keeps the old one | May damage it |
 //!
 //! # What the code assumes about macOS
@@ -63,7 +63,7 @@ use sysinfo::{ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, Upda
 pub(crate) use super::signal_probe::ignored_signals;
 use super::{Pipe, Process, State, TaskLimit};
 
-pub(super) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
+pub(crate) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
 
 /// How often a [`Watch`] checks for changes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
@@ -194,6 +194,11 @@ pub(crate) fn await_readable<const N: usize>(
 
 /// A pipe does not reveal its capacity.
 pub(crate) fn pipe(_: BorrowedFd<'_>) -> Option<Pipe> {
+    None
+}
+
+/// Nor does a Unix socket reveal its backlog.
+pub(crate) fn socket_backlog_bytes(_: BorrowedFd<'_>) -> Option<usize> {
     None
 }
 

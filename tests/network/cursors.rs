@@ -6,11 +6,14 @@
 
 use std::fs;
 use std::io::Read;
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 
 use rustix::process::Signal;
 
 use crate::follow::{Background, followed, parse, send_numbers, texts};
-use crate::harness::{Lab, wait_for};
+use crate::harness::{Lab, finish, wait_for};
 
 /// A follower is killed during a burst. Its cursor may lag behind what it printed, but must never
 /// be ahead. The next follower must continue right after the cursor.
@@ -57,39 +60,134 @@ fn cursor_stays_behind_the_reader_of_a_pipe() {
 
     let mut follower = Background::follow(&lab, "1 --cursor cursor");
     let mut stdout = follower.child.stdout.take().unwrap();
-    let mut taken = 0;
-    while taken < 1_001 {
-        let mut byte = [0];
-        stdout.read_exact(&mut byte).unwrap();
-        taken += u32::from(byte == *b"\n");
-    }
+    take_lines(&mut stdout, 1_001);
     assert_eq!(follower.end(Signal::TERM), Some(0));
 
-    // `--count` saves all lines, although their reader has not read again.
+    // `--count` saves all lines that are taken, although their reader has not read again.
     let resumed = first("-n 5");
     assert!((2..=1_001).contains(&resumed), "{resumed}");
     assert_eq!(first("-n 1"), resumed + 5);
 }
 
-/// The pipe fills, and its reader begins only after the follower has gone.
+/// Reads whole lines, and not a byte more.
+fn take_lines(reader: &mut impl Read, count: usize) {
+    let mut taken = 0;
+    while taken < count {
+        let mut byte = [0];
+        reader.read_exact(&mut byte).unwrap();
+        taken += usize::from(byte == *b"\n");
+    }
+}
+
+/// The number in the first message of a follower that resumes.
+fn resumes_at(lab: &Lab) -> usize {
+    texts(&followed(lab, "1 --cursor cursor -n 1"))[0].parse().unwrap()
+}
+
+/// Starts a follower as Node.js does, with a socket for its output.
+fn follow_into_socket(lab: &Lab, options: &str) -> (Background, UnixStream) {
+    let (ours, theirs) = UnixStream::pair().unwrap();
+    let mut command = lab.command(&format!("follow-messages 1 --cursor cursor --json {options}"));
+    (Background::of(command.stdout(OwnedFd::from(theirs)).spawn().unwrap(), "following"), ours)
+}
+
+/// The follower is stopped first, or its reader leaves first and so discards the backlog.
 #[test]
-fn timeout_saves_every_line_in_a_full_pipe() {
+fn cursor_stays_behind_the_reader_of_a_socket() {
     let lab = Lab::new();
     lab.start("circular -n 1");
-    send_numbers(&lab, "1", 1..=20_000);
+    send_numbers(&lab, "1", 1..=5_000);
 
-    // On a busy host, the time can run out before the first line.
-    let mut printed = 0;
-    wait_for("a follower to print", || {
-        let mut follower = Background::follow(&lab, "1 --cursor cursor --timeout 1s");
-        wait_for("the timeout", || follower.child.try_wait().unwrap().is_some());
-        printed = follower.lines().rest().len();
-        printed > 0
-    });
-    assert!(printed < 20_000, "the pipe never filled");
+    for is_stopped in [true, false] {
+        let (follower, mut socket) = follow_into_socket(&lab, "");
+        take_lines(&mut socket, 3_000);
+        if is_stopped {
+            assert_eq!(follower.end(Signal::TERM), Some(0));
+        } else {
+            drop(socket);
+            finish(follower.child);
+        }
 
-    let next = followed(&lab, "1 --cursor cursor -n 1");
-    assert_eq!(texts(&next), [(printed + 1).to_string()]);
+        let resumed = resumes_at(&lab);
+        assert!((2..=3_001).contains(&resumed), "{resumed}");
+        fs::remove_file(lab.directory().join("cursor")).unwrap();
+    }
+}
+
+#[test]
+fn count_saves_all_that_the_reader_of_a_socket_takes() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=4);
+
+    let (follower, mut socket) = follow_into_socket(&lab, "-n 3");
+    take_lines(&mut socket, 3);
+    finish(follower.child).ok("--count");
+    assert_eq!(resumes_at(&lab), 4);
+}
+
+/// All lines fit the pipe. Its reader takes two and leaves, as `head` does.
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's pipes")]
+fn count_saves_no_line_that_its_reader_has_left() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=11);
+
+    let mut follower = Background::follow(&lab, "1 --cursor cursor -n 10");
+    take_lines(&mut follower.child.stdout.take().unwrap(), 2);
+    finish(follower.child).ok("--count");
+    assert!(resumes_at(&lab) <= 3);
+}
+
+/// The reader takes some lines, and then waits for the follower to exit.
+#[test]
+#[ignore = "slow"]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn count_gives_up_on_a_reader_that_has_stalled() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=11);
+
+    let mut follower = Background::follow(&lab, "1 --cursor cursor -n 10");
+    let mut stdout = follower.child.stdout.take().unwrap();
+    take_lines(&mut stdout, 2);
+    finish(follower.child).ok("--count");
+    assert_eq!(resumes_at(&lab), 3);
+}
+
+#[test]
+fn refuses_a_cursor_for_a_network_connection() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+
+    let mut command = lab.command("follow-messages 1 --cursor cursor");
+    assert_eq!(finish(command.stdout(OwnedFd::from(stream)).spawn().unwrap()).code, Some(2));
+    assert!(!lab.directory().join("cursor").exists());
+}
+
+/// Node 2 evicts the two messages of node 1, so each follower's last item of that sender is a gap.
+/// One follower stops in the middle of that batch, and the other keeps running.
+#[test]
+fn gap_hides_nothing_of_a_recreated_network() {
+    let lab = Lab::new();
+    lab.start("circular -n 2 --limit messages-max=32");
+    send_numbers(&lab, "1 --replicas 1", 1..=2);
+    send_numbers(&lab, "2 --replicas 1", 1..=40);
+    wait_for("the eviction", || texts(&followed(&lab, "1 -n 1"))[..2] == ["GAP"; 2]);
+    followed(&lab, "1 --cursor cursor -n 1");
+    let mut running = Background::follow(&lab, "1");
+    let mut lines = running.lines();
+    lines.until("the last message", |line| parse(line)["text"] == "40");
+
+    lab.ok("stop-network");
+    lab.start("circular -n 2");
+    lab.ok("send-message 1 new");
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["new"]);
+    assert_eq!(parse(&lines.next("the new message"))["text"], "new");
+    running.end(Signal::KILL);
 }
 
 /// The node keeps 1,000 messages, so 1,800 messages on topic `b` evict many of the first 900. The

@@ -1,12 +1,13 @@
 //! `follow-messages --exec`, which runs a shell command, the handler, for each message.
 
 use std::fs;
+use std::io::Write;
 use std::process::Command;
 
 use rustix::process::Signal;
 
 use crate::follow::{Background, followed, parse, send_numbers, texts};
-use crate::harness::{Lab, finish};
+use crate::harness::{Lab, Lines, finish};
 
 /// Builds a command that follows node 1, with `script` as its handler.
 fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
@@ -53,6 +54,40 @@ fn kills_hung_handler() {
     let output = finish(exec(&lab, "-n 1 --json", "echo noise; cmp large").spawn().unwrap());
     assert_eq!(parse(&output.ok("--json"))["payload_bytes"], 300_000);
     lab.run("follow-messages 1 --exec=").fails_usage("an empty command");
+}
+
+/// The handler's stdout ends only once the handler and its child have gone.
+#[test]
+fn handler_dies_with_its_follower() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --member-table on");
+    lab.ok("send-message 1 apple");
+
+    for line in ["follow-messages 1 --cursor cursor", "follow-messages 1", "follow-members 1"] {
+        let mut command = lab.command(&format!("{line} --exec"));
+        command.arg("trap '' TERM; tail -f /dev/null & kill -s KILL $PPID; wait; echo late");
+        let run = finish(command.spawn().unwrap());
+        assert_eq!((run.code, &*run.stdout), (None, ""), "{line}");
+    }
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["apple"]);
+}
+
+/// The first run leaves a process behind, which answers after the second has killed the follower.
+#[test]
+fn what_a_finished_handler_has_started_outlives_the_follower() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=2);
+
+    let script = r#"[ "$(cat)" = 1 ] || { kill -s KILL $PPID; exit; }; mkfifo fifo; cat fifo &"#;
+    let mut follower = exec(&lab, "--cursor cursor", script).spawn().unwrap();
+    let mut output = Lines::of(follower.stdout.take().unwrap());
+    follower.wait().unwrap();
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["2"]);
+
+    let fifo = fs::File::options().read(true).write(true).open(lab.directory().join("fifo"));
+    writeln!(fifo.as_ref().unwrap(), "alive").unwrap();
+    assert_eq!(output.next("the answer"), "alive");
 }
 
 /// The node keeps 1,000 of 1,005 messages. The handler must run once for the gap, which is the five

@@ -114,13 +114,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let spawned = thread::Builder::new().name("follow".into()).spawn(read);
     spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
 
+    let handler = args.exec.as_deref().map(|it| Handler::new(it, args.exec_timeout, global.json));
     let zone = TimeZone::system();
     let mut delivered = 0;
     let mut owes_marker = args.mark_listed;
     while !stop.is_requested() && (owes_marker || args.count.is_none_or(|it| delivered < it)) {
         let Some(report) = stop.receive(&events, RECONNECT_MAX) else { continue };
         let is_event = report.member.is_some();
-        if deliver(global, args, &stop, &zone, report)? {
+        if deliver(global, handler.as_ref(), &stop, &zone, report)? {
             delivered += u64::from(is_event);
             owes_marker &= is_event;
         }
@@ -144,19 +145,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 /// Returns false if the command has to stop first.
 fn deliver(
     global: &Global,
-    args: &Args,
+    handler: Option<&Handler<'_>>,
     stop: &Stop,
     zone: &TimeZone,
     Report { event, json, text, member }: Report,
 ) -> Result<bool, Error> {
-    if let Some(command) = &args.exec {
+    if let Some(handler) = handler {
         let about = member.as_ref().map(|[node, ..]| format!(" for node {node}"));
         let subject = format!("'{event}'{}", about.unwrap_or_default());
         let values = member.map(|values| values.map(Some)).unwrap_or_default();
         let variables = MEMBER_VARIABLES.into_iter().zip(values).collect();
         let job = Job { subject, event: &event, variables, stdin: json.as_bytes() };
 
-        let handler = Handler { command, timeout: args.exec_timeout, spares_stdout: global.json };
         let has_succeeded = handler.run_until_success(&job, stop);
         if !has_succeeded || !global.json {
             return Ok(has_succeeded);

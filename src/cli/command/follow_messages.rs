@@ -58,8 +58,10 @@ that it has fetched since, whereas `cut_off` overtakes those that wait on disk.
 The node must be up when the command starts. If it goes away later, the command waits for it and
 continues where it was. With --cursor, the command also continues after its own restart. It then
 repeats the messages that may not have been handled, so a message can come twice, with the same
-id. Ctrl-C, SIGTERM and a closed stdout end the command with exit code 0. Give each follower a
-pipe of its own, or their lines may mix.
+id. The cursor never passes a line that the reader of stdout has not taken, so at --count or
+--timeout the command waits for that reader, until it has read nothing for 5 s. Ctrl-C, SIGTERM
+and a closed stdout end the command with exit code 0. Give each follower a pipe of its own, or
+their lines may mix.
 
 --exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
 A run that fails or exceeds --exec-timeout is repeated until it succeeds, after a pause that grows
@@ -75,9 +77,9 @@ REPLAYED is true for a message that the node had before the command connected, o
 catching up after its start.
 
 At --exec-timeout, the handler's process group gets SIGTERM, and SIGKILL a second later. When this
-command is stopped, a running handler has 2 s to finish. If this command is killed, the handler
-runs on, and may overlap with its repetition. With --json, the handler's stdout goes to stderr,
-and each document is printed once the handler has succeeded.
+command is stopped, a running handler has 2 s to finish. If this command is killed, so is that
+group. With --json, the handler's stdout goes to stderr, and each document is printed once the
+handler has succeeded.
 
 GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC,
 GOSSIP_EXEC_TIMEOUT, GOSSIP_SPOOL_BYTES_MAX and GOSSIP_SPOOL_DIR set those options.";
@@ -141,6 +143,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         ));
     }
 
+    let prints_with_cursor = args.cursor.is_some() && args.exec.is_none();
+    let pipe = if prints_with_cursor { Pipe::of_stdout()? } else { None };
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, &args.topics));
     let (mut file, saved) = opened.transpose()?.unzip();
     let saved = saved.flatten();
@@ -151,16 +155,23 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         None => Some(clock::uptime()),
     };
 
+    let lock = file.as_ref().map(CursorFile::share_lock).transpose()?;
+    let handler = args
+        .exec
+        .as_deref()
+        .map(|command| Handler::new(command, args.exec_timeout, global.json).holding(lock));
+
     platform::keep_freed_memory();
     let stop = Stop::watch(args.timeout)?;
     let mut consumer = Consumer {
         global,
         args,
         stop: &stop,
+        handler: handler.as_ref(),
         lines: Lines::new(global.json, TimeZone::system()),
         cursor: saved.or((args.from == Beginning::Start).then(Cursor::default)),
         since,
-        pipe: Pipe::of_stdout().filter(|_| file.is_some() && args.exec.is_none()),
+        pipe,
         file,
         delivered: 0,
         seen: SeenValues::default(),
@@ -169,10 +180,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     };
 
     let followed = consumer.follow();
-    // After a planned end, the reader goes on to the end of its input.
     let is_planned = args.count == Some(consumer.delivered) || stop.has_timed_out();
     if followed.is_ok() && is_planned {
-        consumer.release_pipe();
+        consumer.finish_pipe();
     }
     // Also after a failure, so that what was delivered is not repeated.
     consumer.save()?;
@@ -194,6 +204,7 @@ struct Consumer<'a> {
     global: &'a Global,
     args: &'a Args,
     stop: &'a Stop,
+    handler: Option<&'a Handler<'a>>,
     lines: Lines,
     /// What has been handled; `None` until the node has said where "now" is.
     cursor: Option<Cursor>,
@@ -271,22 +282,28 @@ impl Consumer<'_> {
             self.unknown = unknown.topics;
         }
 
+        // A gap needs the read time, even if the command stops before the end of its batch.
+        if let Some(cursor) = &mut self.cursor {
+            cursor.extend(batch.skipped.iter().copied().filter(Position::is_read_time));
+        }
+
         let items = self.wanted(&batch.items);
-        let is_delivered = match &self.args.exec {
-            Some(command) => self.execute(command, items)?,
+        let is_delivered = match self.handler {
+            Some(handler) => self.execute(handler, items)?,
             None => self.print(items)?,
         };
         if !is_delivered || items.len() < batch.items.len() {
             return Ok(());
         }
 
+        let must_save = !batch.items.is_empty() || batch.skipped.iter().any(Position::is_read_time);
         let cursor = self.cursor.get_or_insert_default();
         match &mut self.pipe {
             Some(pipe) => pipe.on_skipped(batch.skipped, cursor),
             None => cursor.extend(batch.skipped),
         }
         // Traffic on other topics must not cost a sync per message.
-        if !batch.items.is_empty() || self.file.as_ref().is_some_and(CursorFile::is_due) {
+        if must_save || self.file.as_ref().is_some_and(CursorFile::is_due) {
             self.save()?;
         }
         batch.connectivity.map_or(Ok(()), |state| self.report(state))
@@ -299,10 +316,9 @@ impl Consumer<'_> {
             return Ok(());
         }
 
-        if let Some(command) = &self.args.exec {
+        if let Some(handler) = self.handler {
             let event = if state == Connectivity::CaughtUp { "caught_up" } else { "cut_off" };
-            let has_succeeded =
-                self.handler(command).run_until_success(&job::bare(event), self.stop);
+            let has_succeeded = handler.run_until_success(&job::bare(event), self.stop);
             if !has_succeeded || !self.global.json {
                 return Ok(());
             }
@@ -311,10 +327,6 @@ impl Consumer<'_> {
         let mut line = Vec::new();
         self.lines.push_connectivity(&mut line, state);
         self.write_bytes(&line).map(drop)
-    }
-
-    fn handler<'b>(&self, command: &'b str) -> Handler<'b> {
-        Handler { command, timeout: self.args.exec_timeout, spares_stdout: self.global.json }
     }
 
     /// Returns the items up to the last message that `--count` allows.
@@ -326,9 +338,8 @@ impl Consumer<'_> {
     }
 
     /// Runs the handler for each item. Returns `false` if the command was stopped first.
-    fn execute(&mut self, command: &str, items: &[Item]) -> Result<bool, Error> {
+    fn execute(&mut self, handler: &Handler<'_>, items: &[Item]) -> Result<bool, Error> {
         let json = self.global.json;
-        let handler = self.handler(command);
         for item in items {
             if self.stop.is_requested() || !handler.run_until_success(&job::of(item), self.stop) {
                 return Ok(false);
@@ -411,9 +422,9 @@ impl Consumer<'_> {
         }
     }
 
-    fn release_pipe(&mut self) {
+    fn finish_pipe(&mut self) {
         if let Some((pipe, cursor)) = self.pipe.take().zip(self.cursor.as_mut()) {
-            pipe.release(cursor);
+            pipe.finish(cursor, self.stop);
         }
     }
 

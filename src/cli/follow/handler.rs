@@ -1,6 +1,9 @@
 //! `--exec`: runs a shell command for each event.
 
+use std::cell::RefCell;
+use std::fs::File;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::thread;
@@ -8,8 +11,10 @@ use std::time::Duration;
 
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
+use super::guard::{ENLIST, Guard};
 use super::stop::Stop;
 use crate::cli::error::reason;
 use crate::cli::output;
@@ -44,13 +49,25 @@ pub(crate) struct Job<'a> {
 
 #[derive(Debug)]
 pub(crate) struct Handler<'a> {
-    pub(crate) command: &'a str,
-    pub(crate) timeout: Duration,
+    command: &'a str,
+    timeout: Duration,
     /// Whether the handler's stdout goes to stderr.
-    pub(crate) spares_stdout: bool,
+    spares_stdout: bool,
+    lock: Option<File>,
+    /// It starts with the first run.
+    guard: RefCell<Option<Guard>>,
 }
 
-impl Handler<'_> {
+impl<'a> Handler<'a> {
+    pub(crate) fn new(command: &'a str, timeout: Duration, spares_stdout: bool) -> Self {
+        Self { command, timeout, spares_stdout, lock: None, guard: RefCell::default() }
+    }
+
+    /// If this process dies, `lock` stays open until the handler has been killed.
+    pub(crate) fn holding(self, lock: Option<File>) -> Self {
+        Self { lock, ..self }
+    }
+
     /// Returns `false` if the command was stopped before a run succeeded.
     pub(crate) fn run_until_success(&self, job: &Job<'_>, stop: &Stop) -> bool {
         let mut attempt = 1;
@@ -90,6 +107,7 @@ impl Handler<'_> {
             let _ = child.kill();
         }
 
+        self.guard.borrow_mut().iter_mut().for_each(Guard::on_handler_exited);
         match child.wait() {
             _ if !has_exited && stop.is_requested() => Err("was interrupted".into()),
             _ if !has_exited => Err(format!("timed out after {}", time::exact(self.timeout))),
@@ -100,9 +118,19 @@ impl Handler<'_> {
     }
 
     fn spawn(&self, job: &Job<'_>, attempt: u64) -> io::Result<Child> {
+        let mut slot = self.guard.borrow_mut();
+        let running = slot.take().and_then(|mut guard| guard.is_running().then_some(guard));
+        let guard = slot.insert(running.map_or_else(|| Guard::spawn(self.lock.as_ref()), Ok)?);
+
+        // Unlike a pipe, a file need not be read. The shell inherits it, and makes it its stdin.
+        let stdin = platform::unnamed_file(job.stdin)?;
+        fcntl_setfd(&stdin, FdFlags::empty())?;
+        let path = format!("{}/{}", platform::DESCRIPTORS_DIRECTORY, stdin.as_raw_fd());
+        let script = format!("{ENLIST} && exec <{path} || exit; {}", self.command);
+
         let mut shell = Command::new("/bin/sh");
         // In a group of its own, so that a timeout also ends what the shell has started.
-        shell.arg("-c").arg(self.command).process_group(0).env(ATTEMPT, attempt.to_string());
+        shell.arg("-c").arg(script).process_group(0).env(ATTEMPT, attempt.to_string());
         shell.env(EVENT, job.event);
         for (name, value) in &job.variables {
             match value {
@@ -114,8 +142,7 @@ impl Handler<'_> {
         if self.spares_stdout {
             shell.stdout(io::stderr());
         }
-        // Unlike a pipe, a file need not be read, and stays whole if this process is killed.
-        shell.stdin(platform::unnamed_file(job.stdin)?).spawn()
+        shell.stdin(guard.pipe()?).spawn()
     }
 }
 

@@ -50,6 +50,15 @@ impl Stop {
         !self.is_requested()
     }
 
+    /// Like [`Stop::sleep`], but also after the command's timeout.
+    pub(crate) fn linger(&self, time: Duration) -> bool {
+        let should_go_on = || !self.interrupt.seen() && !self.has_reader_left.get();
+        if should_go_on() {
+            let _ = self.wait(&never::<()>(), time);
+        }
+        should_go_on()
+    }
+
     /// Returns whether `source` became readable, before `timeout` and before the command should stop.
     pub(crate) fn await_readable(&self, source: BorrowedFd<'_>, timeout: Duration) -> bool {
         let sources = [source, self.latch.as_fd()];
@@ -80,11 +89,15 @@ impl Stop {
         if self.is_requested() {
             return Ok(None);
         }
+        self.wait(channel, self.at_most(timeout))
+    }
+
+    fn wait<T>(&self, channel: &Receiver<T>, timeout: Duration) -> Result<Option<T>, RecvError> {
         select! {
             recv(channel) -> value => return value.map(Some),
             recv(self.interrupt.signals) -> _ => {}
             recv(self.reader_left) -> _ => self.has_reader_left.set(true),
-            default(self.at_most(timeout)) => {}
+            default(timeout) => {}
         }
         Ok(None)
     }

@@ -10,6 +10,7 @@
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{self, Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
@@ -24,6 +25,8 @@ use crate::platform::{self, boot_id};
 
 /// How often positions that only skip other topics are saved.
 const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to wait for the lock, which a killed follower leaves only once its handler is killed too.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cursor file that this process has locked.
 #[derive(Debug)]
@@ -38,7 +41,7 @@ pub(super) struct CursorFile {
     /// succeeds proves nothing.
     output_error: Option<Errno>,
     /// `FILE.lock`. A lock on the file itself would be lost with the first rename.
-    _lock: File,
+    lock: File,
 }
 
 impl CursorFile {
@@ -64,10 +67,15 @@ impl CursorFile {
                 since,
                 checked_at,
                 output_error: None,
-                _lock: lock,
+                lock,
             },
             saved,
         ))
+    }
+
+    /// Returns a file that keeps the lock for as long as it is open.
+    pub(super) fn share_lock(&self) -> Result<File, Error> {
+        self.lock.try_clone().map_err(|error| Error::file("lock", &self.path, &error))
     }
 
     /// The uptime at which `--from now` began, unless the host has rebooted since.
@@ -173,7 +181,15 @@ fn read(path: &Path, topics: &Topics) -> Result<Option<(Cursor, Option<Since>)>,
 fn lock(cursor: &Path, path: &Path) -> Result<File, Error> {
     let file = File::options().create(true).append(true).open(path);
     let file = file.map_err(|error| Error::file("create", path, &error))?;
-    match file.try_lock() {
+
+    let deadline = clock::monotonic() + LOCK_TIMEOUT;
+    let mut locked = file.try_lock();
+    while matches!(locked, Err(TryLockError::WouldBlock)) && clock::monotonic() < deadline {
+        thread::park_timeout(LOCK_TIMEOUT / 100);
+        locked = file.try_lock();
+    }
+
+    match locked {
         Ok(()) => Ok(file),
         Err(TryLockError::Error(error)) => Err(Error::file("lock", path, &error)),
         Err(TryLockError::WouldBlock) => Err(Error::failed(
@@ -217,8 +233,7 @@ mod tests {
         file.save_after(&after(2), || Err(Errno::IO)).unwrap_err();
         file.save_after(&after(2), || Ok(())).unwrap_err();
         // Dropping it is not enough while the child process of another test shares the descriptor.
-        let CursorFile { _lock: lock, .. } = &file;
-        lock.unlock().unwrap();
+        file.lock.unlock().unwrap();
         assert_eq!(CursorFile::open(&path, &Topics::default()).unwrap().1, Some(after(1)));
     }
 
