@@ -49,7 +49,6 @@ pub enum Error {
     #[error("the node has not caught up with its cluster")]
     NotCaughtUp,
     /// Too few members were alive for the replicas until the timeout. Nothing was sent.
-    #[doc(hidden)]
     #[error("only {alive} of the {wanted} other nodes that must confirm are alive")]
     TooFewMembers {
         /// The other nodes that are alive.

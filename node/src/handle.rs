@@ -116,11 +116,13 @@ impl Handle {
     }
 
     /// Like [`Handle::send_timeout`], and then waits until `replicas` other nodes hold the message
-    /// in memory. Both together take at most about `timeout`.
+    /// in memory. While fewer are alive, it waits without sending. All of this takes at most about
+    /// `timeout`.
     ///
     /// # Errors
     ///
-    /// The same as [`Handle::send_timeout`], and [`Error::Unconfirmed`].
+    /// The same as [`Handle::send_timeout`]. After [`Error::TooFewMembers`] nothing was sent, and
+    /// after [`Error::Unconfirmed`] the message may still spread.
     pub fn send_confirmed(
         &self,
         topic: &str,

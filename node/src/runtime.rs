@@ -52,7 +52,6 @@ mod coalescing;
 pub(crate) mod command_queue;
 mod debug_log;
 mod event_log;
-mod head_count;
 #[cfg(feature = "storage")]
 mod journal;
 mod limit_advice;

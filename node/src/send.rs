@@ -4,8 +4,8 @@
 //! A send has three steps, which share the request's [`Timeout`]:
 //!
 //! 1. A retained value waits for the cluster's highest *stamp*, so that it beats all earlier values.
-//! 2. The payloads wait for the node's *send window*, in the loop's admission queue. Each
-//!    visit there accepts some of them.
+//! 2. The payloads wait in the loop's admission queue, for enough live members and for the node's
+//!    *send window*. Each visit there accepts some of them.
 //! 3. The messages wait for their *replicas*: other nodes that hold them.
 //!
 //! In a long stream, steps 2 and 3 overlap. Only a [window](Unconfirmed) of messages may be without
@@ -57,11 +57,9 @@ pub struct SendRequest<P> {
     pub relays: u8,
     /// Makes each payload the topic's value. An empty one clears it.
     pub retain: Option<Retain>,
-    /// How many other nodes must hold each message.
+    /// How many other nodes must hold each message. Nothing is sent while fewer are alive, so a
+    /// client that repeats its request after [`Error::TooFewMembers`] makes no copies.
     pub replicas: usize,
-    /// Whether to send nothing while too few members are alive for that, and to fail with
-    /// [`Error::TooFewMembers`] at the timeout. A client that repeats its request then makes no copies.
-    pub awaits_members: bool,
     /// When to give up.
     pub timeout: Timeout,
 }
@@ -85,10 +83,12 @@ pub enum Timeout {
     /// After this time in which no message was accepted or confirmed.
     Stalled(Duration),
     /// After one visit to the admission queue, because a client in another process asks again for
-    /// the rest. A send that has made progress has no error.
+    /// the rest, and for the replicas. A send that has made progress has no error.
     Polled {
         /// How much longer the client lets [`Retain::MayLose`] wait, if it has a limit.
         stamp_left: Option<Duration>,
+        /// The client's own timeout, if it has stated one. The visit lasts no longer.
+        visit_max: Option<Duration>,
     },
 }
 
@@ -113,21 +113,13 @@ pub struct Sent {
 impl<P> SendRequest<P> {
     /// Creates a request that waits only for the send window, and for as long as that takes.
     pub fn new(topic: Topic, payloads: P) -> Self {
-        Self {
-            topic,
-            payloads,
-            relays: RELAYS,
-            retain: None,
-            replicas: 0,
-            awaits_members: false,
-            timeout: Timeout::Never,
-        }
+        Self { topic, payloads, relays: RELAYS, retain: None, replicas: 0, timeout: Timeout::Never }
     }
 
     /// Returns the same request for other payloads.
     pub fn with<Q>(self, payloads: Q) -> SendRequest<Q> {
-        let Self { topic, relays, retain, replicas, awaits_members, timeout, .. } = self;
-        SendRequest { topic, payloads, relays, retain, replicas, awaits_members, timeout }
+        let Self { topic, relays, retain, replicas, timeout, .. } = self;
+        SendRequest { topic, payloads, relays, retain, replicas, timeout }
     }
 }
 
@@ -157,10 +149,9 @@ pub(crate) async fn send(
     request: SendRequest<impl IntoIterator<Item = Payloads>>,
     ids: Option<&mut Vec<MessageId>>,
 ) -> Sent {
-    let SendRequest { topic, payloads, relays, retain, replicas, awaits_members, timeout } =
-        request;
-    let request =
-        SendRequest { topic, payloads: (), relays, retain, replicas, awaits_members, timeout };
+    let SendRequest { topic, payloads, relays, retain, replicas, timeout } = request;
+    let request = SendRequest { topic, payloads: (), relays, retain, replicas, timeout };
+    let is_polled = matches!(timeout, Timeout::Polled { .. });
 
     let now = clock::monotonic();
     let mut sending = Sending {
@@ -170,7 +161,7 @@ pub(crate) async fn send(
             Timeout::After(time) | Timeout::Stalled(time) => Some(now + time),
             Timeout::Never | Timeout::Polled { .. } => None,
         },
-        stream: (replicas > 0).then(|| streams.open()),
+        stream: (replicas > 0 && !is_polled).then(|| streams.open()),
         collected_at: now,
         ids,
         sent: Sent::default(),
@@ -178,7 +169,6 @@ pub(crate) async fn send(
 
     let error = sending.run(payloads.into_iter()).await.err();
     // A client of the control port makes many requests, so its connection warns once instead.
-    let is_polled = matches!(sending.request.timeout, Timeout::Polled { .. });
     if let Some((id, _)) = sending.sent.ends.filter(|_| sending.sent.is_unordered && !is_polled) {
         tracing::warn!(%id, "{UNORDERED_WRITE}");
     }
@@ -267,7 +257,7 @@ impl Sending<'_> {
 
         let (time, is_last_wait) = match self.request.timeout {
             // No poll is due near the end, where the client would time out instead.
-            Timeout::Polled { stamp_left: Some(left) } if left <= 2 * STAMP_STEP => (left, true),
+            Timeout::Polled { stamp_left: Some(left), .. } if left <= 2 * STAMP_STEP => (left, true),
             Timeout::Polled { .. } => (STAMP_STEP, false),
             _ => (self.time_left().unwrap_or(Duration::MAX), true),
         };
@@ -343,20 +333,15 @@ impl Sending<'_> {
 
     /// Visits the admission queue with the first `count` payloads.
     async fn offer(&mut self, part: &Payloads, count: usize) -> Result<Admitted, Error> {
-        // A visit is short, so that a caller that has gone leaves nothing behind for long.
-        let policy = match self.time_left() {
-            Some(left) => WaitPolicy::Timeout(left.min(ADMISSION_TIMEOUT)),
-            None => WaitPolicy::RefuseIfHeld,
-        };
-        let awaits_members = self.request.awaits_members && self.sent.count == 0;
         let is_taken = Arc::new(AtomicBool::new(false));
         let mut submission = Submission {
             payloads: part.clone(),
             topic: self.request.topic.clone(),
             relays: self.request.relays,
             retains: self.request.retain.is_some(),
-            replicas_min: if awaits_members { self.request.replicas } else { 0 },
-            policy,
+            // Once a stream has begun, its window of unconfirmed messages stops it instead.
+            replicas_min: if self.sent.count == 0 { self.request.replicas } else { 0 },
+            policy: self.wait_policy(),
             is_taken: Arc::clone(&is_taken),
             requester: self.caller.requester().cloned(),
         };
@@ -367,6 +352,15 @@ impl Sending<'_> {
             self.sent.is_uncertain = may_still_take || is_taken.load(Ordering::SeqCst);
             unanswered.into()
         })
+    }
+
+    /// A visit is short, so that a caller that has gone leaves nothing behind for long.
+    fn wait_policy(&self) -> WaitPolicy {
+        let limit = match self.request.timeout {
+            Timeout::Polled { visit_max, .. } => visit_max.filter(|time| *time < ADMISSION_TIMEOUT),
+            _ => self.time_left().map(|left| left.min(ADMISSION_TIMEOUT)),
+        };
+        limit.map_or(WaitPolicy::RefuseIfHeld, WaitPolicy::Timeout)
     }
 
     /// Removes the accepted payloads from `part`, and fails if the next one cannot follow.

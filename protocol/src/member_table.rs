@@ -208,6 +208,10 @@ impl MemberTable {
         self.records.live
     }
 
+    pub(crate) fn is_complete(&self) -> bool {
+        self.records.cursor.is_complete
+    }
+
     pub(crate) fn has_failed_members(&self) -> bool {
         self.records.failed > 0
     }

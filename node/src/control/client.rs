@@ -272,11 +272,18 @@ impl Client {
     }
 
     fn exchange(&mut self, call: &impl Serialize) -> Result<Reply, Error> {
-        self.connection(VERSION)?.write(call)?;
+        self.write_call(call)?;
         self.read_reply()
     }
 
+    fn write_call(&mut self, call: &impl Serialize) -> Result<(), Error> {
+        self.connection(VERSION)?;
+        self.announce_member_wait()?;
+        self.connection.write(call)
+    }
+
     fn read_reply(&mut self) -> Result<Reply, Error> {
+        self.skip_announcement_reply()?;
         match self.connection.read()? {
             Reply::Busy => Err(Error::Busy(self.connection.addr)),
             reply => Ok(reply),
@@ -293,6 +300,7 @@ impl Client {
             self.version = None;
             self.connection = Connection::open(version, addr, self.token, timeout)?;
             self.version = Some(version);
+            self.sends.announcement = sending::Announcement::Due;
         }
         Ok(&mut self.connection)
     }

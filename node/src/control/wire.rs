@@ -272,6 +272,13 @@ pub(super) struct StampWait {
     pub(super) timeout: Option<Duration>,
 }
 
+/// How many other nodes must be alive before a send is accepted, and the client's timeout for that.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct MemberWait {
+    pub(super) replicas: usize,
+    pub(super) timeout: Option<Duration>,
+}
+
 /// What a client asks of the subscription that it is about to begin.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FollowOptions {

@@ -21,7 +21,6 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::{Limits, MessageId, Monotonic, Node, Now, Refused, RetainError, Topic};
 
-use super::head_count;
 use crate::payloads::Payloads;
 use crate::requester::Requester;
 
@@ -189,14 +188,9 @@ impl QueuedRequest {
     }
 
     /// Returns how many other nodes are alive, while the request has to wait for more.
-    fn too_few_members(&mut self, node: &Node) -> Option<usize> {
-        let wanted = self.submission.replicas_min;
-        let alive = (wanted > 0).then(|| head_count::too_few_members(node, wanted)).flatten();
-        if alive.is_none() {
-            // The check may copy the member table, so do not repeat it in each turn of the loop.
-            self.submission.replicas_min = 0;
-        }
-        alive
+    fn too_few_members(&self, node: &Node) -> Option<usize> {
+        // A request that is partly accepted ends with its ids, so that they can be confirmed.
+        self.ids.is_empty().then(|| node.too_few_members(self.submission.replicas_min)).flatten()
     }
 
     /// Counts this request as delayed in the node's statistics, at most once.

@@ -29,6 +29,26 @@ impl Node {
         self.confirmed(now, id, 1, wanted).replicas
     }
 
+    /// Returns how many other nodes are alive, if that is known to be fewer than `wanted`. Not a
+    /// stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn too_few_members(&self, wanted: usize) -> Option<usize> {
+        let neighbours = self.broadcast.links.alive().take(wanted).count();
+        if neighbours == wanted {
+            return None;
+        }
+        if neighbours == 0 {
+            return Some(0);
+        }
+
+        // Without a table, or with members that keep none, any number may be behind the neighbours.
+        let table = self.member_table.as_ref()?;
+        let may_miss_members = !table.is_complete() && self.broadcast.catch_up.is_done();
+        let others = table.live_members().saturating_sub(1).max(neighbours);
+        (others < wanted && !may_miss_members).then_some(others)
+    }
+
     /// Probes the neighbours for `count` consecutive messages, for two more seconds or until `wanted`
     /// nodes hold each. Not a stable API.
     #[doc(hidden)]

@@ -45,9 +45,10 @@ a dash. With --file, any bytes are sent as one message, and `get-messages --outp
 back. A message holds up to 4 MiB by default.
 
 With --replicas K, the id is printed only once K other nodes hold the message, so you may then
-delete your copy. If fewer confirm it within --timeout, the command exits with 1, and the error
-names the id and how many nodes have confirmed. That message may still spread, so sending it again
-can make a duplicate.
+delete your copy. While the node knows that fewer are alive, it sends nothing, and the command
+exits with 1 at --timeout. If the message was sent but too few confirm it, the error names its id
+and how many nodes have confirmed. That message may still spread, so sending it again can make a
+duplicate.
 
 With --retain, the message becomes the retained value of its topic: every node keeps it until it
 is replaced or cleared, and `get-retained` lists it. A node that has just started first waits to

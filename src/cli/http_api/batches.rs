@@ -56,7 +56,6 @@ pub(super) fn send(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     let total = count_lines(body.as_ref(), api.message_bytes_max)?;
 
     let batch = SendRequest {
-        awaits_members: true,
         timeout: query.timeout.map_or(Timeout::Stalled(DEFAULT_TIMEOUT), Timeout::After),
         ..query.send_request()
     };

@@ -10,7 +10,8 @@ use gossip_protocol::{Confirmed, MessageId, Refused, RetainError, Topic};
 use super::error::Error;
 use super::{Client, STEP_TIMEOUT_MIN};
 use crate::confirm_request::ConfirmRequest;
-use crate::control::wire::{Call, EXCERPT_BYTES_MAX, Reply, SEND_TEXTS, StampWait, VERSION, names};
+use crate::control::fields::Fields;
+use crate::control::wire::{Call, EXCERPT_BYTES_MAX, MemberWait, Reply, SEND_TEXTS, StampWait, names};
 use crate::error::StorageFailure;
 use crate::runtime::admission::SEND_TIMEOUT;
 use crate::send::Retain;
@@ -46,6 +47,18 @@ pub(super) struct Settings {
     topic: Topic,
     retain: Option<Retain>,
     stamp_timeout: Option<Duration>,
+    member_wait: Option<MemberWait>,
+    pub(super) announcement: Announcement,
+}
+
+/// Whether the current connection has stated the [`MemberWait`]. That request is written just ahead
+/// of another one, so that it costs no round trip.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Announcement {
+    #[default]
+    Due,
+    Written,
+    Answered,
 }
 
 impl Client {
@@ -59,6 +72,18 @@ impl Client {
     pub fn set_retain(&mut self, retain: Retain, timeout: Option<Duration>) {
         self.sends.retain = Some(retain);
         self.sends.stamp_timeout = timeout;
+    }
+
+    /// Makes the node hold all later sends while fewer than `replicas` other nodes are alive. The
+    /// caller must limit that wait. Given its `timeout`, the node asks it no later than that.
+    pub fn set_replicas(&mut self, replicas: usize, timeout: Option<Duration>) {
+        self.sends.member_wait = Some(MemberWait { replicas, timeout });
+        self.sends.announcement = Announcement::Due;
+    }
+
+    /// Returns how many other nodes are alive, if that is known to be fewer than `wanted`.
+    pub fn too_few_members(&mut self, wanted: usize) -> Result<Option<usize>, Error> {
+        self.ask_named(names::TOO_FEW_MEMBERS, &wanted)
     }
 
     /// Returns whether this connection has set a value without the cluster's highest stamp.
@@ -182,7 +207,27 @@ impl Client {
             }
             None => {}
         }
-        self.connection(VERSION)?.write(call)
+        self.write_call(call)
+    }
+
+    pub(super) fn announce_member_wait(&mut self) -> Result<(), Error> {
+        if let (Some(wait), Announcement::Due) = (self.sends.member_wait, self.sends.announcement) {
+            let name = names::AWAIT_MEMBERS.into();
+            self.connection.write(&Call::Named { name, fields: Fields::of(&wait) })?;
+            self.sends.announcement = Announcement::Written;
+        }
+        Ok(())
+    }
+
+    /// The last release does not know the request, and sends without waiting for members.
+    pub(super) fn skip_announcement_reply(&mut self) -> Result<(), Error> {
+        if self.sends.announcement == Announcement::Written {
+            let Reply::Named(_) = self.connection.read()? else {
+                return Err(self.connection.unexpected());
+            };
+            self.sends.announcement = Announcement::Answered;
+        }
+        Ok(())
     }
 
     fn send_error(&mut self, reply: Reply) -> SendError {

@@ -6,6 +6,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
@@ -19,7 +20,7 @@ use crate::access::Access;
 use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
-use crate::control::wire::{Call, Excerpt, FollowOptions, Reply, Request, Response, names};
+use crate::control::wire::{Call, Excerpt, FollowOptions, MemberWait, Reply, Request, Response, names};
 use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
 use crate::retained;
@@ -40,6 +41,7 @@ struct Session<'a> {
     cursor: Cursor,
     follow_options: FollowOptions,
     retaining: sending::Retaining,
+    member_wait: MemberWait,
     /// The ids in the previous response, if that was a storage failure.
     unsaved: Vec<MessageId>,
     /// Held from the first send on, because the next one may already be on its way.
@@ -81,6 +83,7 @@ pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result
         cursor: Cursor::default(),
         follow_options: FollowOptions::default(),
         retaining: sending::Retaining::default(),
+        member_wait: MemberWait::default(),
         unsaved: Vec::new(),
         exit_guard: None,
     };
@@ -226,6 +229,14 @@ impl Session<'_> {
                 Fields::of(&node.confirmed(request.ok_or(Exit::Close)?)?)
             }
             names::UNSAVED => Fields::of(&self.unsaved),
+            names::AWAIT_MEMBERS => {
+                self.member_wait = arguments(fields)?;
+                Fields::of(&())
+            }
+            names::TOO_FEW_MEMBERS => {
+                let wanted = arguments(fields)?;
+                Fields::of(&node.inspect(move |node| node.too_few_members(wanted))?)
+            }
 
             names::RETAIN => {
                 self.retaining.announce(fields);

@@ -21,6 +21,10 @@ pub(crate) const UNIX_SOCKET: &str = "unix-socket";
 pub(crate) const HIGHEST_STAMP: &str = "highest-stamp";
 /// Sets the [options](super::FollowOptions) of the subscription that this connection will begin.
 pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
+/// Takes a [`MemberWait`](super::MemberWait), which applies to all later sends of this connection.
+pub(crate) const AWAIT_MEMBERS: &str = "await-members";
+/// Takes a number of replicas, and returns how many other nodes are alive, if that is too few.
+pub(crate) const TOO_FEW_MEMBERS: &str = "too-few-members";
 /// Takes ranges of ids, and returns how many have their replicas.
 pub(crate) const CONFIRM: &str = "confirm";
 /// Returns the ids that were relayed, if the previous response was a storage failure.

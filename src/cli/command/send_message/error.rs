@@ -4,6 +4,7 @@ use gossip_node::StorageFailure;
 use gossip_protocol::{NodeId, RetainError};
 
 use crate::cli::Error;
+use crate::cli::render::count;
 
 /// The node held the message until `--timeout`.
 pub(super) fn held(node: NodeId, what: &str) -> Error {
@@ -40,6 +41,19 @@ pub(super) fn not_caught_up(node: NodeId, what: &str) -> Error {
         "the node has not caught up since its start, so an older value could win; it was not sent",
         "check its neighbours with `gossip status`, allow more time with --timeout, or send from \
          another node",
+    )
+}
+
+/// The node held the message until the timeout, because it could not have been confirmed.
+pub(super) fn too_few_members(node: NodeId, what: &str, alive: usize, wanted: usize) -> Error {
+    Error::failed(
+        format!("node {node} did not accept {what} in time"),
+        format!(
+            "it needs {}, and reaches {alive}; it was not sent",
+            count(wanted as u64, "other node")
+        ),
+        "send it again once more members are alive, or from another node; `gossip status` shows \
+         the network's health",
     )
 }
 

@@ -20,11 +20,11 @@ pub(super) struct Options {
     /// Make the message its topic's retained value, which every node keeps
     #[arg(long)]
     pub(super) retain: bool,
-    /// Print the id only once K other nodes hold the message
+    /// Send only while K other nodes are alive, and print the id once they hold the message
     #[arg(long, value_name = "K", value_parser = args::integer::<u64>(1..))]
     pub(super) replicas: Option<u64>,
     /// Fail unless the message is accepted and confirmed in this time [default: no limit to accept,
-    /// 10s to confirm]
+    /// 10s for enough members, 10s to confirm]
     ///
     /// With --retain and --replicas, the node has 40s by default to catch up first
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
@@ -55,7 +55,15 @@ impl Options {
             let retain = if self.replicas.is_some() { Retain::MustWin } else { Retain::MayLose };
             client.set_retain(retain, self.timeout);
         }
+        if let Some(replicas) = self.wanted_members() {
+            client.set_replicas(replicas, self.timeout);
+        }
         Ok(client)
+    }
+
+    /// How many other nodes must be alive.
+    pub(super) fn wanted_members(&self) -> Option<usize> {
+        self.replicas.map(|replicas| replicas.try_into().unwrap_or(usize::MAX))
     }
 
     /// Like [`Options::connect`], for many sends.

@@ -12,7 +12,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::render::{count, time};
 use crate::network::Client;
 
-/// The time for the confirmation without `--timeout`.
+/// The time to wait for enough members, and again for the confirmation, without `--timeout`.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Wait<'a> {

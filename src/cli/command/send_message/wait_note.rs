@@ -3,7 +3,7 @@
 use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
 use gossip_protocol::{Monotonic, NodeId};
 
-use super::{Options, error};
+use super::{Options, error, replicas};
 use crate::cli::error::advice_on;
 use crate::cli::{Error, output, render};
 use crate::network::Record;
@@ -13,6 +13,8 @@ use crate::network::Record;
 pub(super) struct WaitNote {
     last: String,
     cause: Cause,
+    /// When the node last had another cause than too few members.
+    other_cause_at: Option<Monotonic>,
 }
 
 /// Why the node last kept the message waiting.
@@ -23,6 +25,8 @@ enum Cause {
     Load,
     /// A retained message waits for as long as the node has not caught up.
     CatchingUp,
+    /// Fewer other nodes are alive than must confirm it.
+    Members { alive: usize, wanted: usize },
     /// Its disk is too far behind the commit interval.
     Disk,
     /// It is or was cut off, and only it has most of its messages.
@@ -39,9 +43,19 @@ impl WaitNote {
         began: Monotonic,
     ) -> bool {
         self.show(record, node, options);
-        let default = (self.cause == Cause::CatchingUp).then_some(CATCH_UP_TIMEOUT);
-        let timeout = options.timeout.or(default);
-        timeout.is_none_or(|timeout| clock::monotonic().since(began) < timeout)
+        let now = clock::monotonic();
+        if !matches!(self.cause, Cause::Members { .. }) {
+            self.other_cause_at = Some(now);
+        }
+
+        match (options.timeout, self.cause) {
+            (Some(timeout), _) => now.since(began) < timeout,
+            (None, Cause::CatchingUp) => now.since(began) < CATCH_UP_TIMEOUT,
+            (None, Cause::Members { .. }) => {
+                now.since(began.max(self.other_cause_at.unwrap_or(began))) < replicas::TIMEOUT
+            }
+            (None, Cause::Load | Cause::Disk | Cause::OnlyCopies) => true,
+        }
     }
 
     /// The error for having given up.
@@ -49,6 +63,7 @@ impl WaitNote {
         match self.cause {
             Cause::Load => error::held(node, what),
             Cause::CatchingUp => error::not_caught_up(node, what),
+            Cause::Members { alive, wanted } => error::too_few_members(node, what, alive, wanted),
             Cause::Disk => error::slow_disk(node, what),
             Cause::OnlyCopies => error::only_copies(node, what),
         }
@@ -59,10 +74,14 @@ impl WaitNote {
         let Ok(mut client) = record.client(node) else { return };
         let lacks_stamp = options.retain && matches!(client.knows_stamps(), Ok(false));
         let is_catching_up = lacks_stamp && options.replicas.is_some();
+        let shortage = options.wanted_members().and_then(|wanted| {
+            Some(Cause::Members { alive: client.too_few_members(wanted).ok()??, wanted })
+        });
         let statistics = client.statistics().unwrap_or_default();
         let is_set = |gauge| statistics.get(gauge) == Some(1);
         self.cause = match () {
             () if is_catching_up => Cause::CatchingUp,
+            () if let Some(shortage) = shortage => shortage,
             () if is_set("senders_held_for_disk") => Cause::Disk,
             () if is_set("senders_held_for_only_copies") => Cause::OnlyCopies,
             () => Cause::Load,
@@ -72,6 +91,8 @@ impl WaitNote {
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
         let text = if lacks_stamp {
             format!("waiting for node {node} to catch up with its cluster")
+        } else if let Cause::Members { wanted, .. } = self.cause {
+            format!("waiting until node {node} reaches {}", render::count(wanted as u64, "other node"))
         } else if self.cause == Cause::Disk {
             format!("waiting for the disk of node {node} to catch up with its commit interval")
         } else if self.cause == Cause::OnlyCopies {

@@ -12,7 +12,7 @@ use crate::control::fields::Fields;
 use crate::control::frame;
 use crate::control::server::permits::Permit;
 use crate::control::server::{IDLE_TIMEOUT, PERMIT_TIMEOUT, Port};
-use crate::control::wire::{Call, EXCERPT_BYTES_MAX, Reply, StampWait, names};
+use crate::control::wire::{Call, EXCERPT_BYTES_MAX, MemberWait, Reply, StampWait, names};
 use crate::error::Error;
 use crate::listener::timed;
 use crate::payloads::Payloads;
@@ -68,8 +68,9 @@ impl Session<'_> {
         if self.exit_guard.is_none() {
             self.exit_guard = self.port.exit_guard.upgrade();
         }
-        let timeout = Timeout::Polled { stamp_left: self.retaining.time_left() };
-        SendRequest { relays, retain, timeout, ..SendRequest::new(topic, ()) }
+        let MemberWait { replicas, timeout: visit_max } = self.member_wait;
+        let timeout = Timeout::Polled { stamp_left: self.retaining.time_left(), visit_max };
+        SendRequest { relays, retain, replicas, timeout, ..SendRequest::new(topic, ()) }
     }
 
     pub(super) fn send_texts(
