@@ -245,7 +245,8 @@ impl Handle {
         self.block(|node| node.set_retained(topic, Some(payload.as_ref()), Some(timeout)))
     }
 
-    /// Deletes the retained value of a topic. The topic still counts against the limit.
+    /// Leaves a topic without a retained value. Its earlier values stay in the history until they are
+    /// evicted, like other messages.
     ///
     /// # Errors
     ///

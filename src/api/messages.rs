@@ -44,9 +44,6 @@ pub(crate) struct LinesSent {
     /// the node went away; absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unknown_lines: Vec<[u64; 2]>,
-    /// Present if a retained value was accepted although one that was set elsewhere may win.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) warning: Option<&'static str>,
 }
 
 /// The messages that a node stores.

@@ -63,7 +63,7 @@ seconds.
 If TEXT is -, each non-empty line of stdin is sent as a message as soon as it is read. The command
 prints each id, then the count and rate on stderr. With --json, it prints one summary at the end
 instead. A line that is too long or not UTF-8 stops the command with an error that gives the line
-number; all earlier lines have been sent.
+number; all earlier lines have been sent. To retain stdin as one value, use --file -.
 
 If the node restarts meanwhile, the command waits for it, up to --timeout or 5min, and goes on. A
 clean restart loses nothing, unless a line ends a pause just as the node exits. In that case, or
@@ -86,7 +86,7 @@ pub(crate) struct Args {
     /// Send this file's bytes as one message; - is all of stdin
     #[arg(short, long, value_name = "PATH", conflicts_with = "text")]
     file: Option<PathBuf>,
-    /// With --retain: delete the topic's value instead of sending one
+    /// With --retain: leave the topic without a value; earlier values stay in the history
     #[arg(long, requires = "retain", conflicts_with_all = ["text", "file"])]
     clear: bool,
     #[command(flatten)]
@@ -102,6 +102,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
 
     let text = text(args)?;
+    if text == "-" && args.options.retain {
+        return Err(Error::usage(
+            "cannot retain the lines of stdin",
+            "each line would replace the one before, and only the last would be the value",
+            "use `--file -` in place of `-`, which makes all of stdin the value",
+        ));
+    }
     let node = sender(global, &args.node, text)?;
     if text == "-" {
         return stdin_lines::run(global, &args.node, node, &args.options);

@@ -118,7 +118,6 @@ fn summary(sent: &Sent, query: &Query, took: Duration) -> api::LinesSent {
         rate: sent.count as f64 / took.as_secs_f64().max(1e-6),
         replicas: query.replicas.map(|_| sent.confirmed.replicas as u64),
         unknown_lines: Vec::new(),
-        warning: None,
     }
 }
 

@@ -54,7 +54,6 @@ struct Sending<'a> {
     node: NodeId,
     limit: Limit,
     wait_note: WaitNote,
-    warning: Option<&'static str>,
     options: &'a Options,
     interrupt: &'a Interrupt,
     input: Input,
@@ -102,7 +101,6 @@ pub(super) fn run(
         node,
         limit,
         wait_note: WaitNote::default(),
-        warning: None,
         options,
         interrupt: &interrupt,
         input,
@@ -138,7 +136,6 @@ pub(super) fn run(
         last,
         replicas,
         unknown_lines,
-        warning,
         ..
     } = sending;
     let took = progress.time();
@@ -158,7 +155,6 @@ pub(super) fn run(
             last: last.map(|id| id.to_string()),
             elapsed_us: time::micros(took),
             rate: count as f64 / seconds,
-            warning,
             replicas,
             unknown_lines: unknown_lines.clone(),
         });
@@ -409,9 +405,6 @@ impl Sending<'_> {
 
     /// Prints the ids that need no more waiting.
     fn on_accepted(&mut self, client: &mut Client, ids: &[MessageId]) -> Result<(), Error> {
-        if !ids.is_empty() {
-            self.warning = self.warning.or_else(|| self.options.warn_if_unordered(client));
-        }
         match self.options.replicas {
             Some(_) => self.confirm_some(client, Duration::ZERO),
             None => self.note(ids),
