@@ -98,7 +98,7 @@ pub struct MessagePage {
 pub struct MessageInfo {
     /// The message id.
     pub id: MessageId,
-    /// The payload, as submitted at the origin.
+    /// The payload, as submitted at the origin. It is empty if the message clears a retained value.
     #[serde(serialize_with = "bytes::as_bytes", deserialize_with = "bytes::from_bytes")]
     pub payload: Vec<u8>,
     /// When the origin accepted it, by the origin's wall clock.

@@ -411,12 +411,17 @@ impl Store {
         MessagePage { messages, next: None }
     }
 
-    /// Returns the start index that yields only the newest `query.last` matching messages.
+    /// Returns the start index that yields only the newest `query.last` matching messages. Markers
+    /// do not count, because listings leave them out.
     fn start_of(&self, query: &MessageQuery) -> u64 {
         let Some(last) = query.last else { return 0 };
-        let last = usize::try_from(last).unwrap_or(usize::MAX);
-        let shown = self.retention_from(0).filter(|(_, record)| query.which.matches(record.read));
-        shown.rev().take(last).last().map_or(self.messages.end, |(slot, _)| slot.0)
+        let Some(newer) = usize::try_from(last).unwrap_or(usize::MAX).checked_sub(1) else {
+            return self.messages.end;
+        };
+        let shown = self.retention_from(0).filter(|(_, record)| {
+            query.which.matches(record.read) && !record.first_copy().shown_payload().is_empty()
+        });
+        shown.rev().nth(newer).map_or(0, |(slot, _)| slot.0)
     }
 
     /// Returns the report of one message.

@@ -495,6 +495,11 @@ impl<'a> Rumor<'a> {
         (!topic.is_empty() && Topic::check(topic).is_ok()).then_some((topic, value))
     }
 
+    /// Returns the payload as reports show it. That of a marker is empty, as in a subscription.
+    pub(crate) fn shown_payload(&self) -> &'a [u8] {
+        self.retained().map_or(self.payload, |(_, value)| value)
+    }
+
     /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in
     /// `sent_at`.
     pub(crate) fn plain(&self) -> Self {

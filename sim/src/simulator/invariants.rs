@@ -364,7 +364,10 @@ impl Checker {
         let Some(sent) = self.sent.get_mut(id) else {
             return self.violated(at, member.id, format!("delivered {id}, which was never sent"));
         };
-        let altered = !sent.payload.matches(payload);
+        let altered = match sent.effect {
+            Some(ValueEffect::Clears) => !payload.is_empty(),
+            _ => !sent.payload.matches(payload),
+        };
         let is_duplicate = sent.is_received_by(member);
 
         if !sent.receipts[member.id.0 as usize - 1].has_arrived() {

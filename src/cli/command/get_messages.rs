@@ -86,6 +86,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut messages = select(&record, node, args)?;
+    // An empty message only clears a retained value, so it is shown only if its id was given.
+    let is_listing = !matches!(args.id, Some(Selector::Id(_)));
+    let unlisted = Vec::from_iter(messages.extract_if(.., |it| is_listing && it.payload_bytes == 0));
 
     if let Some(path) = path {
         write_payload(&record, node, args.which, &messages, path)?;
@@ -99,6 +102,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     // Mark messages as read only after they were written successfully.
     if !args.keep_unread && args.which != Which::Read {
+        messages.extend(unlisted);
         mark_read(&record, node, &messages)?;
     }
     Ok(())

@@ -43,6 +43,8 @@ impl<'a> Payload<'a> {
     pub(crate) fn label(self) -> Cow<'a, str> {
         let size = self.bytes.map_or("unknown size".into(), |bytes| count(bytes, "byte"));
         match self.text() {
+            // No other message is empty.
+            _ if self.bytes == Some(0) => "[clears a retained value]".into(),
             Some(text) if self.is_whole() && text.len() <= EXCERPT_BYTES_MAX => text.into(),
             Some(text) => {
                 format!("[{size}] {}…", text.chars().take(LABEL_CHARS).collect::<String>()).into()

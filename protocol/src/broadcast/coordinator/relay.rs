@@ -247,7 +247,7 @@ impl Broadcast {
         if self.emits_messages {
             fx.events.extend(run.iter().map(|rumor| Event::Delivered {
                 id: rumor.id,
-                payload: rumor.payload.into(),
+                payload: rumor.shown_payload().into(),
                 from,
                 hops: rumor.hops,
                 latency_us: fx.wall.since(rumor.sent_at).as_micros().try_into().unwrap_or(u64::MAX),

@@ -378,7 +378,7 @@ impl Record {
 
         MessageInfo {
             id: self.id,
-            payload: self.payload().to_owned(),
+            payload: self.first_copy().shown_payload().to_owned(),
             sent_at: self.sent_at,
             received_at: self.received_at,
             unread: !self.read,
@@ -397,7 +397,7 @@ impl Record {
     /// Like [`Record::info`], for the first copy only, and without copying a large payload.
     pub(crate) fn arrival(&self, node: NodeId) -> observation::Arrival {
         let (hops, path) = self.first_path();
-        let payload = self.payload();
+        let payload = self.first_copy().shown_payload();
         let mut path = path::decode(path);
         path.push(Some(node));
         observation::Arrival {

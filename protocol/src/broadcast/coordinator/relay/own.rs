@@ -92,12 +92,12 @@ impl Broadcast {
         fx.counters.accepted += run.len() as u64;
         fx.counters.delivered += run.len() as u64;
 
-        for &Rumor { id, payload, .. } in run {
+        for rumor @ &Rumor { id, payload, .. } in run {
             // Only this node's own messages use up the window; see `send_window`.
             self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
             self.holders.on_accepted(id);
             if self.emits_messages {
-                fx.events.push(Event::Accepted { id, payload: payload.into() });
+                fx.events.push(Event::Accepted { id, payload: rumor.shown_payload().into() });
             }
         }
     }
