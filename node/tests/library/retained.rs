@@ -103,15 +103,16 @@ fn subscription_yields_values_then_changes() {
 
 #[test]
 fn sender_refuses_invalid_and_excess_values() {
-    // The limit on topics derives from `id_ranges_max`, and is two here. A cleared topic counts.
+    // The limit on topics derives from `id_ranges_max`, and is two here.
     let node = builder().limits(Limits { id_ranges_max: 20, ..<_>::default() }).spawn().unwrap();
     assert_matches!(node.send_retained("", "x"), Err(Error::Retain(RetainError::NoTopic)));
     assert_matches!(node.send_retained("a", ""), Err(Error::Refused(Refused::Empty)));
     node.send_retained("a", "x").unwrap();
-    node.clear_retained("b").unwrap();
+    node.clear_retained("unset").unwrap();
+    node.send_retained("b", "x").unwrap();
     let full = node.send_retained("c", "x");
     assert_matches!(full, Err(Error::Retain(RetainError::TooManyTopics { topics_max: 2 })));
-    assert_eq!(node.status().unwrap().counters.accepted, 2);
+    assert_eq!(node.status().unwrap().counters.accepted, 3);
 }
 
 /// The reader's node is cut off while its only neighbour sends a message. When the link recovers,

@@ -161,8 +161,8 @@ pub enum RetainError {
     /// The topic is empty.
     #[error("a retained message needs a topic")]
     NoTopic,
-    /// The topic is new, and there is no room for it. Cleared topics count.
-    #[error("the limit of {topics_max} retained topics, including cleared ones, is reached")]
+    /// The topic is new, and there is no room for it. As many cleared topics again do not count.
+    #[error("the limit of {topics_max} retained topics, or of as many cleared ones, is reached")]
     TooManyTopics {
         /// A tenth of [`Limits::id_ranges_max`](crate::Limits::id_ranges_max).
         topics_max: usize,

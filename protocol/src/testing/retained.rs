@@ -91,17 +91,54 @@ fn sender_enforces_the_default_limits() {
     }
     let too_large = RetainError::TooManyBytes { bytes: bytes_max + 1, bytes_max };
     assert_eq!(set(&mut network, 1, "e", b"x"), Err(too_large));
-    // Clearing "a" frees its bytes, but it still counts as a topic. Then fill up to 10,000 topics.
+    // Clearing "a" frees its bytes. Then fill up to 10,000 topics with values.
     set(&mut network, 1, "a", b"").unwrap();
-    for number in 4..10_000 {
+    for number in 3..10_000 {
         set(&mut network, 1, &number.to_string(), b"x").unwrap();
     }
-    for value in [&b"x"[..], b""] {
-        let too_many = RetainError::TooManyTopics { topics_max: 10_000 };
-        assert_eq!(set(&mut network, 1, "e", value), Err(too_many));
-    }
-    set(&mut network, 1, "a", b"x").unwrap();
+    let too_many = RetainError::TooManyTopics { topics_max: 10_000 };
+    assert_eq!(set(&mut network, 1, "e", b"x"), Err(too_many));
+    set(&mut network, 1, "b", b"x").unwrap();
     assert_eq!(values(&mut network, 1).len(), 10_000);
+}
+
+/// With 20 id ranges, a sender allows two topics.
+#[test]
+fn clearing_unset_topics_leaves_the_room_for_values() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().id_ranges_max = 20);
+    let too_many = Err(RetainError::TooManyTopics { topics_max: 2 });
+    for topic in ["a", "b"] {
+        set(&mut network, 1, topic, b"").unwrap();
+    }
+    network.run(SECOND * 3);
+    assert_eq!(set(&mut network, 2, "c", b""), too_many);
+    for topic in ["c", "d"] {
+        set(&mut network, 2, topic, b"x").unwrap();
+    }
+
+    // No order of writes to these four topics makes room for a fifth.
+    for (topic, value) in [("a", "x"), ("b", "x"), ("a", ""), ("b", ""), ("c", ""), ("d", "")] {
+        set(&mut network, 2, topic, value.as_bytes()).unwrap();
+        assert_eq!(set(&mut network, 2, "e", b"x"), too_many);
+        assert_eq!(set(&mut network, 2, "e", b""), too_many);
+    }
+}
+
+/// Node 2 clears a topic before it has heard of the value, and then evicts all other messages.
+#[test]
+fn clear_beats_a_value_that_its_node_has_not_heard_of() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);
+    network.run(SECOND);
+    outage(&mut network, |network| {
+        set(network, 1, "a", b"x").unwrap();
+        network.run(SECOND);
+        set(network, 2, "a", b"").unwrap();
+        (0..20).for_each(|_| _ = network.send(2, "noise"));
+    });
+    network.run(SECOND * 30);
+    for node in [1, 2] {
+        assert!(values(&mut network, node).is_empty() && unknown(&mut network, node).is_empty());
+    }
 }
 
 /// With 20 id ranges, a sender allows two topics. Two nodes set two topics each at the same moment.

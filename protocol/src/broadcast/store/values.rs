@@ -16,6 +16,10 @@
 //! limits, but concurrent senders can exceed them together, so a receiver allows [`OVERDRAFT`] times
 //! as much. Beyond that, the values with the lowest stamps become unknown.
 //!
+//! A topic without a value gets a marker too, because its value may be in transit or behind a
+//! partition. So that those take no room from values, a sender allows as many markers again as
+//! topics. Only markers beyond that count as topics, and it then clears no unheard-of topic.
+//!
 //! If 8.1 and 8.9 are values and the messages between them were evicted, a new node has a hole
 //! there. It compares its id ranges with each new shuffle partner, so thousands of such holes add
 //! idle traffic. Values that are set in one burst form a single range.
@@ -68,6 +72,8 @@ pub(super) struct Values {
     /// The slots of the values in `by_topic`. Slots follow arrival order, and so the order of the
     /// changes.
     slots: BTreeSet<u64>,
+    /// The number of markers in `by_topic`.
+    markers: usize,
     /// The sum of [`Value::bytes`].
     bytes: usize,
     /// Whether there are more topics than the overdraft allows. The lowest head then gives way to
@@ -87,9 +93,25 @@ struct Value {
 }
 
 impl Value {
+    fn is_marker(&self) -> bool {
+        self.slot.is_some() && self.bytes == 0
+    }
+
     /// Differs between a node that has the value and one that has only heard of it.
     fn fingerprint(&self) -> u64 {
         Checksum::of(self.stamp.id).fingerprint.rotate_left(self.slot.is_none().into())
+    }
+}
+
+impl Values {
+    /// Whether a sender may add a topic, with a value of this length or with a marker for 0.
+    fn has_room_for_topic(&self, bytes: usize, topics_max: usize) -> bool {
+        let counted = self.by_topic.len() - self.markers.min(topics_max);
+        match bytes {
+            // The second bound holds although a cleared topic may always be set again.
+            0 => self.markers < topics_max && self.by_topic.len() < 2 * topics_max,
+            _ => counted < topics_max,
+        }
     }
 }
 
@@ -110,12 +132,13 @@ impl Store {
         limits: &Limits,
     ) -> Result<(), RetainError> {
         let values = self.values.as_deref();
-        let (topics, total) = values.map_or((0, 0), |it| (it.by_topic.len(), it.bytes));
+        let total = values.map_or(0, |it| it.bytes);
+        let has_room = values.is_none_or(|it| it.has_room_for_topic(bytes, topics_max(limits)));
         let replaced = values.and_then(|it| it.by_topic.get(topic)).map(|value| value.bytes);
         let freed = replaced.unwrap_or(0);
         if topic.is_empty() {
             Err(RetainError::NoTopic)
-        } else if replaced.is_none() && topics >= topics_max(limits) {
+        } else if replaced.is_none() && !has_room {
             Err(RetainError::TooManyTopics { topics_max: topics_max(limits) })
         } else if bytes > freed && total - freed + bytes > BYTES_MAX {
             Err(RetainError::TooManyBytes { bytes: total - freed + bytes, bytes_max: BYTES_MAX })
@@ -264,6 +287,7 @@ impl Store {
         values.by_topic.insert(topic, value);
         values.fingerprint = values.fingerprint.wrapping_add(value.fingerprint());
         values.bytes += bytes;
+        values.markers += usize::from(value.is_marker());
     }
 
     /// Removes a topic. Its value becomes an ordinary message, and is evicted if it has left the
@@ -281,6 +305,7 @@ impl Store {
         values.accepted_again.remove(&old.stamp.id);
         values.fingerprint = values.fingerprint.wrapping_sub(old.fingerprint());
         values.bytes -= old.bytes;
+        values.markers -= usize::from(old.is_marker());
 
         if let Some(slot) = old.slot {
             values.slots.remove(&slot.0);

@@ -63,7 +63,7 @@ pub(super) fn not_retained(node: NodeId, what: &str, why: &RetainError) -> Error
         RetainError::TooManyTopics { .. } => {
             "reuse a topic, or raise the limit id-ranges-max on all nodes, by 10 for each topic"
         }
-        _ => "shorten it, or delete other values with --retain --clear",
+        _ => "shorten it, or clear other values with --retain --clear",
     };
     Error::failed(
         format!("node {node} did not accept {what}"),
