@@ -14,9 +14,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let second = builder.join([first.local_addr()]).spawn()?;
     for item in second.subscribe_prefix("config/", StartAt::Retained)?.take(1) {
-        // An empty payload means that the value was cleared.
         let Item::Message(value) = item else { continue };
-        println!("{} = {}", value.topic, String::from_utf8_lossy(&value.payload));
+        match &value.payload[..] {
+            [] => println!("{} is cleared", value.topic),
+            text => println!("{} = {}", value.topic, String::from_utf8_lossy(text)),
+        }
     }
     Ok(())
 }

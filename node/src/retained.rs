@@ -79,7 +79,8 @@ struct Seen {
 }
 
 impl SeenValues {
-    /// Keeps only the items that change something: newer values, and the clearing of a value.
+    /// Keeps only the items that may change something: newer values, and the clearing of a topic that
+    /// is not known to be clear. The consumer may have that topic's value from an earlier run.
     pub fn filter(&mut self, items: &mut Vec<Item>) {
         items.retain_mut(|item| match item {
             Item::Message(message) => self.on_value(message),
@@ -102,7 +103,7 @@ impl SeenValues {
         let is_set = !payload.is_empty();
         message.payload = payload;
         let before = self.latest.insert(message.topic.clone(), Seen { header, is_set });
-        latest != Some(message.stamp) && (is_set || before.is_some_and(|seen| seen.is_set))
+        latest != Some(message.stamp) && (is_set || before.is_none_or(|seen| seen.is_set))
     }
 
     /// Notes that the next items come from a new subscription, whose node may have lost values.
@@ -125,6 +126,7 @@ impl SeenValues {
             }
             let cleared = self.latest.remove(&topic).filter(|it| it.is_set).map(|it| it.header);
             let current = older.and_then(|mut it| self.on_value(&mut it).then_some(it));
+            let current = current.filter(|value| !value.payload.is_empty());
             items.extend(cleared.into_iter().chain(current).map(Item::Message));
         }
     }

@@ -73,7 +73,8 @@ pub enum StartAt {
     ///
     /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that
     /// is replaced before it is read is skipped. A cleared value is a message with an empty
-    /// payload, which other subscriptions do not get.
+    /// payload, which other subscriptions do not get. The topics that are already cleared come
+    /// among the first values.
     Retained,
 }
 

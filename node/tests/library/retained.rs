@@ -86,9 +86,12 @@ fn subscription_yields_values_then_changes() {
     node.clear_retained("a/2").unwrap();
     node.send("a/1", "ordinary").unwrap();
     let changes = node.subscribe_prefix("a/", StartAt::Retained).unwrap();
-    // Only the current value comes first: no replaced or cleared value, and no ordinary message.
-    let value = next_message(&changes);
-    assert_eq!((value.topic.as_str(), &value.payload[..]), ("a/1", &b"new"[..]));
+    // The current state comes first: no replaced value, and no ordinary message.
+    for (topic, payload) in [("a/1", "new"), ("a/2", "")] {
+        let value = next_message(&changes);
+        assert_eq!((value.topic.as_str(), &value.payload[..]), (topic, payload.as_bytes()));
+    }
+    node.clear_retained("a/2").unwrap();
     node.clear_retained("a/1").unwrap();
     let cleared = next_message(&changes);
     assert_eq!((cleared.topic.as_str(), cleared.payload.len()), ("a/1", 0));

@@ -35,7 +35,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip follow-messages 4
   gossip follow-messages local --topic cache --from now --json
-  gossip follow-messages local --topic config --cursor config.cursor --exec ./apply.sh
+  gossip follow-messages local --topic config --from retained --exec ./apply.sh
   gossip follow-messages local --topic-prefix config/ --from retained --connectivity
   gossip follow-messages 4 --count 10 --timeout 5s
 
@@ -47,9 +47,9 @@ wait on disk, up to --spool-bytes-max. With --json, a payload that is not UTF-8 
 
 --from start begins with each sender's first message, so evicted ones appear as a gap. --from now
 prints only messages that are sent from now on. --from retained prints only retained values: the
-current ones, then their changes, and never an older value after a newer one. If the node lacks a
-value, the command warns. If a restart of the whole cluster has lost a value, it is reported as
-cleared once the node has caught up.
+current ones and the cleared topics, then their changes, and never an older value after a newer
+one. If the node lacks a value, the command warns. If a restart of the whole cluster has lost a
+value, it is reported as cleared once the node has caught up.
 
 --connectivity reports the current state, and then each change. `cut_off` means that the node has
 lost its cluster, lacks a retained value or cannot be reached. `caught_up` follows the messages
@@ -456,6 +456,7 @@ fn sender(item: &Item) -> Origin {
     Position::after(item).id.origin
 }
 
+/// Whether `--count` counts an item. A topic that was cleared earlier does not end a wait for its value.
 fn is_message(item: &Item) -> bool {
-    matches!(item, Item::Message(_))
+    matches!(item, Item::Message(message) if !(message.replayed && message.payload.is_empty()))
 }

@@ -33,7 +33,7 @@ Examples:
   gossip send-message 8 \"ripe bananas\" --relays=3
   seq 1000 | gossip send-message 4 -
   gossip send-message 4 --file a.png
-  gossip send-message local --topic config --replicas 2 colour=blue
+  gossip send-message local --topic orders --replicas 2 order:17
   gossip send-message local - --replicas 2 < events.txt
   gossip send-message local --topic config/colour --retain blue
   gossip send-message local --topic config/colour --retain --clear
