@@ -71,7 +71,8 @@ impl Handle {
 
     /// Waits until the node has [caught up](crate::Connectivity::CaughtUp): it has the messages,
     /// retained values and members of its cluster, except for values that it lists as
-    /// [unknown](Handle::unknown_retained). A new cluster first waits for the
+    /// [unknown](Handle::unknown_retained). It does not catch up while a neighbour holds a value
+    /// that exceeds its limits. A new cluster first waits for the
     /// [discovery time](crate::Builder::discovery_time).
     ///
     /// # Errors

@@ -12,6 +12,11 @@
 //!    and a node waits for the part of this *hearsay* that it lacks too. After [`PATIENCE`], one
 //!    reached mark is enough.
 //!
+//! A node whose limits keep it from having a retained value of a neighbour has fetched all that it
+//! can, but is *refusing* instead of caught up. That stops a rolling restart before the last holder
+//! goes. It works and vouches as usual. Only an attempt ends in that state, or one node with higher
+//! limits could take all its running neighbours out of service.
+//!
 //! This type knows nothing of frames, ids or the store.
 //!
 //! If voucher A holds 8.1 to 8.100, B has caught up once it has those, even if 8.101 has been sent
@@ -63,6 +68,7 @@ pub(crate) enum CatchUp<I: Items> {
     #[default]
     CutOff,
     CatchingUp(Box<Attempt<I>>),
+    Refusing,
     CaughtUp,
 }
 
@@ -120,7 +126,12 @@ pub(super) enum Wait<'a, I> {
 }
 
 impl<I: Items> CatchUp<I> {
+    /// Whether the node has fetched all that it can.
     pub(crate) fn is_done(&self) -> bool {
+        matches!(self, Self::CaughtUp | Self::Refusing)
+    }
+
+    pub(crate) fn is_caught_up(&self) -> bool {
         matches!(self, Self::CaughtUp)
     }
 
@@ -140,7 +151,8 @@ impl<I: Items> CatchUp<I> {
     /// Applies the rules.
     pub(super) fn update(&mut self, now: Monotonic, reach: Reach, holdings: &impl Holdings<I>) {
         match (&mut *self, reach) {
-            (Self::CaughtUp, _) | (_, Reach::Complete) => *self = Self::CaughtUp,
+            (Self::CaughtUp | Self::Refusing, _) => {}
+            (_, Reach::Complete) => *self = Self::CaughtUp,
             (_, Reach::CutOff) => *self = Self::CutOff,
             (Self::CutOff, Reach::Linked(times)) => {
                 let attempt = Attempt {

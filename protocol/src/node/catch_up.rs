@@ -53,7 +53,7 @@ impl Node {
     /// Returns whether the node was up to date at its last flush, as far as it can tell.
     #[must_use]
     pub fn connectivity(&self) -> Connectivity {
-        if self.broadcast.catch_up.is_done() {
+        if self.broadcast.catch_up.is_caught_up() {
             Connectivity::CaughtUp
         } else {
             Connectivity::CutOff
@@ -78,7 +78,7 @@ impl Node {
         };
         let describe = || self.broadcast.describe_wait(self.fx.now, name);
         let mismatch = self.fx.sessions.mismatches().iter().find(|it| it.is_lasting(self.fx.now));
-        (!self.broadcast.catch_up.is_done()).then(|| match mismatch {
+        (!self.broadcast.catch_up.is_caught_up()).then(|| match mismatch {
             Some(mismatch) => format!("cut off, because it {}", mismatch.notice()),
             None => describe().unwrap_or_else(|| self.describe_isolation()),
         })
@@ -196,7 +196,7 @@ impl Node {
     }
 
     pub(super) fn update_catch_up(&mut self) {
-        if self.lacks_members() || self.is_no_longer_alone() {
+        if self.lacks_members() || self.is_no_longer_alone() || self.broadcast.has_refusal_ended() {
             self.broadcast.catch_up.restart();
         } else if self.broadcast.catch_up.is_done() {
             return;
@@ -207,7 +207,7 @@ impl Node {
         let vouched_for = broadcast.update_catch_up(fx, reach, member_table);
 
         let is_done = broadcast.catch_up.is_done();
-        fx.counters.is_caught_up = is_done.into();
+        fx.counters.is_caught_up = broadcast.catch_up.is_caught_up().into();
         member_table.iter_mut().for_each(|table| table.set_caught_up(is_done));
 
         if !vouched_for.is_empty() {

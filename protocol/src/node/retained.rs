@@ -8,7 +8,8 @@
 //! If all holders of a new value are lost before it arrives, the previous value is served again
 //! after about a gap timeout. A follower that starts meanwhile gets the previous value at once, with
 //! the warning that the topic is unknown. A value that some node has refused for its size stays
-//! unknown until it is set again. Unknown values do not keep a node from catching up.
+//! unknown until it is set again. A node does not catch up while it refuses a value that a neighbour
+//! holds. Other unknown values do not keep it from catching up.
 
 use super::Node;
 use crate::broadcast::Draft;

@@ -24,7 +24,7 @@ use crate::datagram::path;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::set::Checksum;
 use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Connectivity, Item, MessageId, NodeId, RetainError, StartAt, Subscription, Wall};
+use crate::{Connectivity, Item, Limits, MessageId, NodeId, RetainError, StartAt, Subscription, Wall};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends forged copies. It is not a full node.
@@ -447,6 +447,65 @@ fn value_that_is_too_large_is_unknown_until_it_is_replaced() {
         assert_eq!(watch(&mut network, &mut subscription, 5), "m+");
         assert!((1..=3).all(|node| values(&mut network, node)["a"] == b"new"));
     }
+}
+
+/// Node 2 restarts with a lower limit, as in a rolling restart. Node 1 holds what it then refuses.
+#[test]
+fn node_that_refuses_a_neighbours_value_does_not_catch_up() {
+    let lower_size = |limits: &mut Limits| limits.text_bytes_max = 100;
+    let lower_topics = |limits: &mut Limits| limits.id_ranges_max = 20;
+    for (lower, limit) in
+        [(lower_size as fn(&mut Limits), "text-bytes-max"), (lower_topics, "id-ranges-max")]
+    {
+        let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+        for topic in 0..12 {
+            set(&mut network, 1, &topic.to_string(), &[0; 200]).unwrap();
+        }
+        network.run(SECOND * 5);
+
+        network.start(2, 2, &[1]);
+        lower(network.node(2).fx.config.limits_mut());
+        let mut steps = (0..3_000).map(|_| (network.run(SECOND / 100), is_caught_up(&mut network)));
+        assert!(!steps.any(|((), is_caught_up)| is_caught_up), "{limit}");
+        assert!(network.node(2).catch_up_wait().unwrap().contains(limit));
+        assert_eq!(network.node(2).statistics().get("is_caught_up"), Some(0));
+
+        network.start(2, 3, &[1]);
+        network.run(SECOND * 30);
+        assert!(is_caught_up(&mut network) && values(&mut network, 2).len() == 12, "{limit}");
+    }
+}
+
+/// A large value takes no running node out of service. After an outage, it holds up node 2 until it is replaced.
+#[test]
+fn refusal_begins_with_a_catch_up_and_ends_with_the_value() {
+    let (mut network, _) = watched_pair();
+    network.node(2).fx.config.limits_mut().text_bytes_max = 100;
+    set(&mut network, 1, "a", &[0; 200]).unwrap();
+    network.run(SECOND * 20);
+    assert!(is_caught_up(&mut network) && unknown(&mut network, 2) == ["a"]);
+
+    outage(&mut network, |_| ());
+    network.run(SECOND * 30);
+    assert!(!is_caught_up(&mut network));
+
+    set(&mut network, 2, "a", b"small").unwrap();
+    network.run(SECOND * 5);
+    assert!(is_caught_up(&mut network));
+}
+
+/// Nodes with the same limits drop the same topics, so neither holds what the other refuses.
+#[test]
+fn equal_overflow_keeps_no_node_from_catching_up() {
+    let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().id_ranges_max = 20);
+    for stamp in 1..=12 {
+        let id = MessageId::new(50, 1, stamp);
+        feed(&mut network, id, stamp, (&stamp.to_string(), Retain::Value), b"x");
+        network.run(SECOND);
+    }
+    network.start(2, 2, &[1]);
+    network.run(SECOND * 30);
+    assert!(is_caught_up(&mut network) && unknown(&mut network, 2) == [""]);
 }
 
 /// Node 2 gains room for a value, which then does not get through.

@@ -1,6 +1,6 @@
 //! Checks that a node is caught up when it should be, and only then.
 
-use gossip_protocol::{Connectivity, MessageId};
+use gossip_protocol::{Connectivity, MessageId, Node, NodeId};
 
 use super::Simulation;
 use super::member::Member;
@@ -8,16 +8,49 @@ use super::virtual_network::node_at;
 
 impl Simulation {
     /// Describes a node with neighbours that is not caught up, or is so below its minimum of members.
+    /// A node need not be caught up while a neighbour holds a value that is too large for it.
     pub(crate) fn wrong_connectivity(&self) -> Option<String> {
         self.living().into_iter().find_map(|me| {
             let node = self.node(me).filter(|_| !self.neighbours(me).is_empty())?;
             let members_min = node.options().min_members;
             let has_members = members_min <= 1 || self.component(me).len() >= members_min;
             match (node.catch_up_wait(), has_members) {
+                (Some(_), true) if self.refuses_neighbours_value(me) => None,
                 (Some(wait), true) => Some(format!("node {me} has not caught up, and is {wait}")),
                 (None, false) => Some(format!("node {me} is caught up with too few members")),
                 _ => None,
             }
+        })
+    }
+
+    fn refuses_neighbours_value(&self, me: u32) -> bool {
+        let Some(member) = self.member(NodeId(me)) else { return false };
+        let neighbours = self.neighbours(me).into_iter().filter_map(|peer| self.node(peer));
+        neighbours.flat_map(Node::retained_ids).any(|id| self.is_refused_value(member, id))
+    }
+
+    /// Whether a message is too large for a member, and the member has no newer value on its topic.
+    fn is_refused_value(&self, member: &Member, id: MessageId) -> bool {
+        let mut own = member.node.iter().flat_map(|node| node.retained_ids());
+        self.checker.sent.get(&id).is_some_and(|sent| sent.is_too_large_for(member))
+            && !own.any(|other| self.replaces(other, id))
+    }
+
+    /// Whether a message is the last write to its topic, and too large for a member.
+    fn is_refused_last_write(&self, member: &Member, id: MessageId) -> bool {
+        let sent = &self.checker.sent;
+        sent[&id].effect.is_some()
+            && sent[&id].is_too_large_for(member)
+            && !sent.keys().any(|other| self.replaces(*other, id))
+    }
+
+    /// Whether `new` is a later write to the topic of the value `old`.
+    fn replaces(&self, new: MessageId, old: MessageId) -> bool {
+        let sent = &self.checker.sent;
+        sent.get(&new).zip(sent.get(&old)).is_some_and(|(write, value)| {
+            write.effect.is_some()
+                && write.topic == value.topic
+                && (write.stamp_time, new) > (value.stamp_time, old)
         })
     }
 
@@ -63,7 +96,7 @@ impl Simulation {
                 let may_be_restored = has_disk && observed.has_ever_stored(member, *id);
                 observed.stored_at(member, *id).is_none()
                     && !may_be_restored
-                    && !self.may_refuse(member, *id)
+                    && (self.is_refused_last_write(member, *id) || !self.may_refuse(member, *id))
             };
             self.checker.sent.keys().copied().filter(is_owed).find(is_lacking)
         };

@@ -21,8 +21,8 @@ Exits with 0 if the node is ready, and otherwise with 1. A node is ready if it h
 neighbour, or if it is meant to be alone: it has no --peer, and no seed node other than itself.
 
 With --caught-up, the node must have fetched the messages, retained values and members of its
-cluster. In a rolling restart, wait for that before you stop the next node. A retained value that
-exceeds the node's limits does not fail the check; `get-retained` names it. In a systemd unit, the
+cluster. In a rolling restart, wait for that before you stop the next node. A node does not catch up
+while a neighbour holds a retained value that exceeds the node's limits. In a systemd unit, the
 command stops waiting if the service's main process ($MAINPID) exits.
 
 These are the health checks /ready, /health (--live) and /caught-up that --metrics serves, for

@@ -58,6 +58,18 @@ struct Peer {
     /// The node's values are at least as new as the neighbour's were at this version.
     reached: u64,
     pass: Pass,
+    /// The lengths of its values that this node has refused.
+    refused: BTreeMap<MessageId, u32>,
+    /// The lowest stamp among its heads, since they last equalled this node's.
+    lowest: Option<Stamp>,
+}
+
+/// What a neighbour holds, and this node's limits refuse.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::broadcast) enum Refusal {
+    Value { id: MessageId, bytes: u32 },
+    /// Topics beyond the number that this node keeps.
+    Topics,
 }
 
 /// One reading of all unsettled pages. It is a fixed mark for `reached`: while a topic keeps
@@ -84,6 +96,15 @@ impl Heads {
     /// Returns whether the node has dealt with the heads that a neighbour had at `version`.
     pub(in crate::broadcast) fn has_reached(&self, node: NodeId, version: u64) -> bool {
         self.peers.get(&node).is_none_or(|peer| peer.reached >= version)
+    }
+
+    /// Returns what a neighbour is known to hold, and this node refuses.
+    pub(in crate::broadcast) fn refusal(&self, node: NodeId, store: &Store) -> Option<Refusal> {
+        let peer = self.peers.get(&node)?;
+        match peer.refused.iter().find(|(id, _)| store.refuses_value(**id)) {
+            Some((&id, &bytes)) => Some(Refusal::Value { id, bytes }),
+            None => store.has_dropped_topics_at(peer.lowest?).then_some(Refusal::Topics),
+        }
     }
 
     /// Sends a neighbour the summary of the store, unless it has that.
@@ -118,6 +139,8 @@ impl Heads {
         if theirs.fingerprint == cx.store.summary().fingerprint {
             peer.settled = theirs.version;
             peer.lacking = None;
+            peer.refused.clear();
+            peer.lowest = None;
         }
 
         let (after, due) = peer.requested.unwrap_or((peer.settled, cx.fx.now));
@@ -155,7 +178,10 @@ impl Heads {
         }
 
         self.early.release(cx);
+        peer.refused.retain(|id, _| cx.store.refuses_value(*id));
         for head @ Head { topic, stamp, .. } in &page.heads {
+            peer.refused.remove(&stamp.id);
+            peer.lowest = Some(peer.lowest.map_or(*stamp, |lowest| lowest.min(*stamp)));
             if !cx.store.lacks_value(topic, *stamp) {
                 continue;
             }
@@ -176,8 +202,9 @@ impl Heads {
                 || cx.store.is_overdue(topic);
             let is_gone = cx.store.ledger.known().contains(stamp.id);
 
-            if !can_fetch && head.bytes.is_some() {
+            if !can_fetch && let Some(bytes) = head.bytes {
                 cx.store.refuse_value(topic, *stamp);
+                peer.refused.insert(stamp.id, bytes);
             } else if !can_fetch || is_gone {
                 cx.store.set_unknown(topic, *stamp);
             } else if is_overdue {

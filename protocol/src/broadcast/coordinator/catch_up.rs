@@ -7,7 +7,8 @@ use mark::Held;
 pub(crate) use mark::{Mark, Members};
 
 use super::Broadcast;
-use crate::broadcast::catch_up::{Holdings, PATIENCE, Reach, Wait};
+use crate::broadcast::anti_entropy::heads::Refusal;
+use crate::broadcast::catch_up::{CatchUp, Holdings, PATIENCE, Reach, Wait};
 use crate::datagram::extension::{CatchingUp, CaughtUp, Extension, FETCHING_MAX, Fetching, Lacked};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
@@ -61,6 +62,9 @@ impl Broadcast {
             return Vec::new();
         }
 
+        if self.refusal().is_some() {
+            self.catch_up = CatchUp::Refusing;
+        }
         self.history.knows_stamps = true;
         self.history.was_alone = self.links.alive().next().is_none();
         if !self.history.was_alone {
@@ -71,6 +75,18 @@ impl Broadcast {
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();
         answers.iter().for_each(|(to, began)| self.vouch(fx, *to, *began));
         answers.into_keys().collect()
+    }
+
+    /// Returns a live neighbour that holds a retained value which this node's limits refuse.
+    fn refusal(&self) -> Option<(NodeId, Refusal)> {
+        let heads = &self.anti_entropy.heads;
+        self.links.alive().find_map(|link| Some((link.node, heads.refusal(link.node, &self.store)?)))
+    }
+
+    /// Whether the node is refusing, but the value has been replaced or its holders are gone. It must
+    /// then compare again, because a new neighbour may hold the value too.
+    pub(crate) fn has_refusal_ended(&self) -> bool {
+        matches!(self.catch_up, CatchUp::Refusing) && self.refusal().is_none()
     }
 
     fn send_owed(&mut self, fx: &mut Effects, members: &dyn Members) {
@@ -287,6 +303,9 @@ impl Broadcast {
         now: Monotonic,
         name: impl Fn(NodeId) -> String,
     ) -> Option<String> {
+        if let CatchUp::Refusing = self.catch_up {
+            return self.refusal().map(|(node, refusal)| describe_refusal(refusal, &name(node)));
+        }
         Some(match self.catch_up.attempt()?.wait(now).unwrap_or(Wait::Neighbour) {
             Wait::Comparison(node) => format!("comparing messages with {}", name(node)),
             Wait::Mark(node, mark) => {
@@ -300,6 +319,19 @@ impl Broadcast {
             Wait::Hearsay => "waiting for what its neighbours are still fetching".into(),
             Wait::Neighbour => "waiting for a neighbour to compare messages with".into(),
         })
+    }
+}
+
+/// Names no topic, because the health check shows this to anybody.
+fn describe_refusal(refusal: Refusal, holder: &str) -> String {
+    match refusal {
+        Refusal::Value { id, bytes } => format!(
+            "refusing the retained value {id} of {bytes} bytes, which {holder} holds; raise \
+             text-bytes-max and retained-bytes-max to those of that node, or replace the value"
+        ),
+        Refusal::Topics => format!(
+            "refusing retained topics that {holder} holds; raise id-ranges-max to that of that node"
+        ),
     }
 }
 

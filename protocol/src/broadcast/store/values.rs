@@ -212,6 +212,17 @@ impl Store {
         self.values.get_or_insert_default().refused.insert(stamp.id);
     }
 
+    /// Returns whether `id` is the head of its topic, and exceeds this node's limits.
+    pub(crate) fn refuses_value(&self, id: MessageId) -> bool {
+        self.values.as_ref().is_some_and(|values| values.refused.contains(&id))
+    }
+
+    /// Returns whether the node has so many topics that it keeps none whose head has this stamp.
+    pub(crate) fn has_dropped_topics_at(&self, stamp: Stamp) -> bool {
+        let values = self.values.as_ref().filter(|values| values.is_full);
+        values.and_then(|values| values.by_stamp.first()).is_some_and(|(lowest, _)| stamp < *lowest)
+    }
+
     /// Returns whether this node's limits keep it from having the value of an unknown topic.
     pub(crate) fn is_value_refused(&self, topic: &str) -> bool {
         self.values.as_ref().is_some_and(|values| match values.by_topic.get(topic) {
