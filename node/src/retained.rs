@@ -41,7 +41,9 @@ pub(crate) fn unknown(node: &Node, topic: Option<Topic>, is_prefix: bool) -> Unk
     if is_prefix {
         subscription.match_prefix();
     }
-    node.unknown_values(&mut subscription).unwrap_or_default()
+    let mut unknown = node.unknown_values(&mut subscription).unwrap_or_default();
+    unknown.has_all_others = node.has_fetched_all();
+    unknown
 }
 
 /// Collects all pages. `next` returns the page after the given topic, or the first page for `None`.

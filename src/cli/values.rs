@@ -16,6 +16,11 @@ pub(super) struct Lacking {
 }
 
 impl Lacking {
+    /// A node that has not caught up only because it refuses some values can list the others.
+    pub(super) fn new(is_caught_up: bool, unknown: UnknownValues) -> Self {
+        Self { is_cut_off: !is_caught_up && !unknown.has_all_others, unknown }
+    }
+
     /// Calls `ask` until nothing is lacking, it fails, or `timeout` has passed. Returns its last
     /// answer.
     pub(super) fn wait<E>(

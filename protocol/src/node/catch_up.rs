@@ -60,6 +60,14 @@ impl Node {
         }
     }
 
+    /// Returns whether the node has caught up, or would have but for retained values that it refuses.
+    /// Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_fetched_all(&self) -> bool {
+        self.broadcast.catch_up.is_done()
+    }
+
     /// Returns whether the node has learned the cluster's highest stamp since it started. Until
     /// then, a [retained value](Node::send_retained) that it sets may lose to an older one.
     #[must_use]

@@ -48,8 +48,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let is_prefix = args.topics.topic.is_none();
 
     let waited = Lacking::wait(args.timeout, || {
-        let is_cut_off = client.connectivity()? == Connectivity::CutOff;
-        Ok(Lacking { is_cut_off, unknown: client.unknown_retained(topic, is_prefix)? })
+        let is_caught_up = client.connectivity()? == Connectivity::CaughtUp;
+        Ok(Lacking::new(is_caught_up, client.unknown_retained(topic, is_prefix)?))
     });
     // A timeout is reported after the values.
     let mut lacking = waited.map_err(no_answer)?;

@@ -185,8 +185,8 @@ pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Resul
         if std::mem::replace(&mut has_waited, true) && request.client().has_left() {
             return Err(Refusal::from(Error::NotCaughtUp));
         }
-        let is_cut_off = api.node.wait_caught_up(Duration::ZERO).is_err();
-        let mut unknown = unknown()?;
+        let is_caught_up = api.node.wait_caught_up(Duration::ZERO).is_ok();
+        let Lacking { is_cut_off, mut unknown } = Lacking::new(is_caught_up, unknown()?);
         // Waiting cannot bring a refused value, but catching up may bring one that replaces it.
         if !is_cut_off && let Some(topic) = unknown.refused.take() {
             unknown.topics = [topic].into();
