@@ -42,7 +42,16 @@ impl WaitNote {
         options: &Options,
         began: Monotonic,
     ) -> bool {
-        self.show(record, node, options);
+        let text = self.find_cause(record, node, options);
+        let has_time = self.has_time(options, began);
+        if let Some(text) = text.filter(|text| has_time && *text != self.last) {
+            output::note(&text);
+            self.last = text;
+        }
+        has_time
+    }
+
+    fn has_time(&mut self, options: &Options, began: Monotonic) -> bool {
         let now = clock::monotonic();
         if !matches!(self.cause, Cause::Members { .. }) {
             self.other_cause_at = Some(now);
@@ -69,9 +78,10 @@ impl WaitNote {
         }
     }
 
-    fn show(&mut self, record: &Record, node: NodeId, options: &Options) {
+    /// Asks the node for the cause, and describes it.
+    fn find_cause(&mut self, record: &Record, node: NodeId, options: &Options) -> Option<String> {
         // The sending connection is in the middle of a request.
-        let Ok(mut client) = record.client(node) else { return };
+        let mut client = record.client(node).ok()?;
         let lacks_stamp = options.retain && matches!(client.knows_stamps(), Ok(false));
         let is_catching_up = lacks_stamp && options.replicas.is_some();
         let shortage = options.wanted_members().and_then(|wanted| {
@@ -87,12 +97,15 @@ impl WaitNote {
             () => Cause::Load,
         };
 
-        let Ok(status) = client.transport_status() else { return };
+        let status = client.transport_status().ok()?;
         let slow: Vec<NodeId> = status.waiting_for.iter().map(|peer| peer.node).collect();
-        let text = if lacks_stamp {
+        Some(if lacks_stamp {
             format!("waiting for node {node} to catch up with its cluster")
         } else if let Cause::Members { wanted, .. } = self.cause {
-            format!("waiting until node {node} reaches {}", render::count(wanted as u64, "other node"))
+            format!(
+                "waiting until node {node} reaches {}",
+                render::count(wanted as u64, "other node")
+            )
         } else if self.cause == Cause::Disk {
             format!("waiting for the disk of node {node} to catch up with its commit interval")
         } else if self.cause == Cause::OnlyCopies {
@@ -105,11 +118,6 @@ impl WaitNote {
             advice_on("waiting for a slow node, which `gossip status` names", &record.name)
         } else {
             format!("waiting until node {node} has accepted other messages")
-        };
-
-        if text != self.last {
-            output::note(&text);
-            self.last = text;
-        }
+        })
     }
 }
