@@ -257,7 +257,9 @@ impl Sending<'_> {
 
         let (time, is_last_wait) = match self.request.timeout {
             // No poll is due near the end, where the client would time out instead.
-            Timeout::Polled { stamp_left: Some(left), .. } if left <= 2 * STAMP_STEP => (left, true),
+            Timeout::Polled { stamp_left: Some(left), .. } if left <= 2 * STAMP_STEP => {
+                (left, true)
+            }
             Timeout::Polled { .. } => (STAMP_STEP, false),
             _ => (self.time_left().unwrap_or(Duration::MAX), true),
         };

@@ -42,12 +42,46 @@ fn waits_for_distant_replicas() {
     assert_eq!(lab.json("get-messages 4")["messages"].as_array().unwrap().len(), 604);
 }
 
+/// Starts nodes that do not notice a partition, and so keep sending.
+fn start_unsuspecting(lab: &Lab, nodes: u32) {
+    lab.start(&format!("circular -n {nodes} --timing suspect-after=10min"));
+}
+
+/// Node 1 is alone at first, and then has one of the two other nodes that a send needs.
+#[test]
+fn sends_nothing_until_enough_members_are_alive() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let options = "--timing discovery-time=100ms";
+    let _first = Background::node(&lab, 1, &format!("1 {options}"));
+    fs::write(lab.directory().join("binary"), vec![0xff; 100_000]).unwrap();
+    let assert_refused = |replicas: u32| {
+        for what in ["apple", "--file binary", "-", "--retain x", "--retain --clear"] {
+            let line = format!("1 --topic t --replicas {replicas} --timeout 10ms --json -q {what}");
+            let run = pipe(&lab, &line, "pear\n");
+            assert_eq!((run.code, parse(&run.stderr).get("message_ids")), (Some(1), None));
+        }
+    };
+    lab.ok("check-node 1 --caught-up --timeout 60s");
+    assert_refused(1);
+
+    let patient =
+        Background::start(&lab, "send-message 1 plum --replicas 1 --timeout 1min", "wait");
+    let seed = lab.ports_origin() + 1;
+    let _second = Background::node(&lab, 2, &format!("2 --join 127.0.0.1:{seed} {options}"));
+    assert!(finish(patient.child).ok("the waiting send").starts_with("1.1@"));
+
+    lab.until("list-members", |list| list["table_complete"] == true);
+    assert_refused(2);
+    assert!(lab.ok("send-message 1 fig").starts_with("1.2@"), "a refused send took an id");
+}
+
 /// With too few replicas, only the error names what was sent. The partition leaves node 1 with no
 /// other node, and node 2 with only one.
 #[test]
 fn reports_too_few_replicas() {
     let lab = Lab::new();
-    lab.start("circular -n 3");
+    start_unsuspecting(&lab, 3);
     lab.ok("partition-network 1 2-3");
     let run = lab.run("send-message 1 apple --replicas 1 --timeout 200ms");
     assert_eq!((run.code, &*run.stdout), (Some(1), ""), "{run:?}");
@@ -103,7 +137,7 @@ fn endless_pipe_stops_at_its_window() {
 #[test]
 fn pipe_sends_ahead_and_names_the_first_line_that_a_restart_leaves_unconfirmed() {
     let lab = Lab::new();
-    lab.start("circular -n 2");
+    start_unsuspecting(&lab, 2);
     let mut command = lab.command("send-message 1 - --replicas 1 --timeout 60s");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
@@ -158,7 +192,7 @@ fn failed_handover_fails_stop() {
 #[test]
 fn confirmed_pipe_prints_no_id_that_a_crash_loses() {
     let lab = Lab::new();
-    lab.start("circular -n 2");
+    start_unsuspecting(&lab, 2);
     let output = lab.directory().join("ids");
     let mut command = lab.command("send-message 1 - --replicas 1 --timeout 60s");
     command.stdin(Stdio::piped()).stdout(File::create(&output).unwrap());
@@ -185,7 +219,9 @@ fn confirmed_pipe_prints_no_id_that_a_crash_loses() {
 fn long_error_does_not_wait_for_its_reader() {
     let lab = Lab::new();
     lab.ok("new-key my.key");
-    let node = Background::node(&lab, 1, "1");
+    let peer = format!("2 --peer 1@127.0.0.1:{} --limit text-bytes-max=1", lab.ports_origin() + 1);
+    let nodes = [Background::node(&lab, 1, "1"), Background::node(&lab, 2, &peer)];
+    lab.ok("send-message 1 x --replicas 1 --timeout 60s");
     let (stderr, writer) = std::io::pipe().unwrap();
     rustix::pipe::fcntl_setpipe_size(&writer, 4_096).unwrap();
 
@@ -197,14 +233,14 @@ fn long_error_does_not_wait_for_its_reader() {
     let error = std::io::read_to_string(stderr).unwrap();
     assert!(error.len() > 4_096, "{error}");
     assert_eq!(parse(&error)["message_ids"].as_array().unwrap().len(), 256);
-    node.end(Signal::KILL);
+    assert_eq!(nodes.map(|node| node.end(Signal::KILL)), [None; 2]);
 }
 
 #[test]
 fn closed_stdout_does_not_hide_missing_replicas() {
     let lab = Lab::new();
-    lab.start("circular -n 1");
-    let mut command = lab.command("send-message 1 - --replicas 1 --timeout 200ms --json -q");
+    lab.start("circular -n 2");
+    let mut command = lab.command("send-message 1 - --replicas 2 --timeout 200ms --json -q");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     writeln!(child.stdin.take().unwrap(), "apple").unwrap();

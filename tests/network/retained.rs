@@ -1,7 +1,7 @@
 //! `send-message --retain`, `get-retained`, and the options of `follow-messages` for both.
 //!
 //! A topic's retained value is the latest message sent to it with `--retain`. It is never evicted,
-//! and `--clear` deletes it. With `--connectivity`, a follower also gets the events `cut_off`, when
+//! and `--clear` ends it. With `--connectivity`, a follower also gets the events `cut_off`, when
 //! it has lost contact with the network, and `caught_up`, when it is up to date.
 
 use std::fs;
@@ -37,7 +37,8 @@ fn new_node_gets_values_that_other_traffic_has_passed() {
     lab.run_words(["send-message", "1", "--topic", "config/colour", "--retain", "b\x1blue"])
         .ok("set");
     lab.ok("send-message 2 --topic config/size --retain --clear");
-    send_numbers(&lab, "1 --topic count --retain", 1..=300);
+    lab.ok("send-message 1 --topic count --retain 299");
+    lab.ok("send-message 1 --topic count --retain 300");
     send_numbers(&lab, "1 --topic noise --replicas 1", 1..=300);
     lab.ok("remove-node 1");
     lab.ok("add-node --peers 2");
@@ -51,7 +52,8 @@ fn new_node_gets_values_that_other_traffic_has_passed() {
     let table = lab.ok("get-retained 3");
     assert!(table.contains("config/colour") && !table.contains('\x1b'), "{table}");
     let values = followed(&lab, "3 --from retained --topic-prefix config/ -n 1 --timeout 60s");
-    assert_eq!(texts(&values), ["b\x1blue"]);
+    let delivered = Vec::from_iter(values.into_iter().filter(|it| it["event"] != "cleared"));
+    assert_eq!(texts(&delivered), ["b\x1blue"]);
 }
 
 #[test]
@@ -101,6 +103,36 @@ fn handler_gets_the_new_events() {
     assert_eq!(finish(follower.child).stdout, "delivered:a:red\ncaught_up::\ncleared:a:\n");
 }
 
+/// An earlier deletion does not count for `--count`, which so still waits for a value.
+#[test]
+fn new_follower_gets_earlier_deletions() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    for write in ["a red", "a --clear", "b blue"] {
+        lab.ok(&format!("send-message 1 --retain --topic {write}"));
+    }
+    let events = followed(&lab, "1 --from retained --count 1 --timeout 60s");
+    let seen = Vec::from_iter(events.iter().map(|it| [&it["event"], &it["topic"]]));
+    assert_eq!(seen, [["cleared", "a"], ["delivered", "b"]]);
+}
+
+#[test]
+fn clearing_is_not_listed_as_a_message() {
+    let lab = Lab::new();
+    lab.start("circular -n 2");
+    lab.ok("send-message 1 --topic colour --retain blue");
+    lab.ok("send-message 1 --topic colour --retain --clear --replicas 1");
+    for query in ["1 unread", "1", "2 --last 1", "2 --id last"] {
+        let list = lab.json(&format!("get-messages {query}"));
+        assert_eq!(texts(list["messages"].as_array().unwrap()), ["blue"], "{query}");
+    }
+    assert_eq!(lab.json("show-network")["totals"]["unread_count"], 0);
+
+    assert_eq!(lab.json("get-messages 2 --id 1.2")["messages"][0]["text"], "");
+    let trace = lab.ok("trace-message last");
+    assert!(trace.contains("1.2") && !trace.contains("colour"), "{trace}");
+}
+
 /// Runs node 2 as a fixed peer of node 1.
 fn second_node(lab: &Lab, arguments: &str) -> Background {
     let port = lab.ports_origin() + 1;
@@ -133,6 +165,24 @@ fn value_above_the_limit_is_unknown() {
     assert_eq!(follower.end(Signal::INT), Some(0));
 }
 
+/// Node 2 starts with a lower limit than node 1, as in a rolling restart.
+#[test]
+fn check_fails_while_a_neighbour_holds_a_refused_value() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let _first = Background::node(&lab, 1, "1 --timing discovery-time=100ms");
+    let id = lab.ok("send-message 1 --topic colour --retain turquoise");
+    lab.ok("send-message 1 --topic size --retain 7");
+
+    let _second = second_node(&lab, "--limit text-bytes-max=5 --timing discovery-time=100ms");
+    assert_eq!(listed_texts(&lab.json("get-retained 2 --topic size")), ["7"]);
+    let error = lab.fails("check-node 2 --caught-up");
+    assert!(error.contains(id.trim()) && error.contains("text-bytes-max"), "{error}");
+
+    lab.ok("send-message 1 --topic colour --retain blue");
+    lab.ok("check-node 2 --caught-up --timeout 60s");
+}
+
 /// Node 2 has room for four topics, and keeps a fifth as the sign that it is full.
 #[test]
 #[ignore = "slow"]
@@ -158,11 +208,9 @@ fn retained_sends_wait_for_the_cluster() {
     let _second = second_node(&lab, "");
     lab.fails("check-node 2 --caught-up");
     fs::write(lab.directory().join("large"), vec![0xff; 100_000]).unwrap();
-    fs::write(lab.directory().join("lines"), "x\n").unwrap();
-    let hasty = ["x", "--clear", "--file large", "-"].map(|what| {
+    let hasty = ["x", "--clear", "--file large"].map(|what| {
         let line = format!("send-message 2 --topic a --retain --replicas 1 --timeout 1ms {what}");
-        let stdin = fs::File::open(lab.directory().join("lines")).unwrap();
-        lab.command(&line).stdin(stdin).spawn().unwrap()
+        lab.command(&line).spawn().unwrap()
     });
     let patient = Background::start(&lab, "send-message 2 --topic a --retain red", "catch up");
     for send in hasty {
@@ -236,6 +284,7 @@ fn refuses_what_it_cannot_do() {
     for line in [
         "send-message 1 --retain x",
         "send-message 1 --topic a --clear",
+        "send-message 1 --topic a --retain -",
         "send-message 1 --topic a --retain --clear x",
         "follow-messages 1 --topic a --topic-prefix a",
         "follow-messages 1 --from retained --cursor cursor",

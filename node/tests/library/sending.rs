@@ -157,12 +157,25 @@ fn confirmation_counts_distant_nodes() {
 }
 
 #[test]
+fn confirmed_send_waits_for_members_without_sending() {
+    let node = builder().spawn().unwrap();
+    let refused = node.send_confirmed("t", "hasty", 1, Duration::ZERO);
+    assert_matches!(refused, Err(Error::TooFewMembers { alive: 0, wanted: 1 }));
+
+    std::thread::scope(|scope| {
+        let patient = scope.spawn(|| node.send_confirmed("t", "patient", 1, TIMEOUT));
+        let _peer = builder().join([node.local_addr()]).spawn().unwrap();
+        assert_eq!(patient.join().unwrap().unwrap().sequence, 1);
+    });
+}
+
+#[test]
 fn unconfirmed_message_keeps_spreading() {
     let [node, peer] = pair(builder());
     // There is only one other node, so two confirmations are impossible. If that node is not
     // scheduled before the timeout, a count of zero is correct, so send again.
     wait_until("a send reports one confirmation of two", || {
-        match node.send_confirmed("t", "x", 2, Duration::from_secs(2)) {
+        match node.confirm(node.send("t", "x").unwrap(), 2, Duration::from_secs(2)) {
             Err(Error::Unconfirmed { replicas: 1, wanted: 2, .. }) => true,
             Err(Error::Unconfirmed { replicas: 0, wanted: 2, .. }) => false,
             other => panic!("{other:?}"),

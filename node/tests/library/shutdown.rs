@@ -44,7 +44,7 @@ fn stops_clones_and_wakes_waiters() {
     thread::scope(|scope| {
         let waiter = scope.spawn(|| clone.wait());
         let subscriber = scope.spawn(|| idle.next());
-        let sender = scope.spawn(|| clone.send_confirmed("t", "x", 1, Duration::MAX));
+        let sender = scope.spawn(|| clone.confirm(clone.send("t", "x")?, 1, Duration::MAX));
         wait_until("the message is accepted", || node.status().unwrap().messages == 1);
         node.shutdown().unwrap();
         assert_eq!(waiter.join().unwrap(), Ok(()));

@@ -139,7 +139,9 @@ impl Node {
             }
             Query::PayloadBytes(id) => {
                 let record = self.broadcast.store.get(id);
-                QueryResult::PayloadBytes(record.map(|it| it.first_copy().shown_payload().len() as u64))
+                QueryResult::PayloadBytes(
+                    record.map(|it| it.first_copy().shown_payload().len() as u64),
+                )
             }
         };
         (self.member_info(), result)

@@ -24,7 +24,9 @@ use crate::datagram::path;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::set::Checksum;
 use crate::testing::network::{TestNetwork, UNREAD};
-use crate::{Connectivity, Item, Limits, MessageId, NodeId, RetainError, StartAt, Subscription, Wall};
+use crate::{
+    Connectivity, Item, Limits, MessageId, NodeId, RetainError, StartAt, Subscription, Wall,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The peer that sends forged copies. It is not a full node.

@@ -88,7 +88,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let mut messages = select(&record, node, args)?;
     // An empty message only clears a retained value, so it is shown only if its id was given.
     let is_listing = !matches!(args.id, Some(Selector::Id(_)));
-    let unlisted = Vec::from_iter(messages.extract_if(.., |it| is_listing && it.payload_bytes == 0));
+    let unlisted =
+        Vec::from_iter(messages.extract_if(.., |it| is_listing && it.payload_bytes == 0));
 
     if let Some(path) = path {
         write_payload(&record, node, args.which, &messages, path)?;

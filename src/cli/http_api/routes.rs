@@ -17,7 +17,8 @@ const BYTES: Content =
 const SEND_TOPIC: (Parameter, &str) = (TOPIC, "The topic by which followers filter.");
 const ONLY_TOPIC: (Parameter, &str) = (TOPIC, "Only this topic. # and * are not wildcards.");
 const ONLY_PREFIX: (Parameter, &str) = (TOPIC_PREFIX, "Only the topics that begin with this.");
-const SEND_REPLICAS: (Parameter, &str) = (REPLICAS, "Send nothing until this many other nodes are alive, and answer once they hold it.");
+const SEND_REPLICAS: (Parameter, &str) =
+    (REPLICAS, "Send nothing until this many other nodes are alive, and answer once they hold it.");
 const SEND_TIMEOUT: (Parameter, &str) =
     (TIMEOUT, "The time to accept and confirm it: 10s by default, or 40s for a retained value.");
 const WITH_CONNECTIVITY: (Parameter, &str) =

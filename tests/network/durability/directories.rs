@@ -198,7 +198,9 @@ fn full_disk_still_relays() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn errors_list_ids_of_relayed_messages() {
     let lab = lab();
-    let node = start(&lab, 1, "1 --data-dir data");
+    let _refusing = start(&lab, 2, "2 --limit text-bytes-max=1");
+    let node = start(&lab, 1, &format!("1 --data-dir data --peer 2@{}", addr(&lab, 2)));
+    lab.ok("check-node 1 --timeout 60s");
     let failure = |line: &str| {
         let run = lab.run(&format!("send-message 1 {line} --json"));
         assert_eq!(run.code, Some(1), "{run:?}");

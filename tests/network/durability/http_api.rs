@@ -101,6 +101,7 @@ fn status_says_whether_the_message_was_sent() {
         ("POST /v1/messages?retain=true", "x", 422),
         ("POST /v1/reads", "{}", 422),
         ("POST /v1/messages?retain=true&topic=a&replicas=1&timeout=10ms", "x", 503),
+        ("POST /v1/messages?replicas=1&timeout=10ms", "x", 503),
         ("GET /v1/retained?timeout=10ms", "", 503),
     ] {
         assert!(ask(&lab, line, body, status)["next"].is_string());
@@ -114,10 +115,13 @@ fn status_says_whether_the_message_was_sent() {
     ] {
         assert_eq!(ask_with(&lab, "POST /v1/messages", &headers, "x").0, status);
     }
+    assert_eq!(ask(&lab, "GET /v1/members", "", 200)["complete"], false);
+
+    let _refusing = start(&lab, 2, &format!("2 --limit text-bytes-max=1 --join {}", addr(&lab, 1)));
+    lab.ok("check-node 1 --timeout 60s");
     let unconfirmed = ask(&lab, "POST /v1/messages?replicas=1&timeout=50ms", "sent", 504);
     assert_eq!(unconfirmed["message_ids"], json!(["1.1"]));
     assert_eq!(texts(&lab, "1 all"), ["sent"]);
-    assert_eq!(ask(&lab, "GET /v1/members", "", 200)["complete"], false);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::process::{Child, ChildStdin, Stdio};
 
 use rustix::process::Signal;
 
-use super::{lab, start, texts};
-use crate::harness::{Lab, Lines, finish, signal};
+use super::{NodeProcess, lab, start, texts};
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
 
 fn pipe(lab: &Lab, options: &str) -> (Child, ChildStdin, Lines) {
     let mut command = lab.command(&format!("send-message local - {options}"));
@@ -36,13 +36,22 @@ fn lines_wait_for_a_node_that_restarts() {
     assert_eq!(finish(child).code, Some(0));
 }
 
-/// Its seed never answers, so the node holds a retained line until it is killed.
+/// Starts a node that holds its senders: its seed never answers, and it is full of its own messages.
+fn start_held(lab: &Lab) -> NodeProcess {
+    let options = "--limit messages-max=16 --handover-timeout 1ms";
+    let node = start(lab, 1, &format!("--join {} {options}", super::addr(lab, 2)));
+    wait_for("the node to hold its senders", || {
+        lab.run("send-message local filler --timeout 1ms").code == Some(1)
+    });
+    node
+}
+
 #[test]
 #[ignore = "slow"]
 fn line_without_an_answer_is_named_and_not_repeated() {
     let lab = lab();
-    let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));
-    let mut command = lab.command("send-message local - --retain --topic t");
+    let node = start_held(&lab);
+    let mut command = lab.command("send-message local -");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let (mut stdin, mut log) =
         (child.stdin.take().unwrap(), Lines::of(child.stderr.take().unwrap()));
@@ -64,8 +73,8 @@ fn line_without_an_answer_is_named_and_not_repeated() {
 #[ignore = "slow"]
 fn held_line_is_sent_after_a_clean_restart() {
     let lab = lab();
-    let node = start(&lab, 1, &format!("--join {}", super::addr(&lab, 2)));
-    let mut command = lab.command("send-message local - --retain --topic t");
+    let node = start_held(&lab);
+    let mut command = lab.command("send-message local -");
     let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
     let mut log = Lines::of(child.stderr.take().unwrap());
     writeln!(child.stdin.take().unwrap(), "held").unwrap();

@@ -11,7 +11,9 @@ use super::error::Error;
 use super::{Client, STEP_TIMEOUT_MIN};
 use crate::confirm_request::ConfirmRequest;
 use crate::control::fields::Fields;
-use crate::control::wire::{Call, EXCERPT_BYTES_MAX, MemberWait, Reply, SEND_TEXTS, StampWait, names};
+use crate::control::wire::{
+    Call, EXCERPT_BYTES_MAX, MemberWait, Reply, SEND_TEXTS, StampWait, names,
+};
 use crate::error::StorageFailure;
 use crate::runtime::admission::SEND_TIMEOUT;
 use crate::send::Retain;

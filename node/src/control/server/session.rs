@@ -20,7 +20,9 @@ use crate::access::Access;
 use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
-use crate::control::wire::{Call, Excerpt, FollowOptions, MemberWait, Reply, Request, Response, names};
+use crate::control::wire::{
+    Call, Excerpt, FollowOptions, MemberWait, Reply, Request, Response, names,
+};
 use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
 use crate::retained;

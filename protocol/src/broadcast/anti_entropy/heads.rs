@@ -67,7 +67,10 @@ struct Peer {
 /// What a neighbour holds, and this node's limits refuse.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::broadcast) enum Refusal {
-    Value { id: MessageId, bytes: u32 },
+    Value {
+        id: MessageId,
+        bytes: u32,
+    },
     /// Topics beyond the number that this node keeps.
     Topics,
 }

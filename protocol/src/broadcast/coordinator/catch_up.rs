@@ -80,7 +80,9 @@ impl Broadcast {
     /// Returns a live neighbour that holds a retained value which this node's limits refuse.
     fn refusal(&self) -> Option<(NodeId, Refusal)> {
         let heads = &self.anti_entropy.heads;
-        self.links.alive().find_map(|link| Some((link.node, heads.refusal(link.node, &self.store)?)))
+        self.links
+            .alive()
+            .find_map(|link| Some((link.node, heads.refusal(link.node, &self.store)?)))
     }
 
     /// Whether the node is refusing, but the value has been replaced or its holders are gone. It must

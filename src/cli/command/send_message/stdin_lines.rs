@@ -127,17 +127,8 @@ pub(super) fn run(
         (confirmed, sent) => confirmed.and(sent),
     };
 
-    let Sending {
-        node,
-        progress,
-        accepted,
-        count,
-        first,
-        last,
-        replicas,
-        unknown_lines,
-        ..
-    } = sending;
+    let Sending { node, progress, accepted, count, first, last, replicas, unknown_lines, .. } =
+        sending;
     let took = progress.time();
     drop(progress);
     let seconds = took.as_secs_f64().max(1e-6);

@@ -33,14 +33,14 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
         ask(&lab, &format!("GET /{SECRET}"), "", 404);
         assert_eq!(ask_with(&lab, "GET /v1/members", &long_head, "").0, 431);
         ask(&lab, "POST /v1/reads", &format!("\"{SECRET}\""), 422);
-        ask(&lab, "POST /v1/messages?replicas=1&timeout=10ms", SECRET, 504);
+        ask(&lab, "POST /v1/messages?replicas=1&timeout=10ms", SECRET, 503);
     }
 
     let expected = [
         "POST /v1/lines 200 3",
         "POST /v1/lines 400 3",
         "POST /v1/lines 401 3",
-        "POST /v1/messages 504 3",
+        "POST /v1/messages 503 3",
         "POST /v1/reads 422 3",
         "POST other 404 3",
         "POST other 431 3",
@@ -51,7 +51,7 @@ fn refusals_are_counted_and_logged_once_without_secrets() {
 
     let (_, log) = node.stop();
     assert!(!log.contains(SECRET), "{log}");
-    for (status, routes) in [(400, 1), (401, 1), (404, 2), (422, 1), (431, 2), (504, 1)] {
+    for (status, routes) in [(400, 1), (401, 1), (404, 2), (422, 1), (431, 2), (503, 1)] {
         assert_eq!(log.matches(&format!("status={status}")).count(), routes, "{status}: {log}");
     }
     assert!(!log.contains("status=200"), "{log}");
