@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Limits, NodeOptions};
+use gossip_protocol::{Connectivity, Limits, NodeOptions};
 use gossip_sim::simulator::{Application, Checks, Simulation};
 
 use super::cluster::unstarted_cluster;
@@ -96,6 +96,25 @@ fn late_joiner_gets_every_value() {
     // Three idle nodes with three links may send 10.5 datagrams per second: one for each end of a
     // link, plus 1.5 per node to exchange peer samples.
     assert!(rate <= 11, "{rate} datagrams per second when idle");
+}
+
+/// A rolling restart lowers the largest message. It must stop at its first node.
+#[test]
+fn restart_with_a_lower_limit_does_not_catch_up() {
+    let mut simulation = cluster(3, 3, Checks::All);
+    set(&mut simulation, 1, "model", &"x".repeat(200));
+    simulation.run_for(secs(5)).unwrap();
+
+    simulation.crash(3);
+    simulation.set_limits(3, Arc::new(Limits { text_bytes_max: 100, ..Limits::default() }));
+    simulation.start(3);
+    simulation.run_for(secs(90)).unwrap();
+    assert_eq!(simulation.node(3).unwrap().connectivity(), Connectivity::CutOff);
+    assert_eq!(simulation.undelivered(), None);
+
+    set(&mut simulation, 1, "model", "small");
+    simulation.run_for(secs(10)).unwrap();
+    assert_eq!(simulation.node(3).unwrap().connectivity(), Connectivity::CaughtUp);
 }
 
 /// Each node saves its state every 100 ms. After the restart, `a` and `b` must have their values,

@@ -506,6 +506,7 @@ fn equal_overflow_keeps_no_node_from_catching_up() {
         network.run(SECOND);
     }
     network.start(2, 2, &[1]);
+    network.node(2).fx.config.limits_mut().id_ranges_max = 20;
     network.run(SECOND * 30);
     assert!(is_caught_up(&mut network) && unknown(&mut network, 2) == [""]);
 }

@@ -284,7 +284,8 @@ impl Simulation {
     }
 
     /// Overrides a node's limits, from its next start on.
-    pub(crate) fn set_limits(&mut self, node: u32, limits: Arc<gossip_protocol::Limits>) {
+    #[doc(hidden)]
+    pub fn set_limits(&mut self, node: u32, limits: Arc<gossip_protocol::Limits>) {
         self.limit_overrides.insert(node, limits);
     }
 
