@@ -47,6 +47,9 @@ fn reads_end_with_their_token_and_a_send_gets_its_answer() {
     let request =
         |line, token, body| open(&lab, line, &format!("Authorization: Bearer {token}"), body);
     reload(&format!("{OLD}\n{NEW}\n"));
+    // This member lets the send begin, but cannot confirm it.
+    let peer = format!("--peer 1@{}", super::addr(&lab, 1));
+    let _too_small = super::start(&lab, 2, &format!("2 {peer} --limit text-bytes-max=1"));
 
     let poll = request("POST /v1/reads?topic=secret&timeout=5min", OLD, "");
     let send = request("POST /v1/messages?replicas=1&timeout=5min", OLD, "before");
@@ -63,7 +66,7 @@ fn reads_end_with_their_token_and_a_send_gets_its_answer() {
     assert!(rest.iter().all(|line| !line.contains("hunter2") && line.trim() != "0"), "{rest:?}");
     assert!(!std::io::read_to_string(poll).unwrap_or_default().contains("hunter2"));
 
-    let _replica = super::start(&lab, 2, &format!("2 --peer 1@{}", super::addr(&lab, 1)));
+    let _replica = super::start(&lab, 3, &format!("3 {peer}"));
     assert_eq!(answer(send).0, 200);
 }
 
