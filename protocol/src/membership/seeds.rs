@@ -68,7 +68,7 @@ pub(super) struct Seeds {
     isolated_polls: u8,
     /// The number of nonces generated, from which the next nonce is derived.
     nonces: u64,
-    /// Whether any seed has ever answered, other than by leading back to this node.
+    /// Whether any seed has ever answered.
     has_answered: bool,
     fresh: FreshPolls,
 }
@@ -302,7 +302,7 @@ impl Seeds {
         seed.node = Some(identity.sender.node);
         seed.is_self = is_self;
         seed.route = seed.route.after_answer(seed.addr, identity.addr);
-        self.has_answered |= !seed.leads_back();
+        self.has_answered = true;
         if !is_self {
             self.polls_left = 0;
         }
