@@ -1,6 +1,6 @@
 //! What the socket loop reads for a subscription.
 
-use gossip_protocol::{Batch, Node, Now, Subscription};
+use gossip_protocol::{Batch, Item, Node, Now, Subscription, codec};
 
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 
@@ -26,6 +26,22 @@ impl RawBatch {
             pool.copy(node, stamp, payload, &mut shared)
         });
         Self { shared, ..batch.into() }
+    }
+
+    pub(crate) fn item_count(&self) -> usize {
+        // An encoded list begins with its length.
+        let encoded = codec::decode_prefix(&self.encoded_items).map_or(0, |(count, _)| count);
+        self.batch.items.len().max(encoded)
+    }
+
+    /// Returns about how much memory the items take, apart from shared payloads.
+    pub(crate) fn bytes(&self) -> usize {
+        let payload = |item: &Item| match item {
+            Item::Message(message) => message.payload.len(),
+            Item::Gap(_) => 0,
+        };
+        let items = self.batch.items.iter().map(|item| size_of::<Item>() + payload(item));
+        self.encoded_items.len() + items.sum::<usize>()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

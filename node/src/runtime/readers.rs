@@ -35,10 +35,13 @@ pub(super) const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: 
 /// of the store is new.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const CHECKS_PER_RETENTION: u64 = 16;
-/// One turn of the loop can store many batches, and a reader may miss every other turn. To keep
-/// pace, it gets up to this many times what the turn has stored, in a bounded number of batches.
+/// One turn of the loop can store many batches, and a reader may miss several turns. To keep pace, it
+/// gets up to this many times what was stored since its last batch, in a bounded number of batches.
 const PACE_FACTOR: usize = 2;
 const FURTHER_BATCHES_MAX: usize = 32;
+/// A reader gets no further batch beyond this many bytes, or fewer if it is one of a server's many.
+const FURTHER_BYTES_MAX: usize = 8 << 20;
+const SERVED_BYTES_MAX: usize = 1 << 20;
 /// What a batch that skips messages counts as, because it does not say how many.
 const SKIPPING_BATCH_MESSAGES: usize = 512;
 
@@ -51,6 +54,8 @@ pub(crate) struct StoreReader {
     subscription: Option<Subscription>,
     /// The batches that came back along with the last one.
     further: VecDeque<RawBatch>,
+    /// The end of the store when those were read.
+    served_end: Option<u64>,
     /// For [`StartAt::Now`], the initial batch, which carries the starting position.
     start: Option<Batch>,
     /// For [`StartAt::Retained`], the values returned so far, used to filter out stale ones.
@@ -110,6 +115,7 @@ struct Returned {
     subscription: Subscription,
     raw: RawBatch,
     further: VecDeque<RawBatch>,
+    served_end: Option<u64>,
 }
 
 /// A subscription lent to the loop. Dropping this, for any reason, returns it to its reader.
@@ -122,12 +128,21 @@ struct Loan {
     /// The batch that is returned with the subscription.
     raw: RawBatch,
     further: VecDeque<RawBatch>,
+    served_end: Option<u64>,
     outlet: Option<Sender<Item>>,
     return_to: Sender<Returned>,
     reader: Weak<Signals>,
 }
 
 impl Loan {
+    fn read(&mut self, now: Now, node: &Node) -> RawBatch {
+        if self.format == ItemFormat::Plain {
+            return RawBatch::read(now, node, &mut self.subscription, self.pool.as_deref());
+        }
+        let (encoded_items, batch) = node.read_encoded(now, &mut self.subscription);
+        RawBatch { encoded_items, ..batch.into() }
+    }
+
     /// Moves a lone item to the outlet, and reads what follows it.
     fn pass_lone_item(&mut self, now: Now, node: &Node) {
         let items = &mut self.raw.batch.items;
@@ -136,25 +151,33 @@ impl Loan {
             && let Some(item) = items.pop()
         {
             match outlet.try_send(item) {
-                Ok(()) => self.raw = RawBatch::read(now, node, &mut self.subscription, None),
+                Ok(()) => self.raw = self.read(now, node),
                 Err(refused) => items.push(refused.into_inner()),
             }
         }
     }
 
-    /// Reads on after the first batch, in a turn in which `arrived` messages were stored.
+    /// Reads on after the first batch, if `arrived` messages were stored since the reader's last one.
     fn keep_pace(&mut self, now: Now, node: &Node, arrived: usize) {
         let messages = |raw: &RawBatch| match raw.batch.skipped.is_empty() {
-            true => raw.batch.items.len(),
+            true => raw.item_count(),
             false => SKIPPING_BATCH_MESSAGES,
         };
+        let is_served = self.format == ItemFormat::Encoded || self.pool.is_some();
+        let bytes_max = if is_served { SERVED_BYTES_MAX } else { FURTHER_BYTES_MAX };
 
         let mut last = messages(&self.raw);
         let mut read = last;
-        while last > 0 && read < PACE_FACTOR * arrived && self.further.len() < FURTHER_BATCHES_MAX {
-            let next = RawBatch::read(now, node, &mut self.subscription, None);
+        let mut bytes = 0;
+        while last > 0
+            && read < PACE_FACTOR * arrived
+            && self.further.len() < FURTHER_BATCHES_MAX
+            && bytes < bytes_max
+        {
+            let next = self.read(now, node);
             last = messages(&next);
             read += last;
+            bytes += next.bytes() + next.shared.values().map(|it| it.bytes()).sum::<usize>();
             self.further.extend(Some(next).filter(|next| !next.is_empty()));
         }
     }
@@ -166,6 +189,7 @@ impl Drop for Loan {
             subscription: std::mem::take(&mut self.subscription),
             raw: std::mem::take(&mut self.raw),
             further: std::mem::take(&mut self.further),
+            served_end: self.served_end,
         };
         // The reader may have been dropped.
         let _ = self.return_to.try_send(returned);
@@ -210,6 +234,7 @@ impl StoreReader {
             queue: Arc::clone(queue),
             subscription,
             further: VecDeque::new(),
+            served_end: None,
             start: first_batch,
             seen,
             spool,
@@ -297,6 +322,7 @@ impl StoreReader {
             reports_unknown,
             raw,
             further,
+            served_end: self.served_end,
             outlet,
             return_to,
             reader,
@@ -331,8 +357,9 @@ impl StoreReader {
     }
 
     fn on_returned(&mut self, returned: Returned) -> Option<RawBatch> {
-        let Returned { subscription, raw, further } = returned;
+        let Returned { subscription, raw, further, served_end } = returned;
         self.further = further;
+        self.served_end = served_end;
         let subscription = self.subscription.insert(subscription);
         if !raw.is_empty() || !self.queue.is_stopped() {
             return Some(raw);
@@ -385,23 +412,20 @@ impl Readers {
         self.check_watched(now.monotonic, node);
 
         let end = node.stored().end;
-        let arrived = end.saturating_sub(std::mem::replace(&mut self.served_end, end)) as usize;
+        let last_turn_end = std::mem::replace(&mut self.served_end, end);
         self.loans.retain_mut(|loan| {
             let Some(reader) = loan.reader.upgrade() else { return false };
             if reader.reports_connectivity.load(Ordering::Acquire) {
                 loan.subscription.report_connectivity();
             }
 
-            loan.raw = if loan.format == ItemFormat::Encoded {
-                let (encoded_items, batch) = node.read_encoded(now, &mut loan.subscription);
-                RawBatch { encoded_items, ..batch.into() }
-            } else {
-                RawBatch::read(now, node, &mut loan.subscription, loan.pool.as_deref())
-            };
-            // Only a sender in this process is that fast, and a server has too many readers for it.
-            if loan.format == ItemFormat::Plain && loan.pool.is_none() {
-                loan.pass_lone_item(now, node);
-                loan.keep_pace(now, node, arrived);
+            loan.raw = loan.read(now, node);
+            loan.pass_lone_item(now, node);
+
+            // What is unknown goes with the first batch, and would not hold for it after further ones.
+            let served_end = loan.served_end.replace(end).unwrap_or(last_turn_end);
+            if !loan.reports_unknown {
+                loan.keep_pace(now, node, end.saturating_sub(served_end) as usize);
             }
 
             node.count_losses(&mut loan.subscription);
@@ -442,6 +466,7 @@ mod tests {
             reports_unknown: false,
             raw: RawBatch::default(),
             further: VecDeque::new(),
+            served_end: None,
             outlet,
             return_to,
             reader: Arc::downgrade(&signals),
@@ -489,5 +514,22 @@ mod tests {
         let mut readers = Readers::default();
         assert_eq!(serve_one(&mut readers, &mut node), 2_000);
         assert!(serve_one(&mut readers, &mut node) <= 512);
+    }
+
+    #[test]
+    fn client_makes_up_for_the_turns_that_it_missed() {
+        let (mut readers, mut node) = (Readers::default(), node());
+        for number in 0..2_000 {
+            node.send_retained(NOW, &number.to_string().parse().unwrap(), b"x", 1).unwrap();
+            readers.serve(END_OF_TIME, &mut node);
+        }
+
+        let (_signals, returned) = lend(&mut readers, &mut node, None);
+        readers.loans[0].format = ItemFormat::Encoded;
+        readers.loans[0].served_end = Some(0);
+        readers.serve(END_OF_TIME, &mut node);
+
+        let Returned { raw, further, .. } = returned.try_recv().unwrap();
+        assert_eq!(further.iter().chain([&raw]).map(RawBatch::item_count).sum::<usize>(), 2_000);
     }
 }

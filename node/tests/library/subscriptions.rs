@@ -98,11 +98,11 @@ fn stalled_subscriber_gets_retained_messages() {
 fn stalled_subscriber_without_spool_gets_gap() {
     let node = builder().limits(retaining(1_000)).spool_bytes_max(0).spawn().unwrap();
     let (stalled, mut ids) = (node.subscribe("t").unwrap(), Vec::new());
-    node.send_all("t", &numbered(5_000), &mut ids).unwrap();
-    // The node evicts 4,000, but the subscription may have fetched some of them first: a batch of
+    node.send_all("t", &numbered(20_000), &mut ids).unwrap();
+    // The node evicts 19,000, but the subscription may have fetched some of them first: 33 batches of
     // up to 512, and 1,024 in its channel.
     let missed = count_missed(&stalled, &ids);
-    assert!((4_000 - 512 - 1_024..=4_000).contains(&missed), "{missed}");
+    assert!((19_000 - 33 * 512 - 1_024..=19_000).contains(&missed), "{missed}");
 }
 
 /// Of twenty messages of 1 MiB, an unread subscription buffers five: it stops fetching once it
