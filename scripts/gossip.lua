@@ -37,6 +37,7 @@
 --     annotation.lead    In nanoseconds. "Sent at" is the time of the order stamp, and "Since sent" allows
 --                        for the lead if the frame carries it
 --     annotation.retain  1 for a retained value, 2 for a message that clears one
+--     annotation.after   The last message of the sender's earlier start, which followers get first
 --   copy                 A copy of a message in chunks. It has the fields of `rumor`, and manifest.length,
 --                        manifest.hash, annotation.topic and annotation.lead
 --   run                  Most copies of a stream between hosts. Each gets its id, text and links, and has
@@ -775,23 +776,31 @@ local function annotation(is_optional)
       content.declare(abbr, name)
       u64.declare(abbr .. ".age", "age")
       byte.declare(abbr .. ".retain", "retain")
+      id.declare(abbr .. ".after", "after")
+      u64.declare(abbr .. ".older_by", "older_by")
     end,
     read = function(part, reader)
       if is_optional and reader.at == reader.upto then return end
       local length = reader:length()
       if length > ANNOTATION_BYTES_MAX then refuse("an annotation of %d bytes", length) end
       local from = reader:take(length)
-      local within = setmetatable({ bytes = reader.bytes, at = from, upto = from + length }, Reader)
+      local within = setmetatable({ bytes = reader.bytes, at = from, upto = from + length, wire = reader.wire }, Reader)
       if length > 0 then part.given = read(content, within) end
       -- An age that is missing or invalid counts as none.
       local has_age, age = pcall(read, u64, within)
       part.age = has_age and age or nil
       if has_age and within.at < within.upto then part.retain = read(byte, within) end
+      local has_after, after = pcall(read, id, within)
+      part.after = part.retain and has_after and after or nil
+      local has_older_by, older_by = pcall(read, u64, within)
+      part.older_by = part.after and has_older_by and older_by or nil
     end,
     show = function(part, tree, tvb, abbr)
       if part.given then content.show(part.given, tree, tvb, abbr) end
       if part.age then u64.show(part.age, tree, tvb, abbr .. ".age") end
       if part.retain then byte.show(part.retain, tree, tvb, abbr .. ".retain") end
+      if part.after then id.show(part.after, tree, tvb, abbr .. ".after") end
+      if part.older_by then u64.show(part.older_by, tree, tvb, abbr .. ".older_by") end
     end,
   }
 end
@@ -814,6 +823,7 @@ local function say_annotation(rumor)
     .. (lead == UInt64.new(0) and "" or (", stamped %s ns ahead"):format(tostring(lead)))
     .. (age and age.value > UInt64.new(0) and (", %s ms old"):format(tostring(age.value)) or "")
     .. (retain and ({ ", retained", ", clears a retained value" })[retain.value] or "")
+    .. (rumor.annotation.after and ", after " .. rumor.annotation.after.value or "")
 end
 
 local function check_copy(copy, reader)

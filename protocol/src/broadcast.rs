@@ -42,5 +42,5 @@ mod transport;
 pub(crate) use coordinator::{
     Broadcast, Draft, Members, Presence, RUN_MAX, Reachability, Run, describe_discovery,
 };
-pub(crate) use flow_control::only_copies::OnlyCopies;
 pub(crate) use flow_control::send_window::window_max;
+pub(crate) use holders::{Absent, OnlyCopies};

@@ -331,6 +331,11 @@ impl Node {
         self.broadcast.store.get(id).map(|record| record.first_copy().stamp())
     }
 
+    /// Returns the message of an earlier start that a stored message names as its predecessor.
+    pub fn predecessor(&self, id: MessageId) -> Option<MessageId> {
+        self.broadcast.store.get(id)?.predecessor()
+    }
+
     /// Returns the last id of each range of known ids.
     pub fn last_known(&self) -> impl Iterator<Item = MessageId> {
         let ranges = self.broadcast.store.known().iter();

@@ -26,6 +26,7 @@
 //! | `record` | one member's record, and which of two wins |
 //! | `records` | all records, their fingerprint, and what readers see |
 //! | `merge` | applying records and verdicts; grace periods |
+//! | `missing` | members that may return, although their records are gone |
 //! | `exchange` | pushing changes, and comparing tables with peers |
 //! | `transfer` | reliable batches of records |
 //! | `roll_call` | finding failed members that no neighbour reports |
@@ -36,6 +37,7 @@ use std::time::Duration;
 
 use exchange::Peer;
 use merge::Grace;
+use missing::Unlisted;
 use record::{DEPARTED_LIFETIME_MS, Details, Record, Status};
 use records::Records;
 use roll_call::RollCall;
@@ -56,6 +58,7 @@ use crate::time::timers::Due;
 
 mod exchange;
 mod merge;
+mod missing;
 mod record;
 mod records;
 mod roll_call;
@@ -79,6 +82,8 @@ const NO_GRACE: bool = false;
 pub(crate) struct MemberTable {
     me: NodeId,
     records: Records,
+    /// The missing members that have no record.
+    unlisted: BTreeMap<NodeId, Unlisted>,
     /// A subset of membership's peers.
     peers: BTreeMap<NodeId, Peer>,
     table_time: TableTime,
@@ -180,6 +185,7 @@ impl MemberTable {
         Self {
             me: me.node,
             records,
+            unlisted: BTreeMap::new(),
             peers: BTreeMap::new(),
             table_time: TableTime { value: Duration::ZERO, advanced_at: fx.now },
             graces: BTreeSet::new(),
@@ -212,6 +218,11 @@ impl MemberTable {
         self.records.cursor.is_complete
     }
 
+    /// Returns the cursor of a reader that has seen every change.
+    pub(crate) fn cursor(&self) -> Cursor {
+        self.records.cursor
+    }
+
     pub(crate) fn has_failed_members(&self) -> bool {
         self.records.failed > 0
     }
@@ -235,6 +246,11 @@ impl MemberTable {
 
     pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
         Some(self.records.get(node)?.incarnation)
+    }
+
+    /// Iterates over the numbers under which this node's process has run before.
+    pub(crate) fn earlier_numbers(&self) -> impl Iterator<Item = NodeId> {
+        self.records.iter().filter(|it| it.is_other_run_of(self.own())).map(|record| record.node)
     }
 
     pub(crate) fn departure(&self, node: NodeId) -> Option<Departure> {
@@ -373,6 +389,7 @@ impl MemberTable {
 
         fx.counters.live_members = self.records.live as u64;
         fx.counters.failed_members = self.records.failed as u64;
+        fx.counters.missing_members = (self.records.failed + self.unlisted.len()) as u64;
 
         let settling_time =
             if self.is_current && self.is_caught_up { SETTLING_TIME } else { AWAY_MAX };
@@ -442,7 +459,11 @@ impl MemberTable {
         }
 
         self.table_time.value = self.table_time.value.saturating_add(elapsed);
-        let has_removed = self.records.expire(self.table_time.millis(), self.me);
+        let millis = self.table_time.millis();
+        if self.records.may_expire(millis) {
+            self.unlist(|record| record.expires_at().is_some_and(|at| at <= millis));
+        }
+        let has_removed = self.records.expire(millis, self.me);
         self.needs_flush |= has_removed;
         if has_removed && self.settling_since.is_none() {
             self.records.cursor.removals += 1;
@@ -451,6 +472,7 @@ impl MemberTable {
 
     /// Discards all records but the node's own.
     fn discard(&mut self, fx: &Effects) {
+        self.unlist(|_| true);
         let own = self.own().clone();
         self.records = Records::new(self.records.cursor.epoch.wrapping_add(1));
         self.records.insert(own, NO_GRACE);

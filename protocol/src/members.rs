@@ -67,6 +67,15 @@ pub struct Member {
     pub tags: Tags,
 }
 
+/// A member that has failed or not been heard of since a restart, and has neither left nor been
+/// forgotten. Not a stable API.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    pub node: NodeId,
+    pub name: Option<String>,
+}
+
 /// Whether a member is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -24,7 +24,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use isolation::Isolation;
 use report_once::ReportOnce;
 
 use crate::aggregation::Aggregation;
@@ -57,10 +56,12 @@ mod cluster;
 mod delivery;
 mod driver_counts;
 mod encoded;
-mod isolation;
+mod hold;
 mod members;
+mod missing;
 mod options;
 mod persistence;
+mod predecessor;
 pub(crate) mod queries;
 mod reachability;
 mod replicas;
@@ -95,7 +96,8 @@ pub struct Node {
     clocks: Option<Box<clocks::Clocks>>,
     /// `None` while the table is off.
     pub(crate) member_table: Option<Box<MemberTable>>,
-    isolation: Isolation,
+    /// Whether the node has had a live neighbour, in this start or a saved one.
+    has_joined: bool,
     /// Allocated if the node sends while it is cut off.
     only_copies: Option<Box<OnlyCopies>>,
     report_once: ReportOnce,
@@ -137,7 +139,7 @@ impl Node {
             options: None,
             clocks: None,
             member_table: None,
-            isolation: Isolation::default(),
+            has_joined: false,
             only_copies: None,
             report_once: ReportOnce::default(),
             last_was_in_session: false,
@@ -498,7 +500,7 @@ impl Node {
         for change in changes {
             self.report_link_to_table(change);
             if let LinkChange::Up(Link { node, state: LinkState::Alive, .. }) = change {
-                self.isolation = Isolation::Accounted;
+                self.has_joined = true;
                 self.compare_clock_with(node);
             }
         }
@@ -563,7 +565,6 @@ impl Node {
         self.tick_member_table(membership_ticked);
 
         if membership_ticked {
-            self.check_stranded();
             self.check_health(now);
         }
     }

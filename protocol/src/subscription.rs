@@ -181,8 +181,8 @@ pub struct Subscription {
 struct Scan {
     /// The slot after the newest message.
     end: u64,
-    /// The number of gaps that the node had declared.
-    gap_count: u64,
+    /// The number of waits that had ended without a new message of the sender.
+    ended_waits: u64,
     /// The version of the ledger.
     version: u64,
 }
@@ -472,17 +472,18 @@ impl Subscription {
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
-        // Retained values are ordered by stamp anyway, so they wait only for the first catch-up.
-        let must_wait = (self.next_value_slot.is_none() || broadcast.history.is_open())
-            && broadcast.holds_subscriptions(now.monotonic);
-        if self.skipped.positions().len() > 0 || must_wait {
+        if self.skipped.positions().len() > 0 || broadcast.holds_subscriptions(now.monotonic) {
             self.is_drained = false;
         } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
         } else {
             let store = &broadcast.store;
             self.find_pending(store);
-            entries = self.merge(now, broadcast, fill_bytes);
+            self.verify_positions(now, store);
+            // A consumer that stops within a batch must not keep a position of an earlier network.
+            if self.skipped.positions().len() == 0 {
+                entries = self.merge(now, broadcast, fill_bytes);
+            }
             self.prune(store, store.ledger.capacity(senders_max));
             self.is_drained = self.pending.is_empty();
         }
@@ -551,16 +552,16 @@ impl Subscription {
     fn find_pending(&mut self, store: &Store) {
         let ledger = &store.ledger;
         let end = store.messages.end;
-        let gap_count = ledger.gap_count();
-        // Scan only the new messages, unless a gap has appeared, some of them are already evicted,
+        let ended_waits = ledger.ended_waits();
+        // Scan only the new messages, unless a wait has ended, some of them are already evicted,
         // or scanning all senders is cheaper.
         let is_incremental = |last: &Scan| {
-            last.gap_count == gap_count
+            last.ended_waits == ended_waits
                 && (store.messages.first..=end).contains(&last.end)
                 && end - last.end <= ledger.len().max(STEPS_MAX) as u64
         };
 
-        let last = self.last_scan.replace(Scan { end, gap_count, version: ledger.version });
+        let last = self.last_scan.replace(Scan { end, ended_waits, version: ledger.version });
         if let Some(scan) = last.filter(is_incremental) {
             let arrived =
                 (scan.end..end).filter_map(|index| Some(store.at(Slot(index))?.id.origin));
@@ -616,7 +617,6 @@ impl Subscription {
         let store = &broadcast.store;
         let mut frontier = Vec::new();
         for origin in std::mem::take(&mut self.pending) {
-            self.verify_position(now, store, origin);
             frontier.extend(self.next_of(now, store, origin).map(Reverse));
         }
 
@@ -673,7 +673,8 @@ impl Subscription {
                 }
             }
 
-            let position = Position::new(stamp.id, Some(stamp.time));
+            let time = store.at(Slot(slot - 1)).map(Record::stamp);
+            let position = Position::new(stamp.id, time);
             return match wanted {
                 Some(_) => Progress::Yielded(position),
                 None => Progress::Skipped(position),
@@ -728,9 +729,16 @@ impl Subscription {
     /// would yield after `last`.
     fn successor(&self, now: Now, store: &Store, last: MessageId, slot: Slot) -> Option<Stamp> {
         let id = MessageId { sequence: last.sequence.checked_add(1)?, ..last };
-        let record = store.at(slot).filter(|record| record.id == id)?;
+        let record =
+            store.at(slot).filter(|it| it.id == id && !self.awaits_predecessor(store, id))?;
         let is_old = |start| store.date_at(slot).is_some_and(|date| date.is_before(start, now));
-        (!self.start.is_some_and(is_old)).then(|| Stamp { time: record.first_copy().stamp(), id })
+        (!self.start.is_some_and(is_old)).then(|| merge_stamp(store, record))
+    }
+
+    fn verify_positions(&mut self, now: Now, store: &Store) {
+        for origin in Vec::from_iter(self.unverified.intersection(&self.pending).copied()) {
+            self.verify_position(now, store, origin);
+        }
     }
 
     /// Forgets a resumed position if it belongs to an earlier network that used the same ids.
@@ -738,9 +746,6 @@ impl Subscription {
     /// one if a message at or before it is later than the position's stamp, or else than the read
     /// time of the resumed cursor.
     fn verify_position(&mut self, now: Now, store: &Store, origin: Origin) {
-        if !self.unverified.contains(&origin) {
-            return;
-        }
         let Some(Position { id, stamp_time }) = self.cursor.get(origin) else { return };
         let Some(time) = stamp_time.or(self.cursor.read_time()) else { return };
         let Some(more) = id.sequence.checked_sub(1) else { return };
@@ -782,8 +787,9 @@ impl Subscription {
         }
 
         if let Some(slot) = store.slot(id) {
-            let stamp = Stamp { time: store.at(slot)?.first_copy().stamp(), id };
-            return Some(Next::Message { stamp, slot: slot.0 });
+            let stamp = merge_stamp(store, store.at(slot)?);
+            let next = Next::Message { stamp, slot: slot.0 };
+            return (!self.awaits_predecessor(store, id)).then_some(next);
         }
 
         // The next message is not stored. Messages that were evicted, or that the node has given up
@@ -797,6 +803,14 @@ impl Subscription {
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
         (last > last_read).then_some(Next::Gap { first: id, last })
+    }
+
+    /// Whether a message follows one of an earlier start that this subscription has yet to get.
+    #[inline]
+    fn awaits_predecessor(&self, store: &Store, id: MessageId) -> bool {
+        store.ledger.awaited_predecessor(id).is_some_and(|predecessor| {
+            self.cursor.get(predecessor.origin).is_none_or(|position| position.id < predecessor)
+        })
     }
 
     /// Whether the consumer gets this message. A marker is skipped, like a message on another
@@ -819,6 +833,15 @@ impl Subscription {
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
         slot.0 < self.live_from || (record.repaired && broadcast.history.contains(slot))
     }
+}
+
+/// Returns the stamp by which a message is merged. A new start may have sent it before learning of
+/// the cluster's stamps, but it still follows its predecessor.
+#[inline]
+fn merge_stamp(store: &Store, record: &Record) -> Stamp {
+    let predecessor = record.predecessor().and_then(|id| store.get(id));
+    let floor = predecessor.map_or(0, |it| it.stamp().saturating_add(1));
+    Stamp { time: record.stamp().max(floor), id: record.id }
 }
 
 /// Returns the topic and the payload as a consumer sees them. The payload of a marker is empty.

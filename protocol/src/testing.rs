@@ -10,8 +10,6 @@ mod cluster_input;
 #[cfg(test)]
 mod custom_strategies;
 #[cfg(test)]
-mod early_gaps;
-#[cfg(test)]
 mod encryption;
 mod erratic;
 #[cfg(test)]
@@ -31,7 +29,6 @@ mod medium_messages;
 #[cfg(test)]
 pub(crate) mod network;
 #[cfg(test)]
-#[cfg(test)]
 mod parts;
 #[cfg(test)]
 mod promises;
@@ -50,6 +47,8 @@ pub(crate) mod session_peer;
 mod subscriptions;
 mod transfer_input;
 mod transfer_peers;
+#[cfg(test)]
+mod waiting_room;
 
 /// Re-exported for tests that check the key exchange against an independent use of the Noise
 /// library.

@@ -54,6 +54,7 @@ mod member_tables;
 mod observed;
 mod outages;
 mod pcapng;
+mod predecessors;
 mod quiescence;
 mod readiness;
 mod regions;

@@ -260,6 +260,9 @@ pub(crate) enum Health {
         not_caught_up: Box<[NotCaughtUp]>,
         /// The nodes that say that they wait through a partition.
         waiting_nodes: Box<[WaitingNode]>,
+        /// The members that the nodes on this host miss, up to 1,024. A node without a neighbour holds its
+        /// senders for them.
+        awaited_members: Box<[MissingMember]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -282,6 +285,15 @@ pub(crate) struct NotCaughtUp {
     pub(crate) name: Option<String>,
     /// What it is waiting for, in words; null if that is unknown.
     pub(crate) reason: Option<String>,
+}
+
+/// A member that has failed or not been heard of since a restart, and has neither left nor been forgotten.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct MissingMember {
+    /// The member's number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none.
+    pub(crate) name: Option<String>,
 }
 
 /// A node that holds back messages, because members may have a missing one behind a partition.

@@ -437,9 +437,10 @@ mod tests {
         let of_limits = rows.iter().map(|(_, counter, _)| *counter).filter(|name| !name.is_empty());
         let mut of_limits: Vec<&str> = of_limits.collect();
         // Counters without an entry of their own: a second one for `in_flight_max`, one bounded by
-        // the datagram size, and two for sessions.
+        // the datagram size, two for sessions, and one that follows the retention.
         of_limits.extend(["limit_in_flight_evicted", "limit_control_dropped"]);
         of_limits.extend(["limit_sessions_refused", "limit_waiting_dropped"]);
+        of_limits.push("limit_waiting_room_gaps");
         of_limits.sort_unstable();
         let mut there: Vec<&str> = Statistics::declared()
             .map(|it| it.name())

@@ -15,6 +15,7 @@ mod crashes;
 mod directories;
 mod handover;
 mod http_api;
+mod missing_members;
 mod partition_wait;
 mod pipe;
 mod rotation;

@@ -28,6 +28,7 @@ impl Builder {
         let mut peers = Vec::new();
         let mut stamp_clock = Vec::new();
         let mut tags = SavedTags::default();
+        let mut members = Vec::new();
         // A directory that has been used before holds the identity from the node's previous run.
         if let Some(bytes) = &contents.identity {
             let stored = Identity::decode(bytes);
@@ -40,6 +41,7 @@ impl Builder {
                 self.incarnation_after(stored.incarnation, &config.start.nonce);
             stamp_clock = stored.clock;
             tags = stored.tags;
+            members = stored.members;
 
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
@@ -60,6 +62,7 @@ impl Builder {
             clock: stamp_clock,
             tags,
             fingerprints: claim.fingerprints,
+            members,
         };
 
         let mut bound = self.bind_ports(&options, &cluster)?;
@@ -69,6 +72,7 @@ impl Builder {
             runtime.node.replace_tags(tags).map_err(SpawnError::Tags)?;
         }
         runtime.poll_former_peers();
+        runtime.node.restore_members(&identity.members);
 
         // Load the messages, the retained values and the clock that stamps messages. `open_storage`
         // needs the indexes of the messages and values, to know what is on disk already.

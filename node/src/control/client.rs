@@ -232,6 +232,12 @@ impl Client {
         self.ask_wrapped(names::PERSIST_TAGS, &(set, remove))
     }
 
+    /// Returns the members that have failed or not been heard of since a restart, and have neither left
+    /// nor been forgotten.
+    pub fn missing_members(&mut self) -> Result<Vec<members::Missing>, Error> {
+        self.ask_named(names::MISSING_MEMBERS, &())
+    }
+
     /// See [`Handle::forget_member`](crate::Handle::forget_member).
     pub fn forget_member(&mut self, node: NodeId) -> Result<TableResult<()>, Error> {
         self.ask_wrapped(names::FORGET_MEMBER, &node.0)

@@ -30,7 +30,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use gossip_protocol::members::Tags;
+use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{Monotonic, Node, PeerState};
 
 use super::admission::{Admission, Admitted, Refusal, SAVE_TIMEOUT};
@@ -103,6 +103,8 @@ pub(super) struct Journal {
     identity: Identity,
     is_identity_saved: bool,
     identity_checked_at: Monotonic,
+    /// [`Node::members_revision`] of the members in the identity.
+    members_revision: Option<members::Cursor>,
     /// The tags that the node was started with, before the saved changes.
     #[cfg_attr(not(feature = "control"), allow(dead_code, reason = "only clients save tags"))]
     configured_tags: Tags,
@@ -207,6 +209,7 @@ impl Journal {
             identity,
             is_identity_saved: true,
             identity_checked_at: Monotonic(0),
+            members_revision: None,
             configured_tags: Tags::new(),
             waiters: Vec::new(),
             unsaved_marks: BTreeSet::new(),
@@ -220,11 +223,17 @@ impl Journal {
         self.unsaved_marks.extend(indexes.inspect(|index| self.values.on_read(*index)));
     }
 
-    /// Notes the node's number, incarnation, stamp clock and neighbours, which may have changed.
+    /// Notes the node's number, incarnation, stamp clock, neighbours and members, which may have changed.
     pub(super) fn update_identity(&mut self, node: &Node) {
         let info = node.member_info();
         let alive = info.peers.iter().filter(|peer| peer.state == PeerState::Alive);
-        let identity = self.identity.updated(info.node, info.incarnation, node.save_clock(), alive);
+        let mut identity =
+            self.identity.updated(info.node, info.incarnation, node.save_clock(), alive);
+        if self.members_revision != node.members_revision() {
+            self.members_revision = node.members_revision();
+            identity.members = node.save_members();
+        }
+
         // A new incarnation is in the ids that senders get.
         self.is_urgent |= identity.incarnation != self.identity.incarnation;
         if identity != self.identity {

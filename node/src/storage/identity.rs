@@ -36,6 +36,9 @@ pub(crate) struct Identity {
     /// See [`claim`](super::claim). Releases up to 0.2.0 ignore them and write none, so keys may
     /// rotate during a rollback.
     pub(crate) fingerprints: Vec<String>,
+    /// The members that the node knew, from `Node::save_members`. Releases up to 0.2.0 ignore them and
+    /// write none.
+    pub(crate) members: Vec<u8>,
 }
 
 impl Identity {
@@ -43,8 +46,8 @@ impl Identity {
     /// ignores trailing bytes.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let tags = (TAGS_VERSION, &self.tags.0);
-        let Self { node, incarnation, peers, clock, fingerprints, .. } = self;
-        codec::encode(&(node, incarnation, peers, clock, tags, fingerprints))
+        let Self { node, incarnation, peers, clock, fingerprints, members, .. } = self;
+        codec::encode(&(node, incarnation, peers, clock, tags, fingerprints, members))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
@@ -58,11 +61,11 @@ impl Identity {
                 _ => return None,
             },
         };
-        let fingerprints = match rest {
-            [] => Vec::new(),
+        let (fingerprints, members) = match rest {
+            [] => Default::default(),
             rest => codec::decode_prefix(rest).ok()?.0,
         };
-        Some(Self { node, incarnation, peers, clock, tags, fingerprints })
+        Some(Self { node, incarnation, peers, clock, tags, fingerprints, members })
     }
 
     /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while
@@ -104,11 +107,12 @@ mod tests {
     }
 
     #[test]
-    fn fingerprints_follow_what_earlier_releases_read() {
+    fn fingerprints_and_members_follow_what_earlier_releases_read() {
         assert_eq!(Identity::decode(GOLDEN).unwrap().fingerprints, [""; 0]);
-        let bytes = [GOLDEN, b"\x02\x02ab\x02cd"].concat();
+        let bytes = [GOLDEN, b"\x02\x02ab\x02cd\x01m"].concat();
         let identity = Identity::decode(&bytes).unwrap();
         assert_eq!(identity.fingerprints, ["ab", "cd"]);
+        assert_eq!(identity.members, b"m");
         assert_eq!(identity.encode(), bytes);
         assert_eq!(Identity::decode(&bytes[..bytes.len() - 1]), None);
     }

@@ -210,6 +210,11 @@ impl<I: Items> Attempt<I> {
         lead_ends.unwrap_or_default().max(self.began + self.times.discovery)
     }
 
+    /// Returns whether the running members have not all had the time to find the node.
+    pub(super) fn is_new(&self, now: Monotonic) -> bool {
+        now < self.began + self.times.discovery
+    }
+
     /// Returns the time from which a comparison with a neighbour counts.
     pub(super) fn compares_from(&self, node: NodeId) -> Option<Monotonic> {
         Some(self.neighbours.get(&node)?.vouched_at.unwrap_or(self.found_by()))

@@ -16,6 +16,7 @@ use catch_up::{Mark, Owed};
 use delivery::Delivery;
 use gaps::Search;
 use history::History;
+use relay::Predecessor;
 use signals::Signals;
 
 use super::anti_entropy::{AntiEntropy, Context, heads};
@@ -72,6 +73,7 @@ pub(crate) struct Broadcast {
     pub(crate) emits_messages: bool,
     /// The sequence number of the last message that this incarnation accepted.
     pub(crate) sequence: u64,
+    predecessor: Option<Box<Predecessor>>,
     pub(crate) stamps: StampClock,
     pub(crate) holders: Holders,
     pub(crate) catch_up: CatchUp<Mark>,
@@ -204,6 +206,7 @@ impl Broadcast {
 
         self.holders.tick(fx, &self.store, &self.links);
         self.tick_expiry(fx);
+        self.tick_waiting_room(fx);
     }
 
     /// Returns when the next tick is due.
@@ -223,7 +226,6 @@ impl Broadcast {
 
     /// Moves what is batched or queued to the outbox, in order of priority. Call before each flush.
     pub(crate) fn flush(&mut self, fx: &mut Effects) {
-        self.check_room_behind_holes(fx);
         if std::mem::take(&mut self.recovery.repair.may_request) {
             self.recovery.repair.flush(fx, &self.store, &self.links, self.downloads.as_deref());
             self.downloads.iter_mut().for_each(|downloads| downloads.may_start = true);
@@ -398,7 +400,6 @@ impl Broadcast {
         // If the summary matches, the peer knows all messages that arrived here before this time.
         let known_before = anti_entropy.on_summary(&mut cx, from.node, summary);
         if let Some(known_before) = known_before {
-            self.history.has_compared = true;
             self.holders.on_equal_summary(fx, &self.store, &mut self.links, from, known_before);
         }
         // A shuffle partner lists ids as recent for longer, so its summary does not show what this
@@ -413,12 +414,10 @@ impl Broadcast {
     pub(crate) fn on_ranges(&mut self, fx: &mut Effects, from: Sender, ranges: &Ranges) {
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.on_ranges(&mut cx, from.node, ranges);
-        self.history.has_compared = true;
     }
 
     /// Handles the answer to one page of this node's listing.
     pub(crate) fn on_offer(&mut self, fx: &mut Effects, from: Sender, offer: &Offer) {
-        self.history.has_compared = true;
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         if let Some((began, offered)) = anti_entropy.on_offer(&mut cx, from.node, offer) {
             self.on_compared(from.node, began, offered);

@@ -38,7 +38,7 @@ use early::Early;
 use first_answer::RecentRate;
 
 use super::links::Links;
-use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers, offer_wait};
+use super::receive_window::{Pace, ReceiveWindow, Requests, Transfers};
 use super::store::Store;
 use super::transport::{Available, UPLOADS_MAX};
 use crate::config::Limits;
@@ -416,8 +416,7 @@ impl Downloads {
         let mut blocked_owners: Vec<NodeId> = Vec::new();
         let mut blocked_senders: Vec<Origin> = Vec::new();
         let mut timer = Due::default();
-        let window =
-            ReceiveWindow { limits: &fx.config.limits, store, repair, downloads: Some(self) };
+        let window = ReceiveWindow::new(fx, store, repair, Some(self));
 
         let index = self.waiting.iter().position(|id| {
             let is_pushed = pushed.is_some_and(|(pushed, _)| pushed == *id)
@@ -442,7 +441,7 @@ impl Downloads {
                 blocked_owners.push(*owner);
                 return false;
             }
-            if !is_pushed && !self.is_in_window(fx, &window, *id, manifest.length as usize) {
+            if !is_pushed && !self.is_in_window(&window, *id, manifest.length as usize) {
                 blocked_senders.push(id.origin);
                 timer.at(fx.now + PERIOD_MIN);
                 return false;
@@ -499,32 +498,17 @@ impl Downloads {
     }
 
     /// Returns whether the store has room for a message and, if repair has requested it, the link too.
-    fn is_in_window(
-        &self,
-        fx: &Effects,
-        window: &ReceiveWindow<'_, Self>,
-        id: MessageId,
-        bytes: usize,
-    ) -> bool {
-        if window.repair.first_from(id) == Some(id) {
+    fn is_in_window(&self, window: &ReceiveWindow<'_, Self>, id: MessageId, bytes: usize) -> bool {
+        let link_has_room = || {
             let earlier = self.by_id.range(MessageId { sequence: 0, ..id }..id);
             let requested =
                 earlier.filter(|(_, it)| it.request.is_some() && it.has_complete_source());
             let chunks: usize = requested.map(|(_, it)| it.missing() as usize).sum();
             chunks * CHUNK_BYTES < self.pace.window().max(WINDOW_MIN_BYTES)
-                && window.room(id, bytes) > 0
-        } else {
-            let ledger = &window.store.ledger;
-            let wait = offer_wait(fx);
-            let is_new = || ledger.stalled_since(id.origin).is_some_and(|at| fx.now < at + wait);
-            let hole = ledger.awaited(id.origin, 1, id.sequence - 1).next().filter(|_| is_new());
+        };
 
-            // The front never precedes the first hole, so the hole's bound is the tighter one.
-            match hole {
-                Some(hole) => window.room_behind(hole.first_id(), id, bytes) > 0,
-                None => window.room(id, bytes) > 0,
-            }
-        }
+        let is_requested = window.repair.first_from(id) == Some(id);
+        (!is_requested || link_has_room()) && window.room(id, bytes) > 0
     }
 
     /// Returns the complete source with the highest rate, other than `except`. A source that was

@@ -24,7 +24,7 @@
 //!   17 s it lags by a quarter of the retention, so the stream waits until the history has arrived.
 //!   Skipping slow peers avoids the wait, and a shorter retention age leaves less to fetch.
 //!
-//! `limit_in_flight_evicted` can also count a message that is still stored: a protected one may go
+//! `limit_in_flight_evicted` can also count a message that is still stored: one in the waiting room may go
 //! before a neighbour has fetched it.
 
 use std::time::Duration;
@@ -33,7 +33,7 @@ use back_pressure::{BackPressureState, LONG_PAUSE, RENEWAL, SLOW_RENEWAL};
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::{LinkRecord, Links};
-use super::store::{Mark, Slot, Store};
+use super::store::{Mark, Peers, Record, Slot, Store};
 use crate::config::{Limits, SlowPeers};
 use crate::datagram::extension::Pause;
 use crate::effects::Effects;
@@ -42,7 +42,6 @@ use crate::time::Monotonic;
 
 mod back_pressure;
 mod load;
-pub(crate) mod only_copies;
 pub(super) mod send_window;
 
 /// A lag that lasts this long gets fewer waves, which would otherwise fill a narrow uplink and
@@ -96,7 +95,7 @@ impl FlowControl {
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
     fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
-        // The backlog lies in the log, which may be down to 3/16 beside passed-over messages.
+        // The backlog lies in the log, which may be down to a quarter beside passed-over messages.
         let divisor = if store.is_mostly_passed_over() { 2 * LAG_DIVISOR } else { LAG_DIVISOR };
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, divisor)
     }
@@ -251,16 +250,9 @@ impl FlowControl {
     /// Evicts the oldest messages until the store is within its limits, and pauses this node if one
     /// of them was still in flight.
     pub(super) fn evict(&mut self, fx: &mut Effects, store: &mut Store, links: &mut Links) {
-        let mut evicted_in_flight = 0;
-        store.evict(&fx.config.limits, &mut fx.counters, |record, is_kept| {
-            let mut too_early = false;
-            for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
-                // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
-                let link = links.on_acked(copies.link, 1, record.in_flight_bytes());
-                too_early |= link.is_some_and(|link| link.is_retained_for());
-            }
-            evicted_in_flight += u64::from(too_early && !is_kept);
-        });
+        let mut neighbours = Neighbours { links, evicted_in_flight: 0 };
+        store.evict(fx.now, &fx.config.limits, &mut fx.counters, &mut neighbours);
+        let Neighbours { evicted_in_flight, .. } = neighbours;
 
         // A neighbour could not keep up, and may now miss these messages permanently.
         fx.counters.limit_in_flight_evicted += evicted_in_flight;
@@ -289,6 +281,28 @@ impl FlowControl {
             self.window.halve();
         }
         self.state(pause).activate(now, source);
+    }
+}
+
+/// The links during an eviction.
+struct Neighbours<'a> {
+    links: &'a mut Links,
+    evicted_in_flight: u64,
+}
+
+impl Peers for Neighbours<'_> {
+    fn may_lack(&self, record: &Record) -> bool {
+        self.links.may_lack(record)
+    }
+
+    fn on_left_log(&mut self, record: &Record, stays: bool) {
+        let mut too_early = false;
+        for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
+            // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
+            let link = self.links.on_acked(copies.link, 1, record.in_flight_bytes());
+            too_early |= link.is_some_and(|link| link.is_retained_for());
+        }
+        self.evicted_in_flight += u64::from(too_early && !stays);
     }
 }
 

@@ -1,7 +1,9 @@
-//! Knows which peers hold a message: for confirmed sends ([`receipts`]), and for a node that is
-//! stopping ([`handover`]).
+//! Knows which peers hold a message: for confirmed sends ([`receipts`]), for a node that was cut off
+//! ([`only_copies`]), and for one that is stopping ([`handover`]).
 
+pub(crate) use handover::Absent;
 use handover::{Evidence, Handover};
+pub(crate) use only_copies::OnlyCopies;
 use receipts::Receipts;
 use replicas::Context;
 
@@ -18,11 +20,13 @@ use crate::report::PeerState;
 use crate::time::Monotonic;
 
 mod handover;
+mod only_copies;
 mod receipts;
 mod replicas;
 mod watch;
 
-/// The most lost neighbours that a handover considers. Beyond that, the oldest is forgotten.
+/// The most lost neighbours that a handover considers, and the most other missing members. Beyond that,
+/// the oldest neighbour is forgotten.
 const LOST_MAX: usize = 256;
 
 #[derive(Debug, Default)]
@@ -178,9 +182,15 @@ impl Holders {
     }
 
     /// Starts the handover, unless it has begun already.
-    pub(crate) fn hand_over(&mut self, fx: &mut Effects, store: &Store, links: &Links) {
+    pub(crate) fn hand_over(
+        &mut self,
+        fx: &mut Effects,
+        store: &Store,
+        links: &Links,
+        missing: &[Absent],
+    ) {
         // Probe now, because the node may leave before its next tick.
-        let new = || Box::new(Handover::new(fx, store, links, &self.lost));
+        let new = || Box::new(Handover::new(fx, store, links, &self.lost, missing));
         self.handover.get_or_insert_with(new).tick(fx, store, links);
     }
 
@@ -275,7 +285,7 @@ pub(super) fn pass_on_spared(
 
     let is_settled = |record: &Record| links.alive().all(|link| record.is_settled_on(link.id));
     let settled = store.spared().take(receipts::IDS_MAX).filter(|(_, record)| {
-        is_settled(record)
+        !links.may_lack(record)
             && !record.is_unshared()
             && !transport.is_uploading_to_others(record.id, fx.config.node)
     });
@@ -289,10 +299,14 @@ pub(super) fn pass_on_spared(
         store.rotate_spared(slot);
     }
 
-    let next = Vec::from_iter(store.spared().take(receipts::IDS_MAX));
+    let next = store.spared().take(receipts::IDS_MAX).map(|(_, record)| record);
+    probe_unsettled(fx, links, &Vec::from_iter(next));
+}
+
+/// Asks each live neighbour for those of the messages that it has not answered for.
+fn probe_unsettled(fx: &mut Effects, links: &Links, records: &[&Record]) {
     for link in links.alive() {
-        let unsettled =
-            next.iter().map(|(_, record)| record).filter(|record| !record.is_settled_on(link.id));
+        let unsettled = records.iter().filter(|record| !record.is_settled_on(link.id));
         let ids: Vec<MessageId> = unsettled.map(|record| record.id).collect();
         if !ids.is_empty() {
             fx.counters.haves_sent += 1;

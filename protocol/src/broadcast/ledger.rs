@@ -26,7 +26,7 @@ use room::Room;
 use crate::datagram::extension::Unsent;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::set::{Checksum, IdRange, Ids};
-use crate::ids::{MessageId, NodeId, Origin};
+use crate::ids::{Incarnation, MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 
 mod date;
@@ -36,6 +36,7 @@ mod exhaustive;
 mod gaps;
 mod horizon;
 mod room;
+mod successors;
 
 pub(crate) use date::{Date, Moment};
 pub(crate) use entry::{Entry, Slot};
@@ -94,6 +95,21 @@ impl Ledger {
     /// Returns the ids of the stored messages.
     pub(crate) fn held(&self) -> Ids<'_, Entry> {
         Ids::new(&self.entries, |entry| &entry.held)
+    }
+
+    /// Returns the last message that is stored or awaited, of a node's starts before the incarnation
+    /// `before`. Naming one that is gone would only give a gap to those who have never heard of it.
+    pub(crate) fn last_before(&self, node: NodeId, before: Incarnation) -> Option<MessageId> {
+        let entries = self.entries.iter_from(Origin { node, incarnation: 0 });
+        let earlier =
+            entries.take_while(|(origin, _)| *origin < Origin { node, incarnation: before });
+
+        let last_ids = earlier.filter_map(|(origin, entry)| {
+            let awaited = self.awaited(origin, 1, u64::MAX).last().and_then(|ids| ids.last());
+            let held = entry.held.ranges().last().map(|(_, last)| *last);
+            Some(MessageId { origin, sequence: awaited.max(held)? })
+        });
+        last_ids.last()
     }
 
     pub(crate) fn find(&self, id: MessageId) -> Lookup {
@@ -207,14 +223,18 @@ impl Ledger {
         self.holes -= entry.holes();
         self.storing -= usize::from(!entry.is_idle());
         let held_back = entry.first_held_back();
+        let has_timer = entry.has_timer;
 
         let result = change(entry);
-        if let Some(sequence) = held_back.filter(|it| *it <= entry.complete_up_to()) {
-            self.gaps.get_or_insert_default().unblocked.push(MessageId { origin, sequence });
-        }
-
         self.holes += entry.holes();
         self.storing += usize::from(!entry.is_idle());
+
+        if let Some(sequence) = held_back {
+            self.note_released(MessageId { origin, sequence });
+        }
+        if has_timer {
+            self.release_successors(origin);
+        }
         result
     }
 }

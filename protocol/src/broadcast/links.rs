@@ -14,6 +14,7 @@ use health::{LinkHealth, echo_age_max};
 use in_flight::InFlight;
 
 use super::ledger::Slot;
+use super::store::Record;
 use super::strategy::Partners;
 use crate::config::Timing;
 use crate::effects::Effects;
@@ -49,6 +50,8 @@ pub(crate) struct Links {
     /// Whether senders are paused because a neighbour seems to lag. Probes are then sent sooner, in
     /// case the neighbour has the messages but has not acknowledged them.
     pub(crate) has_lag: bool,
+    /// Whether the node has only just found a neighbour, so that others may be about to follow.
+    pub(crate) expects_more: bool,
     /// The batch time in microseconds, which peers are presumed to have too.
     pub(crate) batch_us: u32,
     /// All nodes of the network if the strategy may send to any of them over a virtual link
@@ -132,6 +135,17 @@ impl Links {
         self.by_node.on_removed(node);
         let gone = self.list.remove(index);
         self.in_flight = self.in_flight.saturating_sub(gone.in_flight.messages.into());
+    }
+
+    /// Returns whether a neighbour that messages are retained for, or one that is about to follow, may lack
+    /// a message.
+    pub(crate) fn may_lack(&self, message: &Record) -> bool {
+        let lacks = |it: &LinkRecord| {
+            it.is_retained_for
+                && it.known_before <= message.arrived
+                && !message.is_settled_on(it.link.id)
+        };
+        self.expects_more || self.list.iter().any(lacks)
     }
 
     /// Notes that a link id is in use.

@@ -1,12 +1,15 @@
 //! The receive window: how much a node requests at a time.
 //!
-//! It has two bounds, like TCP's. The *store* keeps only a sixteenth of its retention for messages
-//! that wait behind a missing one, so no more is requested beyond a sender's *front*: the first message
-//! that is being fetched. The *link* gets twice what it has delivered in a round trip; see [`Pace`].
+//! It has two bounds, like TCP's. A fetch must not fill the *store's* waiting room by itself, so at
+//! most a sixteenth of the retention is requested beyond a sender's *front*: the first message that is
+//! being fetched. The *link* gets twice what it has delivered in a round trip; see [`Pace`].
 //!
 //! Say that 8.3 to 8.9 are on offer, with 1.5 MiB each, and the sixteenth is 4 MiB. The node fetches
 //! 8.3, the front, with 8.4 and 8.5, and starts 8.6 once 8.3 has arrived. The front is always allowed,
-//! however large. Nobody offers 8.1 and 8.2, so they close it only for the [`offer_wait`].
+//! however large. Nobody offers 8.1 and 8.2, so they close it only for the [`offer_wait`], in which a
+//! search can find a distant holder, and not at all if a peer is known to have evicted them.
+//!
+//! A new start's messages are held back by its predecessor, so that one's front closes their window too.
 //!
 //! Senders take turns, and share the sixteenth equally. A small retention therefore slows a fetch
 //! over a long path. Pushed messages and requests for their lost chunks do not wait for the window,
@@ -14,7 +17,7 @@
 
 use std::time::Duration;
 
-use super::store::{Store, Usage, held_back_share};
+use super::store::{Store, Usage};
 use crate::config::Limits;
 use crate::effects::Effects;
 use crate::ids::MessageId;
@@ -23,8 +26,15 @@ use crate::time::Monotonic;
 
 /// The senders that are being fetched get equal parts of the sixteenth, but no more parts than this.
 const SENDERS_MAX: usize = 64;
+/// The window looks back over this many earlier starts.
+const PREDECESSORS_MAX: usize = 8;
 /// A busy host answers in bursts, so a shorter round trip would show too little of its rate.
 const ROUND_MIN: Duration = Duration::from_millis(5);
+
+/// Returns that sixteenth, which is half of what may be held back in the waiting room.
+pub(super) fn ahead_max(limits: &Limits) -> Usage {
+    Usage::fraction(limits, 16)
+}
 
 /// Returns for how long a hole closes the window without an offer. An announcement may overtake the
 /// comparison of ids that finds its sender's backlog, and a source may be restarting.
@@ -55,23 +65,35 @@ pub(super) trait Transfers {
 
 /// The store's bound. It has no state of its own.
 pub(super) struct ReceiveWindow<'a, T> {
-    pub(super) limits: &'a Limits,
-    pub(super) store: &'a Store,
+    limits: &'a Limits,
+    store: &'a Store,
     pub(super) repair: &'a dyn Requests,
-    pub(super) downloads: Option<&'a T>,
+    downloads: Option<&'a T>,
+    /// A hole that has made no progress since before this time no longer closes the window.
+    stale_before: Monotonic,
 }
 
-impl<T: Transfers> ReceiveWindow<'_, T> {
+impl<'a, T: Transfers> ReceiveWindow<'a, T> {
+    pub(super) fn new(
+        fx: &'a Effects,
+        store: &'a Store,
+        repair: &'a dyn Requests,
+        downloads: Option<&'a T>,
+    ) -> Self {
+        let stale_before = fx.now - offer_wait(fx);
+        Self { limits: &fx.config.limits, store, repair, downloads, stale_before }
+    }
+
     /// Returns how many messages of `bytes` each may be requested, from `id` on.
     pub(super) fn room(&self, id: MessageId, bytes: usize) -> u64 {
-        match self.front_before(id) {
+        match self.waiting_successor(id).or_else(|| self.front_before(id)) {
             Some(front) => self.room_behind(front, id, bytes),
             None => 1 + self.part().holds(bytes),
         }
     }
 
     /// Like [`ReceiveWindow::room`], for an earlier message of the same sender as the `front`.
-    pub(super) fn room_behind(&self, front: MessageId, id: MessageId, bytes: usize) -> u64 {
+    fn room_behind(&self, front: MessageId, id: MessageId, bytes: usize) -> u64 {
         debug_assert!(front.origin == id.origin && front < id);
         let part = self.part();
         let Some(between) = IdRange::between(front.sequence, id) else { return part.holds(bytes) };
@@ -117,6 +139,19 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
             .map(|(_, bytes)| Usage::estimate(1, bytes))
     }
 
+    /// Returns an earlier message of `id`'s sender whose predecessors are still being fetched.
+    fn waiting_successor(&self, id: MessageId) -> Option<MessageId> {
+        let first_wait = |origin| self.store.ledger.successors_of(origin).next();
+        let (successor, predecessor) = first_wait(id.origin).filter(|(it, _)| *it < id)?;
+
+        let earlier = |it: &MessageId| Some(first_wait(it.origin)?.1);
+        std::iter::successors(Some(predecessor), earlier)
+            .take(PREDECESSORS_MAX)
+            .map(|last| MessageId { sequence: last.sequence.saturating_add(1), ..last })
+            .any(|next| self.front_before(next).is_some())
+            .then_some(successor)
+    }
+
     /// Returns the front of `id`'s sender, if it precedes `id`. No subscription waits for a message
     /// that was given up.
     fn front_before(&self, id: MessageId) -> Option<MessageId> {
@@ -125,7 +160,16 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
 
         let started = self.first_started(earlier.first_id()).filter(|first| *first < id);
         let offered = self.repair.first_unrequested(self.store, earlier);
-        offered.into_iter().chain(started).min()
+        let front = offered.into_iter().chain(started).min();
+        self.new_hole_before(front.unwrap_or(id)).or(front)
+    }
+
+    /// Returns the first awaited message before `id`, if a holder may yet offer it.
+    fn new_hole_before(&self, id: MessageId) -> Option<MessageId> {
+        let ledger = &self.store.ledger;
+        let after_evicted = ledger.last_evicted(id.origin).checked_add(1)?;
+        let hole = ledger.awaited(id.origin, after_evicted, id.sequence - 1).next()?;
+        (ledger.stalled_since(id.origin)? > self.stale_before).then_some(hole.first_id())
     }
 
     /// Returns the first message from `first` on that has a request, or a download that is under way.
@@ -141,7 +185,7 @@ impl<T: Transfers> ReceiveWindow<'_, T> {
             |id: &MessageId| self.first_started(MessageId { sequence: u64::MAX, ..*id });
         let senders = std::iter::successors(first_sender, next_sender).take(SENDERS_MAX).count();
 
-        held_back_share(self.limits) / senders.max(1) as u64
+        ahead_max(self.limits) / senders.max(1) as u64
     }
 }
 

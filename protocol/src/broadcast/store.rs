@@ -8,22 +8,20 @@
 //! consecutive slots, or among those that are `kept` after they have left the log.
 
 mod age;
-mod endangered;
 mod eviction;
 mod kept;
 mod large;
 mod log;
-mod protected;
 mod record;
 mod saved;
 mod usage;
 mod values;
-mod waits;
+mod waiting_room;
 
 use std::ops::Range;
 
-pub(crate) use eviction::RECENT_DIVISOR;
 use eviction::Stamps;
+pub(crate) use eviction::{Peers, RECENT_DIVISOR};
 use kept::{Kept, Own};
 use large::Large;
 use log::Log;
@@ -31,12 +29,12 @@ pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 pub(crate) use usage::Usage;
 use values::Values;
-use waits::EndedWaits;
-pub(crate) use waits::held_back_share;
+use waiting_room::WaitingRoom;
 
 use super::ledger::{Date, Entry, Ledger};
 pub(crate) use super::ledger::{Lookup, Slot};
 use crate::config::Limits;
+use crate::datagram::annotation::Annotation;
 use crate::datagram::extension::Unsent;
 use crate::datagram::frame::Rumor;
 use crate::ids::set::{Checksum, IdRange, Ids};
@@ -66,8 +64,8 @@ pub(crate) struct Store {
     own: Own,
     /// Allocated when the store is first full.
     stamps: Option<Box<Stamps>>,
-    ended_waits: Option<Box<EndedWaits>>,
-    /// Whether the only copy of an own message is spared. With repair off, nobody would fetch it.
+    room: Option<Box<WaitingRoom>>,
+    /// Whether own messages that a peer lacks are spared. With repair off, nobody would fetch it.
     pub(crate) spares: bool,
     /// Counts the changes that a disk needs beside those of the log.
     pub(crate) revision: u64,
@@ -140,7 +138,7 @@ impl Store {
         kept.map(|(slot, record)| (Slot(*slot), record)).chain(log)
     }
 
-    /// Like [`Store::records_from`], for the messages that count against the limits.
+    /// Like [`Store::records_from`], without the messages that outlast eviction.
     pub(crate) fn retention_from(
         &self,
         first: u64,
@@ -150,7 +148,7 @@ impl Store {
 
     /// Returns the number of messages that count against the limits.
     pub(crate) fn len(&self) -> usize {
-        self.messages.len() + self.kept.as_ref().map_or(0, |kept| kept.passed_over_count())
+        self.messages.len() + self.kept.as_ref().map_or(0, |kept| kept.passed_over.len())
     }
 
     /// Returns their bytes.
@@ -347,7 +345,11 @@ impl Store {
             self.track_large(slot, &arrival.rumor);
             self.track_value(slot, &arrival.rumor);
 
-            first.get_or_insert((id, arrival.arrived));
+            // A run has one annotation.
+            if first.is_none() {
+                first = Some((id, arrival.arrived));
+                self.track_predecessor(arrival.arrived, &arrival.rumor);
+            }
             stamp = stamp.max(arrival.rumor.stamp());
         }
 
@@ -356,6 +358,22 @@ impl Store {
             self.ledger.insert(now, ids, Slot(start), stamp);
         }
         start..self.messages.end
+    }
+
+    /// Holds a new message back if it names a predecessor that is missing.
+    fn track_predecessor(&mut self, now: Monotonic, rumor: &Rumor<'_>) {
+        if let Some((predecessor, older_by)) = Annotation::predecessor(rumor.annotation) {
+            let older_by_ns = u64::try_from(older_by.as_nanos()).unwrap_or(u64::MAX);
+            let sent_at = Wall(rumor.sent_at.0.saturating_sub(older_by_ns));
+            let age = rumor.age().saturating_add(older_by);
+            let date = Date::new(predecessor.sequence, sent_at, now, age);
+            self.ledger.order_after(now, rumor.id, date, predecessor);
+        }
+    }
+
+    /// Returns all that has ever arrived.
+    pub(crate) fn arrived(&self) -> Usage {
+        Usage { messages: self.messages.end, bytes: self.left_log_bytes + self.log_bytes as u64 }
     }
 
     /// Records an unknown message without storing it, so that later copies are ignored, and reports
@@ -459,7 +477,7 @@ mod tests {
     /// limit.
     fn evict(store: &mut Store, limits: &Limits) -> (u64, u64) {
         let mut counters = Recorded::default();
-        store.evict(limits, &mut counters, |_, _| ());
+        store.evict(Monotonic(0), limits, &mut counters, &mut ());
         (counters.limit_messages_evicted, counters.limit_bytes_evicted)
     }
 
@@ -501,7 +519,7 @@ mod tests {
     fn kept_value_leaves_the_slot_list() {
         use crate::datagram::annotation::{Annotation, Retain};
         let (mut store, mut value) = (Store::default(), Arrival::of(id(1), b"x", 1, &[1]));
-        let annotation = Annotation { lead_ns: 0, topic: "a" }.encode_with(Retain::Value);
+        let annotation = Annotation { lead_ns: 0, topic: "a" }.encode_with(Retain::Value, None);
         value.rumor.annotation = &annotation;
         store.insert(&value, SentCopies::default());
         insert(&mut store, 2, "apple");

@@ -1,18 +1,20 @@
 //! Annotations: what a copy of a message carries beyond the fields of wire version 2, namely its
-//! topic, its clock lead, its age and whether it is retained.
+//! topic, its clock lead, its age, whether it is retained, and which message it follows.
 //!
 //! On the wire, a copy's time field holds its *order stamp*, the timestamp by which messages are
 //! ordered, so a copy without its annotation has it too. The stamp normally equals
 //! the send time. If the origin had seen a later stamp, the *lead* says by how much the stamp is
 //! ahead of the send time.
 //!
-//! An annotation encodes, in order, the lead, the topic, the age in milliseconds and [`Retain`].
-//! The last two fields are optional.
+//! An annotation encodes, in order, the lead, the topic, the age in milliseconds, [`Retain`], the
+//! id of the message's *predecessor* from an earlier start, and how much older that is. All but the first
+//! two fields are optional.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::datagram::codec;
+use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 
 /// The maximum size of an encoded annotation. It leaves room for fields that later releases add,
@@ -51,28 +53,49 @@ impl<'a> Annotation<'a> {
         }
     }
 
-    /// Like [`Annotation::encode`], for a new message that may be retained.
-    pub(crate) fn encode_with(self, retain: Retain) -> Vec<u8> {
+    /// Like [`Annotation::encode`], for a new message that may be retained or have a predecessor.
+    /// That comes with its age.
+    pub(crate) fn encode_with(
+        self,
+        retain: Retain,
+        predecessor: Option<(MessageId, Duration)>,
+    ) -> Vec<u8> {
         let age_ms = 0u64;
-        match retain {
-            Retain::No => self.encode(),
-            _ => codec::encode(&(self.lead_ns, self.topic, age_ms, retain as u8)),
+        let fields = (self.lead_ns, self.topic, age_ms, retain as u8);
+        match (retain, predecessor) {
+            (Retain::No, None) => self.encode(),
+            (_, None) => codec::encode(&fields),
+            (_, Some((id, age))) if age < ANNOTATED_AGE_MIN => codec::encode(&(fields, id)),
+            (_, Some((id, age))) => codec::encode(&(fields, id, millis(age))),
         }
     }
 
     /// Decodes the [`Retain`] field. If it is missing or unknown, the message is an ordinary one.
     #[inline]
     pub(crate) fn retain(bytes: &[u8]) -> Retain {
-        if bytes.is_empty() {
-            return Retain::No;
-        }
-        let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
-        let after_age = rest.map(|rest| split_age(rest).1);
-        match after_age {
-            Some([1, ..]) => Retain::Value,
-            Some([2, ..]) => Retain::Marker,
+        match Annotation::after_age(bytes) {
+            [1, ..] => Retain::Value,
+            [2, ..] => Retain::Marker,
             _ => Retain::No,
         }
+    }
+
+    /// Decodes the last message of the start that the message's sender has replaced, if it names one.
+    /// That message is older by at least the returned time.
+    #[inline]
+    pub(crate) fn predecessor(bytes: &[u8]) -> Option<(MessageId, Duration)> {
+        let [_retain, rest @ ..] = Annotation::after_age(bytes) else { return None };
+        let (id, used) = codec::decode_prefix(rest).ok()?;
+        Some((id, Duration::from_millis(split_age(&rest[used..]).0)))
+    }
+
+    #[inline]
+    fn after_age(bytes: &[u8]) -> &[u8] {
+        if bytes.is_empty() {
+            return bytes;
+        }
+        let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
+        rest.map_or(&[], |rest| split_age(rest).1)
     }
 
     /// Decodes and validates untrusted bytes.
@@ -123,8 +146,7 @@ impl<'a> Annotation<'a> {
     /// Returns `bytes` with another age, or `None` if that would exceed the size limit.
     pub(crate) fn with_age(bytes: &[u8], age: Duration) -> Option<Vec<u8>> {
         let (Annotation { lead_ns, topic }, rest) = Annotation::split(bytes)?;
-        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-        let mut aged = codec::encode(&(lead_ns, topic, age_ms));
+        let mut aged = codec::encode(&(lead_ns, topic, millis(age)));
         let (_, later_fields) = split_age(rest);
         aged.extend_from_slice(later_fields);
         (aged.len() <= ANNOTATION_BYTES_MAX).then_some(aged)
@@ -147,6 +169,10 @@ impl<'a> Annotation<'a> {
 /// Splits the bytes after the topic into the age in milliseconds and any later fields.
 fn split_age(bytes: &[u8]) -> (u64, &[u8]) {
     codec::decode_prefix(bytes).map_or((0, &[]), |(age_ms, used)| (age_ms, &bytes[used..]))
+}
+
+fn millis(age: Duration) -> u64 {
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -176,7 +202,11 @@ mod tests {
             // Setting the age changes no other field.
             let age = Duration::from_millis(rng.random::<u64>() >> rng.random_range(0..64));
             let retain = [Retain::No, Retain::Value, Retain::Marker][rng.random_range(0..3)];
-            let retained = annotation.encode_with(retain);
+            let older_by = Duration::from_secs(rng.random_range(0..3));
+            let predecessor = MessageId::new(rng.random(), rng.random(), rng.random());
+            let predecessor = rng.random_bool(0.5).then_some((predecessor, older_by));
+            let retained = annotation.encode_with(retain, predecessor);
+            assert_eq!(Annotation::predecessor(&retained), predecessor);
             assert_eq!(Annotation::parse(&retained), Some(annotation));
             assert_eq!(Annotation::retain(&retained), retain);
             for bytes in [retained].into_iter().chain(parsed.map(|_| bytes.clone())) {
@@ -184,6 +214,7 @@ mod tests {
                 assert_eq!(Annotation::parse(&aged), Annotation::parse(&bytes));
                 assert_eq!(Annotation::age(&aged), age);
                 assert_eq!(Annotation::retain(&aged), Annotation::retain(&bytes));
+                assert_eq!(Annotation::predecessor(&aged), Annotation::predecessor(&bytes));
             }
         }
     }

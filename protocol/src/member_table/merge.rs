@@ -237,6 +237,7 @@ impl MemberTable {
             self.refuted_at = Some(fx.now);
         }
 
+        self.on_listed(&record);
         self.records.insert(record, grace.is_some());
         self.push(node);
         match grace {
@@ -314,12 +315,7 @@ impl MemberTable {
     }
 }
 
-/// Whether `record` is from an earlier run of the process behind `new`: it has another number, but
-/// the same address and name. A record that is already forgotten does not count.
+/// Whether `record` is from an earlier run of the process behind `new`, and not forgotten yet.
 fn is_earlier_run(record: &Record, new: &Record) -> bool {
-    record.addr.is_some()
-        && record.addr == new.addr
-        && record.node != new.node
-        && !matches!(record.status, Status::Forgotten(_))
-        && record.details().name == new.details().name
+    !matches!(record.status, Status::Forgotten(_)) && record.is_other_run_of(new)
 }

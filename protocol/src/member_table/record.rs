@@ -113,6 +113,15 @@ impl Record {
         self.status == Status::Alive
     }
 
+    /// Whether both are runs of one process that picks a new number at each start: they have the same
+    /// address and name.
+    pub(super) fn is_other_run_of(&self, other: &Self) -> bool {
+        self.addr.is_some()
+            && self.addr == other.addr
+            && self.node != other.node
+            && self.details().name == other.details().name
+    }
+
     /// How the member's run ended, if that is certain: it left, or failed and was replaced.
     pub(super) fn ending(&self) -> Option<State> {
         match self.status {

@@ -143,9 +143,13 @@ impl Records {
         }
     }
 
+    pub(super) fn may_expire(&self, table_time: u64) -> bool {
+        self.next_expiry.is_some_and(|at| at <= table_time)
+    }
+
     /// Removes the expired records, except that of `me`. Returns whether there were any.
     pub(super) fn expire(&mut self, table_time: u64, me: NodeId) -> bool {
-        if self.next_expiry.is_none_or(|at| at > table_time) {
+        if !self.may_expire(table_time) {
             return false;
         }
 

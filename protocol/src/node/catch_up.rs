@@ -222,6 +222,9 @@ impl Node {
             membership.needs_summary.extend(vouched_for);
             self.send_summaries(SummaryCause::Reply);
         }
+        if is_done {
+            self.find_predecessor();
+        }
     }
 }
 

@@ -63,6 +63,7 @@ impl Node {
             more = &more[..index];
         }
 
+        self.before_send();
         let draft = Draft { topic: topic.as_str(), retain: Retain::No, payload, more, relays };
         let ids = self.broadcast.send(&mut self.fx, draft);
         // `ids.more` is the number of ids after the first.
@@ -100,9 +101,9 @@ impl Node {
 
     /// Returns the subscription's next items. Call it until the batch is empty.
     ///
-    /// Each sender's messages come in order, and each id is either delivered once or inside a gap.
-    /// Messages that are stored together come in stamp order. If a node that is catching up has
-    /// earlier messages to fetch, it yields nothing until they arrive, for at most five seconds,
+    /// Each sender's messages come in order, after those of the start that it replaced, and each id is
+    /// either delivered once or inside a gap. Messages that are stored together come in stamp order. A
+    /// node that has just started yields nothing while it fetches its history, for at most one gap timeout,
     /// or until its store is about to evict unread messages.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         self.read_with(now, subscription, |_, payload| payload.to_vec())
@@ -168,8 +169,9 @@ impl Node {
     pub fn hand_over(&mut self, now: Now) {
         self.fx.set_time(now);
         if self.fx.config.spreading.repair {
+            let missing = self.absent_members();
             let Broadcast { holders, store, links, .. } = &mut self.broadcast;
-            holders.hand_over(&mut self.fx, store, links);
+            holders.hand_over(&mut self.fx, store, links, &missing);
         }
     }
 
@@ -186,8 +188,8 @@ impl Node {
     /// Returns the stored messages that may be lost if this node stops now, newest first.
     ///
     /// These are its own messages that no other node is known to have stored. Once the
-    /// [handover](Node::hand_over) has begun, they include any message that a neighbour or a dead
-    /// peer may lack, unless a neighbour that is not stopping has confirmed that it keeps it.
+    /// [handover](Node::hand_over) has begun, they include any message that a neighbour or a missing
+    /// member may lack, unless a neighbour that is not stopping has confirmed that it keeps it.
     ///
     /// There are none if the node is meant to be alone, or if repair is off, because nothing is
     /// acknowledged then.
@@ -201,7 +203,7 @@ impl Node {
         })
     }
 
-    /// Returns the neighbours and dead peers that may lack an [unshared](Node::unshared) message,
+    /// Returns the neighbours and missing members that may lack an [unshared](Node::unshared) message,
     /// in ascending order. There are none before the [handover](Node::hand_over).
     #[must_use]
     pub fn unserved_peers(&self) -> Vec<NodeId> {
@@ -213,15 +215,19 @@ impl Node {
     }
 
     /// False if repair is off, or if the node is meant to be alone and has no current or former
-    /// neighbour.
+    /// neighbour, and no missing member.
     fn needs_handover(&self) -> bool {
-        let is_alone =
-            self.is_ready() && self.membership.peers.iter().all(|it| it.state().is_none());
+        let is_alone = self.is_ready()
+            && self.membership.peers.iter().all(|it| it.state().is_none())
+            && self.missing().next().is_none();
         self.fx.config.spreading.repair && !is_alone
     }
 
+    /// A missing member that is no present or former neighbour counts as dead.
     fn state_of(&self, node: NodeId) -> Option<PeerState> {
-        self.membership.peers.get(node)?.state()
+        let is_missing = || self.member_table.as_ref().is_some_and(|it| it.is_missing(node));
+        let state = self.membership.peers.get(node).and_then(|peer| peer.state());
+        state.or_else(|| is_missing().then_some(PeerState::Dead))
     }
 
     /// Handles a peer's report that it has refused these messages, keeps them, or stores them but

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Node;
-use super::isolation::Isolation;
 use crate::datagram::members::TableFrame;
 use crate::ids::link::LinkChange;
 use crate::ids::{NodeId, PeerAddr};
@@ -152,7 +151,6 @@ impl Node {
         let Some(table) = self.member_table.as_mut().filter(|it| it.needs_flush()) else { return };
         for node in std::mem::take(&mut table.forgotten) {
             self.membership.forget_dead(node);
-            self.isolation = Isolation::Accounted;
         }
         self.sync_layers();
 

@@ -92,4 +92,8 @@ impl Reachability for View<'_> {
         }
         unreachable
     }
+
+    fn has_other_members(&self) -> bool {
+        self.table.has_other_members()
+    }
 }

@@ -110,6 +110,7 @@ impl Node {
     pub(super) fn send_draft(&mut self, now: Now, draft: Draft<'_>) -> Result<MessageId, Refused> {
         self.fx.set_time(now);
         self.check(draft.payload, draft.relays)?;
+        self.before_send();
         Ok(self.broadcast.send(&mut self.fx, draft).first_id())
     }
 }

@@ -64,6 +64,8 @@ with_statistics! {
         pub live_members: u64 as Gauge,
         /// Failed members in the member table.
         pub failed_members: u64 as Gauge,
+        /// Members that have failed or not been heard of since a restart, and have neither left nor been forgotten.
+        pub missing_members: u64 as Gauge,
         /// Records of members that were dropped because the member table was full.
         pub members_dropped: u64 as Counter,
         /// Copies that the flood sent without their payload, because the path was full or the peer behind.
@@ -80,6 +82,8 @@ with_statistics! {
         pub senders_held_for_disk: u64 as Gauge,
         /// 1 while senders are held because the node is or was cut off, and only it has most of its messages.
         pub senders_held_for_only_copies: u64 as Gauge,
+        /// Times that missing messages were given up because those behind them filled the waiting room.
+        pub limit_waiting_room_gaps: u64 as Counter,
         /// The age of the oldest message that is not in the data directory yet; 0 if there is none.
         pub unsaved_age_us: u64 as Gauge,
         /// The commit interval; 0 if each send waits for the disk, or there is no data directory.

@@ -59,7 +59,7 @@ fn feed(
 ) {
     let mut path = Vec::new();
     [id.origin.node, NodeId(SOURCE)].into_iter().for_each(|node| path::push(&mut path, node));
-    let annotation = &Annotation { lead_ns: 0, topic }.encode_with(retain);
+    let annotation = &Annotation { lead_ns: 0, topic }.encode_with(retain, None);
     let (sent_at, path, mut body) = (Wall(stamp), &path[..], Vec::new());
     let rumor =
         Rumor { id, sent_at, relays: 1, repaired: false, hops: 2, path, payload, annotation };

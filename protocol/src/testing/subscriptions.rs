@@ -54,7 +54,8 @@ fn stale_cursor_skips_nothing() {
         assert_eq!(later.send(1, text), old_id);
         later.run(SECOND);
         let now = later.now();
-        assert_eq!(describe(&later.node(2).read(now, &mut subscription).items), [text]);
+        let batches = [(); 2].map(|()| later.node(2).read(now, &mut subscription).items);
+        assert_eq!(describe(&batches.concat()), [text]);
     }
 }
 
@@ -104,6 +105,25 @@ fn cursor_that_ends_in_a_gap_hides_nothing_of_a_recreated_network() {
         send_jobs(&mut later, noise);
         assert_eq!(resume(&mut later, &mut cursor.clone()), expected);
     }
+}
+
+/// A consumer may stop after any item, and never see the rest of its batch.
+#[test]
+fn position_of_an_earlier_network_is_removed_before_any_item() {
+    let mut earlier = pair(4);
+    let mut cursor = Cursor::default();
+    send_jobs(&mut earlier, 4);
+    resume(&mut earlier, &mut cursor);
+
+    let mut later = pair(4);
+    later.run(10 * SECOND);
+    send_jobs(&mut later, 0);
+    let (now, node) = (later.now(), later.node(1));
+    let mut subscription = node.subscribe(None, StartAt::Cursor(cursor.clone()));
+    let batch = node.read(now, &mut subscription);
+
+    cursor.extend(batch.skipped);
+    assert!(batch.items.is_empty() && cursor.positions().all(|it| it.id.origin.node.0 != 1));
 }
 
 #[test]

@@ -101,7 +101,7 @@ impl Input<'_> {
         };
         let lead_ns = if self.flag() { self.skewed_u64() } else { 0 };
         let retain = [Retain::No, Retain::Value, Retain::Marker][usize::from(self.below(3))];
-        let mut bytes = Annotation { lead_ns, topic: &topic }.encode_with(retain);
+        let mut bytes = Annotation { lead_ns, topic: &topic }.encode_with(retain, None);
         if self.byte() >= 240 {
             bytes.resize(ANNOTATION_BYTES_MAX + usize::from(self.below(2)), 0);
         }

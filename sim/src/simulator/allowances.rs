@@ -5,8 +5,6 @@
 //! own reasons. If a check fails, change the node.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use gossip_protocol::{Limits, MessageId, NodeOptions, StrategyChoice, Topic, Wall};
@@ -42,15 +40,11 @@ allowances! {
     /// reading.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// sending.md: "A follower that keeps up needs a sixteenth of the retention (4 MiB and 6,250
-    /// messages by default) to hold any one burst".
+    /// sending.md: "A single burst can evict its own first messages before a follower reads them;
+    /// with the default retention, that takes over 25,000 messages or 16 MiB at once."
     EvictedOnArrival,
-    /// sending.md: "and all that arrives while an earlier message is on its way."
-    ///
-    /// protocol.md: "Beyond that, the sender that uses the most loses its oldest."
-    HeldBackFull,
-    /// reading.md: "The wait ends early if a peer has evicted the message, or before the node would
-    /// evict the messages behind it."
+    /// reading.md: "The wait ends early if a peer has evicted the message, or if the messages behind it
+    /// expire or no longer fit."
     EarlyGap,
     /// reading.md: "A gap waits while a member that may hold the message is unreachable".
     PartitionWait,
@@ -93,8 +87,8 @@ allowances! {
     NewSkippedAsOld,
     /// reading.md: "A slow transfer causes no gap, unless it stalls for five minutes."
     ///
-    /// protocol.md: "The node has had no live neighbour for two RTTs | Up to 60 more gap
-    /// timeouts".
+    /// protocol.md: "The node is cut off, and has had no live neighbour for two RTTs | Up to 60
+    /// more gap timeouts".
     ExtendedWait,
     /// protocol.md: "A slow peer reads from its neighbours' stores at its own pace and delays
     /// nobody, until it lags by a quarter of their retention."
@@ -243,7 +237,7 @@ impl Simulation {
         self.allowances.grant(Allowance::UnlistedSender, self.has_many_senders(member))
     }
 
-    fn has_many_senders(&self, member: &Member) -> bool {
+    pub(super) fn has_many_senders(&self, member: &Member) -> bool {
         self.checker.observed.senders.len() > self.checker.observed.limit(member) / 2
     }
 
@@ -257,120 +251,35 @@ impl Simulation {
     ) -> bool {
         let observed = &self.checker.observed;
         let sent = &self.checker.sent;
-        let has_just_ended_wait = |id: &MessageId| {
-            [observed.stored_at(member, *id), observed.given_up_at(member, *id)]
-                .contains(&Some(self.at))
-        };
+        let is_in_burst = |id: &MessageId| observed.stored_at(member, *id) == Some(self.at);
+        let burst = sent.iter().filter(|(id, _)| is_in_burst(id)).map(|(_, sent)| sent);
 
-        let first = MessageId { sequence: 0, ..id };
         let allowance = match () {
             () if !observed.has_ever_stored(member, id) => None,
             () if observed.stored_at(member, id) <= reading_since => Some(Allowance::EvictedUnread),
-            () if sent.range(first..=id).rev().any(|(id, _)| has_just_ended_wait(id)) => {
-                self.overflow(member, id)
-            }
+            () if self.exceed_retention(burst, member, 4) => Some(Allowance::EvictedOnArrival),
             () => None,
         };
         allowance.is_some_and(|allowance| self.allowances.grant(allowance, true))
     }
 
-    /// The allowance, if any, under which a member had no room to keep a message until its turn.
-    /// What it requested too early is neither covered, nor a reason to lose other messages.
-    fn overflow(&self, member: &Member, id: MessageId) -> Option<Allowance> {
-        if self.is_requested_early(member, id) {
-            return None;
-        }
-
-        let observed = &self.checker.observed;
-        let sent = &self.checker.sent;
-        let evicted_at = observed.evicted_at(member, id).unwrap_or(self.at);
-        let stay = observed.stored_at(member, id)?..=evicted_at;
-
-        let mut held_back = observed.held_back(member, stay.clone(), sent.keys().copied());
-        held_back.retain(|id| !self.is_requested_early(member, *id));
-        let senders: BTreeSet<_> = held_back.iter().chain([&id]).map(|id| id.origin).collect();
-        let of_sender = held_back.iter().filter(|other| other.origin == id.origin);
-        // Whoever uses the most of a full share uses more than an equal part.
-        if self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16)
-            && self.exceed_retention(of_sender.map(|id| &sent[id]), member, 16 * senders.len())
-            && !self.waited_only_for_lost(member, id, stay.clone())
-        {
-            return Some(Allowance::HeldBackFull);
-        }
-
-        // Before the wait ends, only a message that fills most of the store can displace it.
-        let is_burst = |(id, other): &(&MessageId, &Sent)| {
-            let stored_at = observed.stored_at(member, **id).filter(|at| stay.contains(at));
-            stored_at.is_some_and(|at| {
-                at == self.at || self.exceed_retention([*other].into_iter(), member, 2)
-            }) && !self.is_requested_early(member, **id)
-        };
-        let burst = sent.iter().filter(is_burst).map(|(_, sent)| sent);
-        self.exceed_retention(burst, member, 16).then_some(Allowance::EvictedOnArrival)
-    }
-
-    /// Whether all that held a message back at the end of its `stay` had been without a holder for long
-    /// enough to find that out.
-    fn waited_only_for_lost(
-        &self,
-        member: &Member,
-        id: MessageId,
-        stay: RangeInclusive<u64>,
-    ) -> bool {
-        let observed = &self.checker.observed;
-        // protocol.md: "no answer for eight RTTs, and for four rounds", after the last one in transit.
-        let eight_rtts = observed.transit_max * 16;
-        let search_time = nanos(NodeOptions::default().gap_timeout / 2 + eight_rtts);
-        let earlier =
-            self.checker.sent.range(MessageId { sequence: 0, ..id }..id).map(|(id, _)| *id);
-        let mut holes =
-            earlier.filter(|id| observed.wait_ended_at(member, *id) > Some(*stay.end())).peekable();
-
-        holes.peek().is_some()
-            && holes.all(|hole| {
-                let lost_at = observed.released_at(hole).unwrap_or(self.at).max(*stay.start());
-                lost_at + search_time <= *stay.end()
-                    && !self.members.iter().any(|other| other.holds(hole))
-            })
-    }
-
-    /// Whether the messages behind a hole that ends at `last` may be in danger.
+    /// Whether the messages behind a hole that ends at `last` may have ended the wait for it.
     ///
-    /// protocol.md: they "exceed the protected share", in a store that is "seven eighths
-    /// full", or the first has "at most a quarter of its retention age" left.
+    /// protocol.md: they "fill half the room" of a full store, or one "reaches the retention age". What
+    /// the node requested too early is no reason to give a hole up.
     pub(super) fn may_give_up_early(&self, member: &Member, last: MessageId) -> bool {
         let observed = &self.checker.observed;
         let sent = &self.checker.sent;
 
-        // Each sender's messages from its first one that was missing until now.
-        let mut held_back = Vec::new();
-        let mut blocked = None;
-        for id in sent.keys() {
-            let ended_at = observed.wait_ended_at(member, *id);
-            if ended_at.is_none_or(|at| at == self.at) && !member.holds(*id) {
-                blocked = Some(id.origin);
-            } else if blocked == Some(id.origin) && member.holds(*id) {
-                held_back.push(*id);
-            }
-        }
-        let Some(first) = held_back.iter().find(|id| id.origin == last.origin) else {
-            return false;
-        };
+        let mut held_back = observed.held_back(member, self.at, self.checker.predecessors());
+        held_back.retain(|id| member.holds(*id) && !self.is_requested_early(member, *id));
+        let is_behind = |id: &&MessageId| id.origin.node == last.origin.node && **id > last;
+        let Some(first) = held_back.iter().find(is_behind) else { return false };
 
-        let limits = self.limits_of(member);
-        let bytes: usize =
-            observed.held(member).map(|id| sent[&id].bytes + RECORD_OVERHEAD_BYTES).sum();
-        let is_nearly_full = observed.held(member).count() > limits.messages_max / 8 * 7
-            || bytes > limits.retained_bytes_max / 8 * 7;
-
-        let is_crowded = self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 16)
-            && is_nearly_full;
-        let is_expiring = self.may_seem_expired(&sent[first])
-            || self
-                .node_options
-                .retention_age
-                .is_some_and(|age| sent[first].at + nanos(age * 3 / 4) <= self.at);
-        self.allowances.grant(Allowance::EarlyGap, is_crowded || is_expiring)
+        let is_crowded = self.exceed_retention(held_back.iter().map(|id| &sent[id]), member, 8)
+            && self.exceed_retention(observed.held(member).map(|id| &sent[&id]), member, 1);
+        let has_expired = self.has_expired(&sent[first]) || self.may_seem_expired(&sent[first]);
+        self.allowances.grant(Allowance::EarlyGap, is_crowded || has_expired)
     }
 
     /// protocol.md: "Behind the first message that it is fetching, it requests at most a sixteenth of
@@ -386,7 +295,7 @@ impl Simulation {
         self.limit_overrides.get(&member.id.0).unwrap_or(&self.config.limits)
     }
 
-    /// Whether a member may evict its own message although no other has stored it.
+    /// Whether a member may evict its own message although a peer still needs it.
     pub(super) fn may_evict_only_copy(&self, member: &Member, id: MessageId) -> bool {
         let sent = &self.checker.sent[&id];
         let own =

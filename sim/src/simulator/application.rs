@@ -21,6 +21,7 @@ use super::drain::Drain;
 use super::holders::Holders;
 use super::invariants::Sent;
 use super::member::Member;
+use super::observed::GRACE;
 use super::retained::Values;
 use super::subscriber::{Reading, Subscriber, describe};
 use super::{Checks, Simulation, log_event, nanos};
@@ -286,6 +287,9 @@ impl Simulation {
         running.behind_since = None;
         running.subscriber.on_start(running.behaviour.forgets_cursor);
 
+        if has_own_number {
+            node.restore_members(&running.disk.members);
+        }
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
                 self.checker.violated(self.at, member.id, format!("was not restored: {error}"));
@@ -305,7 +309,8 @@ impl Simulation {
         if running.behaviour.replicas > 0 && has_room {
             running.unconfirmed.push((id, self.at + nanos(REPLICAS_TIMEOUT)));
         }
-        if let Err(what) = running.subscriber.on_accepted(&self.checker.sent, id) {
+        let stamped = running.subscriber.on_accepted(&self.checker.sent, id);
+        if let Err(what) = stamped.and(self.check_predecessor(&self.members[index], id)) {
             self.checker.violated(self.at, self.members[index].id, what);
         }
     }
@@ -329,7 +334,11 @@ impl Simulation {
                     all.running.get(*index).is_some_and(|it| it.leaves_by.is_some());
                 !member.is_alive() || member.leaving || is_handing_over
             });
-            let drain = Drain::new(held.copied().collect(), unavailable.map(|(_, it)| it));
+            let drain = Drain::new(
+                node.map(|it| &**it),
+                held.copied().collect(),
+                unavailable.map(|(_, it)| it),
+            );
             all.of(index).drain = Some(drain);
         }
 
@@ -404,6 +413,9 @@ impl Simulation {
         {
             disk.save(node, time);
         }
+        if is_audit && behaviour.save_interval.is_some() && member.number == member.id {
+            disk.members = node.save_members();
+        }
         let timeout_max = self.gap_timeout_max(node.options());
         subscriber.on_step(node, time, timeout_max, &checker.sent, &out.events);
         if checker.has_values {
@@ -461,6 +473,7 @@ impl Simulation {
             subscriber.update_late(time, member.now(time), behaviour.is_after_rest, has_jump);
         }
 
+        let may_forget = self.has_many_senders(member);
         let mut gaps = Vec::new();
         let on_item = |item: &Item| {
             if let Item::Gap(gap) = item {
@@ -473,6 +486,7 @@ impl Simulation {
             keeps_items: behaviour.keeps_items,
             sent: &self.checker.sent,
             tally: &self.allowances,
+            may_forget,
         };
         subscriber.read(node, time, member.now(time), reading, on_item)?;
 
@@ -484,7 +498,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Checks how a member treats the messages of which it has the only copy.
+    /// Checks how a member treats its own messages while a peer still needs them.
     fn check_only_copies(&self, holders: &mut Holders, index: usize) -> Result<(), String> {
         let member = &self.members[index];
         let observed = &self.checker.observed;
@@ -493,6 +507,24 @@ impl Simulation {
         let evicted = holders.take_evicted(observed, member);
         if let Some(id) = evicted.iter().find(|id| !self.may_evict_only_copy(member, **id)) {
             return Err(format!("evicted the only copy of {id} for the messages of others"));
+        }
+
+        // After a fault, a link is suspected until heartbeats have shown that it works both ways.
+        let links = self.working_links(member).filter(|(_, since)| since + nanos(GRACE) <= self.at);
+        let alive = self.neighbours(member.id.0);
+        let neighbours = links.map(|(peer, _)| peer).filter(|peer| alive.contains(&peer.id.0));
+        let (evicted, neighbours) = holders.audit_own(member, neighbours.collect());
+        for (id, peer) in evicted.iter().flat_map(|id| neighbours.iter().map(move |it| (*id, *it)))
+        {
+            if !observed.has_ever_stored(peer, id)
+                && !self.may_refuse(peer, id)
+                && !self.may_evict_only_copy(member, id)
+            {
+                return Err(format!(
+                    "evicted {id} for the messages of others, but node {} lacks it",
+                    peer.id
+                ));
+            }
         }
         Ok(())
     }
@@ -510,11 +542,10 @@ impl Simulation {
             self.checker.violated(self.at, member.id, what);
         }
 
-        self.checker.observed.on_end(self.at, member.id);
-
         let running = all.of(index);
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
             running.disk.save(node, self.at);
+            running.disk.members = node.save_members();
         }
         running.unconfirmed.clear();
         running.peers_seen.clear();

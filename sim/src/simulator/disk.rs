@@ -13,6 +13,8 @@ pub(super) struct Disk {
     pub(super) incarnation: Incarnation,
     /// The saved state of the hybrid logical clock that stamps messages.
     stamp_clock: Vec<u8>,
+    /// The members that the node knew.
+    pub(super) members: Vec<u8>,
     /// The node's saved record of the messages that it has evicted, if there are any.
     evicted: Option<Vec<u8>>,
     /// The index in the node's store of the first entry of `messages`.

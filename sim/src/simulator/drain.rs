@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use gossip_protocol::members::State;
 use gossip_protocol::{MessageId, Node, NodeId, PeerState};
 
 use super::Simulation;
@@ -22,16 +23,25 @@ pub(super) struct Drain {
     unavailable: BTreeSet<(NodeId, u32)>,
     /// The messages that the node reports as possibly lost, once it has decided to leave.
     reported_lost: Option<BTreeSet<MessageId>>,
+    /// The members that its table listed as failed when the handover began.
+    failed: Vec<NodeId>,
     /// The node's peers when it decided to leave.
     peers: Vec<(NodeId, PeerState)>,
 }
 
 impl Drain {
     pub(super) fn new<'a>(
+        node: Option<&Node>,
         held: Vec<MessageId>,
         unavailable: impl Iterator<Item = &'a Member>,
     ) -> Self {
+        let members = node.and_then(|it| it.member_table().ok()).unwrap_or_default().members;
         Self {
+            failed: members
+                .iter()
+                .filter(|it| it.state == State::Failed)
+                .map(|it| it.node)
+                .collect(),
             held,
             unavailable: unavailable.map(|it| (it.id, it.starts)).collect(),
             reported_lost: None,
@@ -55,7 +65,7 @@ impl Drain {
     /// began has stored it. That node is then responsible for passing it on.
     ///
     /// A peer counts only if it is in `peers_seen`, which lists the peers that the leaving node has
-    /// ever seen alive. Evicted messages are exempt, and so is a node that does not relay.
+    /// ever seen alive. So does any failed member that was cut off when the message was sent. Evicted messages are exempt, and so is a node that does not relay.
     /// The leaving node is `members[index]`.
     pub(super) fn check(
         &self,
@@ -86,8 +96,14 @@ impl Drain {
                         && simulation.may_refuse(member(peer), id))
             };
 
+            let is_cut_off = |other: &&NodeId| {
+                let since = simulation.checker.outages.separated_since(members[index].id, **other);
+                since.is_some_and(|at| at < simulation.checker.sent[&id].at)
+                    && member(**other).life == Life::Up
+            };
+            let neighbours = self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);
             let mut running_peers =
-                self.peers.iter().filter(is_running_peer).map(|(peer, _)| *peer);
+                neighbours.chain(self.failed.iter().filter(is_cut_off).copied());
             if members[index].is_relaying
                 && !observed.holders(id).any(|(holder, _)| is_available(holder))
                 && let Some(peer) = running_peers.find(|peer| lacks_message(*peer))

@@ -1,11 +1,13 @@
 //! Checks that retention keeps the newest messages.
 //!
 //! protocol.md: "A message is not evicted while more than a quarter of the retention is older."
+//! The waiting room comes on top of that, for messages that were held back or restored from a disk.
 //! Retained values and a node's own messages may outlast eviction, and have checks of their own.
 
 use gossip_protocol::MessageId;
 
 use super::Simulation;
+use super::invariants::Sent;
 
 impl Simulation {
     /// Checks what the member at `index` has evicted since the last call.
@@ -26,17 +28,40 @@ impl Simulation {
             return Ok(());
         };
 
-        let stayed = audit.stayed.iter().filter_map(ordinary).map(|(_, sent)| sent);
-        let older = stayed.filter(|sent| sent.stamp_time < newest.stamp_time);
-        let (count, bytes) =
-            older.fold((0, 0), |(count, bytes), sent| (count + 1, bytes + sent.bytes));
+        let stayed = audit.stayed.iter().filter_map(ordinary);
+        let mut older =
+            Vec::from_iter(stayed.filter(|(_, sent)| sent.stamp_time < newest.stamp_time));
+        // The latest arrival stays, however large it is, and one message always fits the room.
+        let exceed = |messages: &[(MessageId, &Sent)], quarters: usize| {
+            let bytes: usize = messages.iter().map(|(_, sent)| sent.bytes).sum();
+            messages.len() > quarters
+                && (messages.len() > audit.limits.messages_max / 4 * quarters
+                    || bytes > audit.limits.retained_bytes_max / 4 * quarters)
+        };
+        if !exceed(&older, 1) {
+            return Ok(());
+        }
 
-        // The latest arrival stays, however large it is.
-        if count > 1
-            && (count > audit.limits.messages_max / 4
-                || bytes > audit.limits.retained_bytes_max / 4)
-        {
-            return Err(format!("evicted {id}, but kept {count} older messages of {bytes} bytes"));
+        let observed = &self.checker.observed;
+        let held_back = observed.held_back(member, 0, self.checker.predecessors());
+        // A node that has forgotten a sender may await its messages a second time.
+        let may_have_waited = |id: &MessageId| {
+            held_back.binary_search(id).is_ok()
+                || observed.stored_at(member, *id).is_none()
+                || self.has_many_senders(member)
+        };
+
+        // A message leaves the room after its turn, which the later arrivals had no part in.
+        if may_have_waited(&id) {
+            older.retain(|(it, _)| {
+                observed.stored_at(member, *it) <= observed.stored_at(member, id)
+            });
+        }
+        let mut never_waited = older.clone();
+        never_waited.retain(|(id, _)| !may_have_waited(id));
+
+        if exceed(&never_waited, 1) || exceed(&older, 2) {
+            return Err(format!("evicted {id}, but kept {} older messages", older.len()));
         }
         Ok(())
     }

@@ -17,12 +17,34 @@ use super::observed::Observed;
 pub(super) struct Holders {
     /// For each member index, the member's own messages that no other member had at the last check.
     unshared: BTreeMap<usize, Vec<MessageId>>,
+    /// For each member index, all its own messages that it held at the last audit or has sent since.
+    own: BTreeMap<usize, Vec<MessageId>>,
+    /// For each member index, its live neighbours at the last audit, each with its number of starts.
+    neighbours: BTreeMap<usize, Vec<(NodeId, u32)>>,
 }
 
 impl Holders {
     /// Records a new message from the member at `index`.
     pub(super) fn on_accepted(&mut self, index: usize, id: MessageId) {
         self.unshared.entry(index).or_default().push(id);
+        self.own.entry(index).or_default().push(id);
+    }
+
+    /// Returns the own messages that a member has evicted since the last call, and those of its live
+    /// `neighbours` that it had then too.
+    pub(super) fn audit_own<'a>(
+        &mut self,
+        member: &Member,
+        mut neighbours: Vec<&'a Member>,
+    ) -> (Vec<MessageId>, Vec<&'a Member>) {
+        let index = member.id.0 as usize - 1;
+        let current = neighbours.iter().map(|peer| (peer.id, peer.starts)).collect();
+        let before = self.neighbours.insert(index, current).unwrap_or_default();
+        neighbours.retain(|peer| before.contains(&(peer.id, peer.starts)));
+
+        let gone = self.own.entry(index).or_default().extract_if(.., |id| !member.holds(*id));
+        // What a restarted node has fetched back from a peer is an ordinary message.
+        (gone.filter(|id| id.origin.incarnation == member.incarnation).collect(), neighbours)
     }
 
     /// Removes and returns the unshared messages that a member has evicted since it accepted them.

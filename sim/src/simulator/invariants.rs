@@ -76,6 +76,8 @@ pub(super) struct Sent {
     pub(super) sent_at: Wall,
     /// The time of the message's order stamp.
     pub(super) stamp_time: u64,
+    /// The message of an earlier start that it names as its predecessor.
+    pub(super) predecessor: Option<MessageId>,
     /// The maximum number of copies that a node may send on each link.
     relays: u8,
     /// Whether only the flood has spread it. Other strategies may exceed `relays`.
@@ -218,6 +220,11 @@ pub(super) struct Checker {
 }
 
 impl Checker {
+    /// Iterates over all accepted messages, each with the predecessor that it names.
+    pub(super) fn predecessors(&self) -> impl Iterator<Item = (MessageId, Option<MessageId>)> {
+        self.sent.iter().map(|(id, sent)| (*id, sent.predecessor))
+    }
+
     pub(super) fn new(checks: Checks, strategy: StrategyChoice, addresses: Addresses) -> Self {
         Self {
             checks,
@@ -304,6 +311,7 @@ impl Checker {
             effect: None,
             sent_at: member.now(at).wall,
             stamp_time: member.node.as_ref().and_then(|node| node.stamp_time(id)).unwrap_or(0),
+            predecessor: member.node.as_ref().and_then(|node| node.predecessor(id)),
             relays,
             is_only_flooded: self.is_flood,
             last_at: at,

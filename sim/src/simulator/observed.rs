@@ -2,7 +2,7 @@
 //! which links work, and how long datagrams took. Unlike a node, this record forgets no message.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use std::time::Duration;
 
 use gossip_protocol::inspect::Requests;
@@ -11,10 +11,8 @@ use gossip_protocol::{
 };
 
 use super::member::Member;
-use super::nanos;
 
-/// protocol.md: "While a node catches up and has messages to fetch, subscriptions wait for
-/// them, for at most 5 s from its first link or fetch."
+/// The time that a node may take to notice a fault, or to end its wait for the history.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -31,8 +29,6 @@ pub(super) struct Observed {
     pub(super) transit_max: Duration,
     /// When each datagram in transit was flushed, by the end of its tag.
     flushed_at: HashMap<[u8; 8], u64>,
-    /// When a member last evicted each message, or was last known to have stopped with it.
-    released_at: BTreeMap<MessageId, u64>,
     /// Empty unless the members have applications.
     members: BTreeMap<NodeId, Storage>,
 }
@@ -126,10 +122,6 @@ impl Observed {
         let evicted: Vec<_> =
             storage.held.extract_if(.., |(id, _)| !member.holds(*id)).map(|(id, _)| id).collect();
         storage.evicted.extend(evicted.iter().map(|id| (*id, at)));
-        for id in &evicted {
-            let released_at = self.released_at.entry(*id).or_default();
-            *released_at = at.max(*released_at);
-        }
 
         let stayed = storage.held.iter().filter(|(_, stored_at)| *stored_at < since);
         Some(Evictions {
@@ -137,16 +129,6 @@ impl Observed {
             stayed: stayed.map(|(id, _)| *id).collect(),
             limits: storage.limits.clone(),
         })
-    }
-
-    /// Its offers stand until its peers have noticed.
-    pub(super) fn on_end(&mut self, at: u64, member: NodeId) {
-        let held = self.members.get(&member).into_iter().flat_map(|storage| &storage.held);
-        self.released_at.extend(held.map(|(id, _)| (*id, at + nanos(GRACE))));
-    }
-
-    pub(super) fn released_at(&self, id: MessageId) -> Option<u64> {
-        self.released_at.get(&id).copied()
     }
 
     /// Whether any member has evicted this message, or a later one of its sender.
@@ -376,33 +358,40 @@ impl Observed {
         given_up_at.or(self.stored_at(member, id)).or(restored_at)
     }
 
-    /// Returns the time of the audit that found a message evicted.
-    pub(super) fn evicted_at(&self, member: &Member, id: MessageId) -> Option<u64> {
-        self.members.get(&member.id)?.evicted.get(&id).copied()
-    }
-
-    /// Returns the messages that a member held at the end of `period`, and that waited in it for an
-    /// earlier one of their sender. `sent` has all ids in ascending order.
+    /// Returns the messages that a member has stored since its latest start, and that have waited for an
+    /// earlier one of their sender or its predecessors until `since` or later. `sent` has all ids in
+    /// order, each with the predecessor that it names.
     pub(super) fn held_back(
         &self,
         member: &Member,
-        period: RangeInclusive<u64>,
-        sent: impl Iterator<Item = MessageId>,
+        since: u64,
+        sent: impl Iterator<Item = (MessageId, Option<MessageId>)>,
     ) -> Vec<MessageId> {
         let storage = &self.members[&member.id];
         // When the last of each sender's messages so far was stored or given up.
         let mut turns = BTreeMap::<Origin, u64>::new();
-        sent.filter(|id| {
+        // The same for each message, because a predecessor need not be its sender's last.
+        let mut turns_after = BTreeMap::<MessageId, u64>::new();
+        let mut held_back = Vec::new();
+
+        for (ref id, predecessor) in sent {
+            let turn = turns.entry(id.origin).or_default();
+            let inherited = predecessor.and_then(|it| turns_after.get(&it));
+            *turn = inherited.copied().unwrap_or(0).max(*turn);
+
             let restored_at = storage.restored.contains(id).then_some(storage.started_at);
             let stored_at = self.stored_at(member, *id).or(restored_at);
-            let turn = turns.entry(id.origin).or_default();
-            let evicted_at = self.evicted_at(member, *id);
-            let has_waited = *turn >= *period.start()
-                && stored_at.is_some_and(|at| at < *turn && at <= *period.end());
-            *turn = self.wait_ended_at(member, *id).or(evicted_at).unwrap_or(u64::MAX).max(*turn);
-            has_waited && evicted_at.is_none_or(|at| at >= *period.end())
-        })
-        .collect()
+            if *turn >= since && stored_at.is_some_and(|at| at < *turn || at == since) {
+                held_back.push(*id);
+            }
+
+            // An arrival can end a wait by the eviction that it causes, so it comes just before the gap.
+            let given_up_at = self.given_up_at(member, *id).filter(|_| stored_at.is_none());
+            let ended_at = given_up_at.map(|at| at + 1).or(self.wait_ended_at(member, *id));
+            *turn = ended_at.unwrap_or(u64::MAX).max(*turn);
+            turns_after.insert(*id, *turn);
+        }
+        held_back
     }
 
     /// Like [`Observed::stored_at`], for the start before.

@@ -14,11 +14,17 @@ use super::{Checks, Simulation, nanos};
 
 /// `NodeOptions::partition_wait`: "`None`, the default, means 60 gap timeouts".
 const PARTITION_TIMEOUTS: u32 = 60;
+/// protocol.md: "Verdicts can take up to 20 s", which is this many times the default `suspect_after`.
+const VERDICT_FACTOR: u32 = 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Outages {
     /// The pairs of a member with a table and another one whose direct path does not work.
     impaired: BTreeSet<(NodeId, NodeId)>,
+    /// Those of them in which an operator has forgotten the other member.
+    forgotten: BTreeSet<(NodeId, NodeId)>,
+    /// Since when each crashed member has been down.
+    crashed_at: BTreeMap<NodeId, u64>,
     /// For each member that has left, whether all running members could hear of that.
     left: BTreeMap<NodeId, bool>,
     /// The pairs for which no chain of running members connects the two in both directions, and the
@@ -42,6 +48,13 @@ fn partition_wait(options: &NodeOptions) -> Duration {
     options.partition_wait.unwrap_or(options.gap_timeout.saturating_mul(PARTITION_TIMEOUTS))
 }
 
+impl Outages {
+    /// Since when nothing has connected two members, if that is still so.
+    pub(super) fn separated_since(&self, member: NodeId, other: NodeId) -> Option<u64> {
+        self.separated.get(&(member, other)).filter(|it| it.healed_at.is_none()).map(|it| it.at)
+    }
+}
+
 impl Simulation {
     /// Call this after the scenario has changed a path or a member's life.
     pub(super) fn observe_outages(&mut self) {
@@ -56,6 +69,10 @@ impl Simulation {
                 |other: &Member| other.life == Life::Up && self.loss(gone.id, other.id) == 0.0;
             outages.left.entry(gone.id).or_insert_with(|| self.alive().all(is_heard));
         }
+
+        let crashed = self.members.iter().filter(|member| member.life == Life::Crashed);
+        let since = |node| outages.crashed_at.get(&node).copied().unwrap_or(self.at);
+        outages.crashed_at = crashed.map(|member| (member.id, since(member.id))).collect();
 
         outages.impaired.clear();
         let separated = std::mem::take(&mut outages.separated);
@@ -97,6 +114,8 @@ impl Simulation {
                 }
             }
         }
+
+        outages.forgotten.retain(|pair| outages.impaired.contains(pair));
         self.checker.outages = outages;
     }
 
@@ -120,6 +139,12 @@ impl Simulation {
     /// Has a node forget a member, as an operator would. Nobody has to wait for that member any more.
     pub fn forget_member(&mut self, node: u32, member: u32) {
         if self.ask(node, |node, now| node.forget_member(now, NodeId(member))) == Some(Ok(())) {
+            let informed = self.side_of(&self.members[node as usize - 1]);
+            self.checker
+                .outages
+                .forgotten
+                .extend(informed.into_iter().map(|it| (it, NodeId(member))));
+
             let separations = self.checker.outages.separated.iter_mut();
             for (_, separation) in separations.filter(|((_, other), _)| other.0 == member) {
                 separation.is_noticeable = false;
@@ -169,15 +194,30 @@ impl Simulation {
     }
 
     /// Whether a member may be waiting for a partition to heal: it cannot reach the start that sent the
-    /// message, and some member has vanished without a word.
-    pub(super) fn may_wait_for_partition(&self, member: &Member, id: MessageId) -> bool {
-        let Outages { impaired, left, .. } = &self.checker.outages;
+    /// message, and some member has vanished without a word. That member must not have been forgotten, or
+    /// have been down for longer than a wait lasts with this gap `timeout`.
+    pub(super) fn may_wait_for_partition(
+        &self,
+        member: &Member,
+        id: MessageId,
+        timeout: Duration,
+    ) -> bool {
+        let Outages { impaired, left, forgotten, crashed_at, .. } = &self.checker.outages;
         let mut out_of_reach =
             impaired.range((member.id, NodeId(0))..=(member.id, NodeId(u32::MAX)));
 
+        let configured = self.node_options.partition_wait;
+        let wait = configured.unwrap_or(timeout.saturating_mul(PARTITION_TIMEOUTS))
+            + self.checker.suspect_after * VERDICT_FACTOR;
+        let may_return = |pair @ (_, other): &(NodeId, NodeId)| {
+            left.get(other) != Some(&true)
+                && !forgotten.contains(pair)
+                && crashed_at.get(other).is_none_or(|at| Duration::from_nanos(self.at - at) < wait)
+        };
+
         waits_for_partitions(member)
             && (self.has_ended(id.origin) || !self.path_works(member.id, id.origin.node))
-            && out_of_reach.any(|(_, other)| left.get(other) != Some(&true))
+            && out_of_reach.any(may_return)
     }
 
     fn has_ended(&self, origin: Origin) -> bool {

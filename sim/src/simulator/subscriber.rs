@@ -37,6 +37,8 @@ pub(super) struct Reading<'a> {
     pub(super) keeps_items: bool,
     pub(super) sent: &'a AllSent,
     pub(super) tally: &'a Tally,
+    /// Whether the node may have forgotten senders.
+    pub(super) may_forget: bool,
 }
 
 /// The consumer of one subscription. It outlives the node.
@@ -47,6 +49,8 @@ pub(super) struct Subscriber {
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
     pruned: BTreeMap<Origin, u64>,
+    /// For each sender, the last of its messages that has had its successor read.
+    succeeded: BTreeMap<Origin, MessageId>,
     /// Whether the subscription began without a cursor, and with the first messages.
     pub(super) is_from_beginning: bool,
     /// The gaps that it has read in this step.
@@ -143,6 +147,7 @@ impl Subscriber {
         if forgets_cursor {
             self.positions.clear();
             self.pruned.clear();
+            self.succeeded.clear();
             self.unnamed_gap_at = None;
         }
     }
@@ -182,11 +187,23 @@ impl Subscriber {
         member: &Member,
         origin: Origin,
     ) -> bool {
+        if let Some(last) = self.awaited_predecessor(&simulation.checker.sent, member, origin) {
+            return self.waits_for_partition(simulation, member, last.origin);
+        }
+
         let id = MessageId { origin, sequence: self.position(origin) + 1 };
         let usual = nanos(self.timeout * GAP_TIMEOUTS);
-        self.delayed.get(&origin).is_some_and(|delay| delay.since + usual < simulation.at)
+
+        // An unnamed gap restarts the delays, but not the node's wait.
+        let checker = &simulation.checker;
+        let is_restarted = self.unnamed_gap_at.is_some_and(|at| simulation.at <= at + usual);
+        let behind = checker.sent.range(id..=allowances::last_to_date(id)).filter(|_| is_restarted);
+        let stored = behind.filter_map(|(id, _)| checker.observed.stored_at(member, *id));
+        let since = self.delayed.get(&origin).map(|delay| delay.since).into_iter().chain(stored);
+
+        since.min().is_some_and(|since| since + usual < simulation.at)
             && !member.holds(id)
-            && simulation.may_wait_for_partition(member, id)
+            && simulation.may_wait_for_partition(member, id, self.timeout)
     }
 
     /// Checks that a late subscription does not yield an item from before it began.
@@ -270,7 +287,7 @@ impl Subscriber {
         reading: Reading<'_>,
         mut on_item: impl FnMut(&Item),
     ) -> Result<(), String> {
-        let Reading { filter, keeps_items, sent, tally } = reading;
+        let Reading { filter, keeps_items, sent, tally, .. } = reading;
         self.reading_since.get_or_insert(at);
 
         loop {
@@ -296,6 +313,7 @@ impl Subscriber {
                 let first = match item {
                     Item::Message(message) => {
                         check_message(message, filter, sent)?;
+                        self.check_order_across_starts(message.id, reading)?;
                         self.note_stamp(sent, message.id);
                         message.id
                     }
@@ -329,6 +347,32 @@ impl Subscriber {
                 self.items.extend(batch.items);
             }
         }
+    }
+
+    /// Checks that no message comes after one that has named it, or a later one, as its predecessor.
+    fn check_order_across_starts(
+        &mut self,
+        id: MessageId,
+        reading: Reading<'_>,
+    ) -> Result<(), String> {
+        let is_overtaken = self.succeeded.get(&id.origin).is_some_and(|last| id <= *last);
+        if is_overtaken && !reading.tally.grant(Allowance::ForgottenSender, reading.may_forget) {
+            return Err(format!("read {id} after its successor"));
+        }
+
+        self.succeeded.extend(reading.sent[&id].predecessor.map(|last| (last.origin, last)));
+        Ok(())
+    }
+
+    /// Returns the predecessor that a sender's next message waits for, if the node holds that message.
+    fn awaited_predecessor(
+        &self,
+        sent: &AllSent,
+        member: &Member,
+        origin: Origin,
+    ) -> Option<MessageId> {
+        let id = MessageId { origin, sequence: self.position(origin) + 1 };
+        sent.get(&id)?.predecessor.filter(|last| member.holds(id) && !self.has_passed(*last))
     }
 
     /// Has the node count what the subscription has lost. Returns how many messages that adds.
@@ -390,7 +434,15 @@ impl Subscriber {
         member: &Member,
     ) -> Result<(), String> {
         let at = simulation.at;
-        for id in member.node.iter().flat_map(|node| node.last_known()) {
+        for mut id in member.node.iter().flat_map(|node| node.last_known()) {
+            // The wait of a successor is that for its predecessor.
+            while let Some(last) =
+                self.awaited_predecessor(&simulation.checker.sent, member, id.origin)
+            {
+                self.delayed.remove(&id.origin);
+                id = last;
+            }
+
             if !self.has_passed(id) {
                 self.delayed.entry(id.origin).or_insert(Delay {
                     since: at,
@@ -414,7 +466,7 @@ impl Subscriber {
             let waited = since(delay.since);
             if simulation.may_arrive(member, id) {
                 delay.extended_at = at;
-            } else if simulation.may_wait_for_partition(member, id) {
+            } else if simulation.may_wait_for_partition(member, id, self.timeout) {
                 simulation.allowances.grant(Allowance::PartitionWait, waited > usual + GRACE);
                 delay.extended_at = at;
             }

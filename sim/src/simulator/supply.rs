@@ -24,7 +24,7 @@ impl Simulation {
         messages.try_for_each(|(id, _)| self.check_given_up(member, *id, || *is_costly))
     }
 
-    /// A hole `is_costly` if the messages behind it are in danger.
+    /// A hole `is_costly` if the messages behind it no longer fit, or have expired.
     fn check_given_up(
         &self,
         member: &Member,
@@ -32,7 +32,14 @@ impl Simulation {
         is_costly: impl Fn() -> bool,
     ) -> Result<(), String> {
         let sent = &self.checker.sent[&id];
-        let known_at = self.checker.observed.could_know_at(member, sent.at).unwrap_or(self.at);
+        let observed = &self.checker.observed;
+        // A client can tell a node of its earlier start's messages, which its next one then names.
+        let is_told = |(own, other): &(&MessageId, &Sent)| {
+            own.origin.node == member.number
+                && other.predecessor.is_some_and(|it| it.origin == id.origin && id <= it)
+        };
+        let told_at = self.checker.sent.iter().find(is_told).map_or(self.at, |(_, it)| it.at);
+        let known_at = observed.could_know_at(member, sent.at).unwrap_or(self.at).min(told_at);
         let waited = Duration::from_nanos(self.at - known_at);
 
         let error = if waited < gap_timeout(member) && !is_costly() {
@@ -41,6 +48,7 @@ impl Simulation {
             format!("gave up {id}, although its holder, node {holder}, was unreachable")
         } else {
             match self.supplier(member, id) {
+                Ok(_) if is_costly() => return Ok(()),
                 Ok(holder) => format!("gave up {id}, which node {holder} could supply"),
                 Err(allowance) => {
                     self.allowances.grant(allowance, true);
@@ -190,7 +198,7 @@ impl Simulation {
     }
 
     /// Iterates over the other ends of a member's working links, and since when each has worked.
-    fn working_links(&self, near: &Member) -> impl Iterator<Item = (&Member, u64)> {
+    pub(super) fn working_links(&self, near: &Member) -> impl Iterator<Item = (&Member, u64)> {
         let observed = &self.checker.observed;
         let resumed_at = |node| self.checker.resumed.get(&node).copied().unwrap_or(0);
         self.members.iter().filter_map(move |far| {

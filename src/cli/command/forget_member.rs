@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
+use gossip_protocol::members::Missing;
 use gossip_protocol::{MemberState, NodeId};
 
 use crate::api::Change;
@@ -14,7 +15,7 @@ use crate::cli::member_table::{Table, answered, still_alive};
 use crate::cli::node_changes::changed;
 use crate::cli::{Error, Global, output};
 use crate::network::cluster::Cluster;
-use crate::network::{KeptConnections, Record, StateDir};
+use crate::network::{Client, KeptConnections, Record, StateDir};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -26,15 +27,16 @@ neighbours. `list-members`, `status` and `wait-message` then no longer look for 
 waiting for messages that only it may hold. Run this when a host is gone for good. The command
 returns once the member is no longer listed.
 
-The member table drops a failed member by itself after 5 minutes. If a node is still waiting for
-it after that, run this on that host, with the member's number.
+The member table drops a failed member by itself after 5 minutes, but each node that knew it goes
+on counting it as missing. `gossip status` lists those members.
 
 A member that is alive cannot be forgotten. One that is only cut off or suspended joins again when
 it returns.";
 
 /// The time between two checks that the member is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const NEXT: &str = "`gossip list-members` lists the members and their numbers";
+const NEXT: &str =
+    "`gossip list-members` lists the members, and `gossip status` those that are missing";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -90,7 +92,10 @@ fn resolve(
     table: &Table,
 ) -> Result<NodeId, Error> {
     let surveyed = cluster.members().map(|member| (member.node, member.name()));
-    let mut known = surveyed.chain(table.members.iter().map(|it| (it.node, it.name.as_deref())));
+    let listed = table.members.iter().map(|it| (it.node, it.name.as_deref()));
+    let missing = missing_members(record, cluster);
+    let mut known =
+        surveyed.chain(listed).chain(missing.iter().map(|it| (it.node, it.name.as_deref())));
     let NodeChoice::Name(name) = choice else {
         let node = choice.member(record, cluster)?;
         let unknown =
@@ -108,11 +113,21 @@ fn resolve(
     }
 }
 
-/// Whether a node on this host is waiting for a member, which can outlast the member's record.
+/// Returns the members that the nodes on this host miss, which outlasts their records.
+fn missing_members(record: &Record, cluster: &Cluster) -> Vec<Missing> {
+    local_clients(record, cluster)
+        .flat_map(|mut it| it.missing_members().unwrap_or_default())
+        .collect()
+}
+
+/// Whether a node on this host is waiting for a member's message.
 fn is_awaited(record: &Record, cluster: &Cluster, member: NodeId) -> bool {
+    let mut waits =
+        local_clients(record, cluster).flat_map(|mut it| it.partition_waits().unwrap_or_default());
+    waits.any(|wait| wait.absent.contains(&member))
+}
+
+fn local_clients(record: &Record, cluster: &Cluster) -> impl Iterator<Item = Client> {
     let local = cluster.members().filter(|it| it.is_local && it.peers.is_some());
-    local.filter_map(|it| record.client(it.node).ok()).any(|mut client| {
-        let waits = client.partition_waits().unwrap_or_default();
-        waits.iter().any(|wait| wait.absent.contains(&member))
-    })
+    local.filter_map(|it| record.client(it.node).ok())
 }

@@ -13,6 +13,7 @@ use crate::network::trace::{self, Gathered};
 use crate::network::{self, Record, StateDir};
 
 mod catch_up;
+mod missing_members;
 mod partition_waits;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -75,6 +76,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let slow = slow_peers::json(&transports, &statistics, &cluster.names());
     let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
     let waiting = partition_waits::survey(record, &cluster, &statistics);
+    let missing = missing_members::survey(record, &statistics);
     let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &statistics, &cluster.names());
 
@@ -87,12 +89,13 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let last = trace::last(record, options.timeout).ok().flatten();
 
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}{}{}{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
         ports_text(record),
         cluster_text(&cluster),
+        missing_members::text(&missing),
         catch_up::text(&not_caught_up),
         partition_waits::text(&waiting),
         slow_peers::text(&slow, &transports),
@@ -116,6 +119,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         clocks: Box::new(clocks),
         not_caught_up: not_caught_up.into(),
         waiting_nodes: partition_waits::json(&waiting),
+        awaited_members: missing,
         cluster: cluster::json(&cluster),
     };
     (text, document)

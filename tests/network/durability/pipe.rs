@@ -36,6 +36,25 @@ fn lines_wait_for_a_node_that_restarts() {
     assert_eq!(finish(child).code, Some(0));
 }
 
+/// The new start knows nothing of the first, so only the pipe can say that a line came before.
+#[test]
+#[ignore = "slow"]
+fn line_from_before_a_restart_is_read_first_or_missed_openly() {
+    let lab = lab();
+    let node = start(&lab, 1, "");
+    let (child, mut stdin, _ids) = pipe(&lab, "");
+    node.stop();
+
+    let _node = start(&lab, 1, "--timing discovery-time=500ms --gap-timeout 1s");
+    writeln!(stdin, "2").unwrap();
+    drop(stdin);
+    assert_eq!(finish(child).code, Some(0));
+
+    let read = lab.ok("follow-messages local --json --count 1 --timeout 60s");
+    let events = read.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    assert_eq!(Vec::from_iter(events.map(|it| it["event"].clone())), ["gap", "delivered"]);
+}
+
 /// Starts a node that holds its senders: its seed never answers, and it is full of its own messages.
 fn start_held(lab: &Lab) -> NodeProcess {
     let options = "--limit messages-max=16 --handover-timeout 1ms";

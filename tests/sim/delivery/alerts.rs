@@ -91,8 +91,10 @@ fn restarted_after_a_value(cursor: &mut Cursor) -> Simulation {
     simulation.run_for(secs(1)).unwrap();
     assert_eq!(read_all(&mut simulation, cursor), (0, 0));
 
-    simulation.crash(1);
+    // Node 2 would hold its sender for a member that had crashed.
+    simulation.leave(1);
     simulation.run_for(secs(10)).unwrap();
+    simulation.crash(1);
     simulation.feed_bytes(2, 66, 1 << 20);
     simulation.run_for(secs(30)).unwrap();
     simulation.start(1);

@@ -12,6 +12,7 @@ use super::{set_application, take_delivered, texts};
 use crate::harness::{
     RANDOM_3, SimulationExt, all_have, await_delivery, loss, millis, secs, started,
 };
+use crate::members::keep_tables;
 
 /// How many copies of a message a node may send on each link.
 const RELAYS: u8 = 1;
@@ -48,6 +49,36 @@ fn message_is_handed_over_after_outage() {
 fn failed_hand_over_reports_the_message() {
     let (mut simulation, id) = stopped_in_an_outage(1);
     simulation.run_for(secs(15)).unwrap();
+    assert_eq!((simulation.life(1), unshared(&simulation)), (Life::Left, vec![id]));
+}
+
+/// Nodes 1 and 2 are behind a partition, and are restarted in turn. They then know the others only from
+/// the member table. A message from long before the partition is not at risk.
+#[test]
+fn last_holder_in_a_partition_reports_the_message() {
+    let mut simulation = started(Kind::Full, 4, 1);
+    keep_tables(&mut simulation, true);
+    (1..=2).for_each(|node| {
+        set_application(&mut simulation, node, |it| it.hand_over_timeout = secs(8))
+    });
+    simulation.send(2, "everywhere", RELAYS).unwrap();
+    simulation.run_for(secs(60)).unwrap();
+
+    simulation.act(&Action::Partition(vec![(1, 2)]));
+    simulation.run_for(secs(12)).unwrap();
+    let id = simulation.send(2, "on one side", RELAYS).unwrap();
+    for node in [2, 1] {
+        simulation.run_for(secs(1)).unwrap();
+        simulation.leave(node);
+        simulation.run_for(secs(2)).unwrap();
+        simulation.start(node);
+        simulation.run_for(secs(20)).unwrap();
+    }
+
+    for node in [2, 1] {
+        simulation.leave(node);
+        simulation.run_for(secs(10)).unwrap();
+    }
     assert_eq!((simulation.life(1), unshared(&simulation)), (Life::Left, vec![id]));
 }
 

@@ -63,7 +63,7 @@ fn full_store_does_not_end_a_cheap_wait() {
     simulation.run_for(millis(1)).unwrap();
     simulation.crash(1);
 
-    // One message fits the protected share, so its wait outlasts a whole retention.
+    // One message fits the waiting room, so its wait outlasts a whole retention.
     let read = stream(&mut simulation, 2, 2_000);
     assert_eq!(simulation.node(3).unwrap().delivery_status().gaps, 0);
     assert_reads_all_it_got(simulation, read);

@@ -386,13 +386,13 @@ fn crash_loop_does_not_prolong_the_wait() {
 }
 
 #[test]
-fn wait_ends_before_the_next_message_expires() {
+fn wait_ends_when_the_next_message_expires() {
     let mut options = NodeOptions::default();
     options.member_table = Some(true);
     options.retention_age = Some(secs(60));
     let took =
         time_to_gap(&mut after_double_crash(|simulation| simulation.set_node_options(options)));
-    assert!((secs(50)..secs(58)).contains(&took), "{took:?}");
+    assert!((secs(59)..secs(62)).contains(&took), "{took:?}");
 }
 
 #[test]

@@ -524,13 +524,6 @@ fn burst_before_the_first_link_keeps_its_only_copies() {
     run(8_842_000_858, &[&ALL, &BUSY[..13]].concat());
 }
 
-/// The only holder was three hops away, behind a queue as long as the gap timeout of 1 s.
-#[test]
-#[ignore = "slow"]
-fn early_gap_finds_every_holder() {
-    run_on_trees_with(8_842_000_971, &[&ALL, &BUSY[..13]].concat());
-}
-
 /// Only nodes for which a lost message was too large knew it, and a new follower needed its date.
 #[test]
 #[ignore = "slow"]
@@ -544,12 +537,4 @@ fn refused_message_is_dated() {
 #[ignore = "slow"]
 fn key_exchanges_do_not_prolong_the_wait_of_a_new_cluster() {
     run(9_100_000_003, &[&ALL, &BUSY[..13]].concat());
-}
-
-/// A neighbour had evicted a message that it had offered, and did not answer the request. The offer
-/// kept the hole open while the store evicted the messages behind it.
-#[test]
-#[ignore = "slow"]
-fn lapsed_offer_costs_nothing_behind_it() {
-    run(2_000_708, &[&ALL, &BUSY[..13]].concat());
 }

@@ -37,6 +37,8 @@ fn info_shows_topic_and_lead() {
         ("05 00 01 74 00 01", ", topic “t”, retained"),
         ("07 00 01 74 fbd007 02", ", topic “t”, 2000 ms old, clears a retained value"),
         ("05 00 01 74 00 03", ", topic “t”"),
+        ("08 00 01 74 00 00 07 02 05", ", topic “t”, after 7.5@2"),
+        ("0b 00 01 74 00 00 07 02 05 fbd007", ", topic “t”, after 7.5@2"),
         ("00", ""),
     ];
     let long_topic = format!("fb0401 00 fb0001 {}", "74".repeat(256));

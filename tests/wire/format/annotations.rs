@@ -28,6 +28,10 @@ const SETS_VALUE: &str =
 /// Node 9 clears that value.
 const CLEARS_VALUE: &str = "17 0a 24 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 05 6361636865 0c 00 08 24636c6561726564 00 02";
 
+/// Node 9's first message, which follows 7.5@0 from its earlier start under another number.
+const SUCCEEDS: &str =
+    "17 0a 20 09 01 01 fd15cd853dfe9c9717 03 00 01 01 09 06 636865727279 07 00 00 00 00 07 00 05";
+
 fn cache() -> Topic {
     "cache".parse().unwrap()
 }
@@ -35,7 +39,7 @@ fn cache() -> Topic {
 #[test]
 fn document_shows_examples() {
     let all = [ON_TOPIC, ON_TOPIC_RELAYED, WITH_LEAD, WITH_AGE, LARGE_ON_TOPIC];
-    assert!(all.into_iter().chain([SETS_VALUE, CLEARS_VALUE]).all(is_documented));
+    assert!(all.into_iter().chain([SETS_VALUE, CLEARS_VALUE, SUCCEEDS]).all(is_documented));
 }
 
 #[test]
@@ -81,6 +85,14 @@ fn retained_messages_are_annotated() {
         fixture.node.send_retained(at(0), &cache(), payload.as_bytes(), 3).unwrap();
         assert_sent(&fixture.flush(), 10, expected);
     }
+}
+
+#[test]
+fn first_message_names_its_predecessor() {
+    let mut fixture = Fixture::new().joined();
+    fixture.node.continue_after(gossip_protocol::MessageId::new(7, 0, 5));
+    fixture.node.send(at(0), b"cherry", 3).unwrap();
+    assert_sent(&fixture.flush(), 10, SUCCEEDS);
 }
 
 #[test]

@@ -83,6 +83,11 @@ impl Client {
         self.sends.announcement = Announcement::Due;
     }
 
+    /// Makes followers get the node's further messages after `id`, which it accepted before a restart.
+    pub fn continue_after(&mut self, id: MessageId) -> Result<(), Error> {
+        self.ask_named(names::CONTINUE_AFTER, &Some(id))
+    }
+
     /// Returns how many other nodes are alive, if that is known to be fewer than `wanted`.
     pub fn too_few_members(&mut self, wanted: usize) -> Result<Option<usize>, Error> {
         self.ask_named(names::TOO_FEW_MEMBERS, &wanted)

@@ -226,6 +226,10 @@ impl Session<'_> {
                 self.follow_options = arguments(fields)?;
                 Fields::of(&())
             }
+            names::CONTINUE_AFTER => {
+                let id = arguments::<Option<_>>(fields)?.ok_or(Exit::Close)?;
+                Fields::of(&node.change(move |node, _| node.continue_after(id))?)
+            }
             names::CONFIRM => {
                 let request = Some(arguments(fields)?).filter(ConfirmRequest::is_within_limits);
                 Fields::of(&node.confirmed(request.ok_or(Exit::Close)?)?)
@@ -266,6 +270,7 @@ impl Session<'_> {
                 let (set, remove) = arguments(fields)?;
                 Fields::of(&Some(node.persist_tags(set, remove)?))
             }
+            names::MISSING_MEMBERS => Fields::of(&node.inspect(Node::missing_members)?),
             names::FORGET_MEMBER => table_result(node.forget_member(NodeId(arguments(fields)?)))?,
             _ => return Err(Reply::Named(None).into()),
         })

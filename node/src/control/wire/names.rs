@@ -25,6 +25,8 @@ pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
 pub(crate) const AWAIT_MEMBERS: &str = "await-members";
 /// Takes a number of replicas, and returns how many other nodes are alive, if that is too few.
 pub(crate) const TOO_FEW_MEMBERS: &str = "too-few-members";
+/// Takes the last id that an earlier start has given this writer, and orders further messages after it.
+pub(crate) const CONTINUE_AFTER: &str = "continue-after";
 /// Takes ranges of ids, and returns how many have their replicas.
 pub(crate) const CONFIRM: &str = "confirm";
 /// Returns the ids that were relayed, if the previous response was a storage failure.
@@ -48,5 +50,7 @@ pub(crate) const MEMBER_CHANGES: &str = "member-changes";
 pub(crate) const UPDATE_TAGS: &str = "update-tags";
 /// Like [`UPDATE_TAGS`], and saves the change.
 pub(crate) const PERSIST_TAGS: &str = "persist-tags";
+/// Returns the members that are missing.
+pub(crate) const MISSING_MEMBERS: &str = "missing-members";
 /// Takes the number of a member to forget.
 pub(crate) const FORGET_MEMBER: &str = "forget-member";

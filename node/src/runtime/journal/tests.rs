@@ -27,6 +27,7 @@ impl Fixture {
         let (directory, disk) = (TempDir::new(), Disk::default());
         let (data, _) = disk.open(&directory.0).unwrap();
         let identity = Identity {
+            members: Vec::new(),
             node: NodeId(1),
             incarnation: 1,
             peers: Vec::new(),

@@ -1,8 +1,7 @@
 //! Fetches current values outside the receive window, so that they do not wait behind a backlog.
 //!
-//! The window keeps a message from being evicted before it is read. A value outlasts eviction, but
-//! only until it is replaced. From then on it needs room among the held-back messages, so the values
-//! that are fetched early may take only a part of that room.
+//! A value that is fetched early is held back like any other message behind a hole, so such values may
+//! take only a part of what the window allows.
 //!
 //! Say A returns with 12 MB of files, followed by a value. B requests the value as soon as A's
 //! heads name it, and serves it while the files still arrive. A follower of all messages reads it
@@ -11,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use super::Context;
-use crate::broadcast::store::{Usage, held_back_share};
+use crate::broadcast::receive_window::ahead_max;
+use crate::broadcast::store::Usage;
 use crate::ids::{MessageId, NodeId};
 
 /// That part is a quarter, which is 1 MiB by default.
@@ -31,7 +31,7 @@ impl EarlyValues {
         bytes: usize,
     ) {
         let usage = Usage::estimate(1, bytes);
-        let room = held_back_share(&cx.fx.config.limits) / SHARE_DIVISOR;
+        let room = ahead_max(&cx.fx.config.limits) / SHARE_DIVISOR;
         let total = || self.0.values().fold(usage, |sum, other| sum + *other);
         if !self.0.contains_key(&id) && total().exceeds(room) {
             return;

@@ -54,6 +54,7 @@ impl Broadcast {
         }
         catch_up.update(fx.now, reach, &Held { store, heads: &anti_entropy.heads, members });
         self.store.spares = fx.config.spreading.repair;
+        self.links.expects_more = self.catch_up.attempt().is_some_and(|it| it.is_new(fx.now));
 
         if !self.catch_up.is_done() {
             self.update_history(fx);
@@ -69,7 +70,6 @@ impl Broadcast {
         self.history.was_alone = self.links.alive().next().is_none();
         if !self.history.was_alone {
             self.history.end.get_or_insert(self.store.messages.end);
-            self.history.end_wait();
         }
 
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();

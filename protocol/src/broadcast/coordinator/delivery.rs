@@ -93,6 +93,14 @@ impl Broadcast {
         }
     }
 
+    /// Evicts the messages whose wait ended a gap timeout ago. That needs no timer of its own.
+    pub(super) fn tick_waiting_room(&mut self, fx: &mut Effects) {
+        if self.store.has_waited() {
+            self.store.end_reading_time(fx.now - self.gap_timeout(fx));
+            self.evict(fx);
+        }
+    }
+
     /// See [`Node::restore`](crate::Node::restore).
     pub(crate) fn restore<M: AsRef<[u8]>>(
         &mut self,
@@ -119,9 +127,9 @@ impl Broadcast {
             self.misses.get_or_insert_default().disk_age = fx.wall.since(since);
         }
 
-        self.store.finish_restore();
+        // Nothing is evicted yet: until the kept messages are loaded, the others seem to wait for them.
+        self.store.finish_restore(fx.now);
         self.recovery.on_restored(&self.store);
-        self.evict(fx);
         Ok(())
     }
 
@@ -137,7 +145,7 @@ impl Broadcast {
         }
         // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored_end = self.store.messages.end;
-        self.store.finish_restore();
+        self.store.finish_restore(fx.now);
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())

@@ -28,6 +28,7 @@ use crate::ids::link::{LinkId, Sender};
 use crate::ids::set::IdRange;
 use crate::report::Event;
 pub(crate) use own::Draft;
+pub(super) use own::Predecessor;
 
 pub(super) mod copier;
 mod duplicate;
@@ -38,8 +39,8 @@ mod unknown;
 impl Broadcast {
     /// Broadcasts a message of this node, and as many of the draft's further payloads as form a run
     /// with it. Returns their ids; see [`Node::send`](crate::Node::send).
-    pub(crate) fn send(&mut self, fx: &mut Effects, draft: Draft<'_>) -> IdRange {
-        let annotation = self.annotate(fx, &draft);
+    pub(crate) fn send(&mut self, fx: &mut Effects, mut draft: Draft<'_>) -> IdRange {
+        let annotation = self.annotate(fx, &mut draft);
         let mut run = run::Run::new();
         self.fill_own_run(fx, &draft, &annotation, &mut run);
 

@@ -5,13 +5,13 @@
 //! answers with the messages that it [keeps](Verdict::Kept), and is their *keeper*: it is
 //! responsible for them from then on. A message may be lost if
 //!
-//! - a neighbour, or a peer that has been declared dead, may lack it, and no neighbour keeps it; or
+//! - a neighbour or a missing member may lack it, and no neighbour keeps it; or
 //! - it originated here, and no peer has stored it.
 //!
 //! A message that every peer already has needs no keeper, so a whole network can stop at once.
 //!
 //! The messages to hand over are called *covered*. A *lost* peer is a former neighbour that was
-//! declared dead. A *receipt* is the frame with which a peer says that it is stopping, or that it
+//! declared dead, or any other member that is missing. A *receipt* is the frame with which a peer says that it is stopping, or that it
 //! keeps or refuses messages.
 //!
 //! A neighbour that is stopping keeps nothing. Messages that arrive during the handover are left to
@@ -21,10 +21,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::receipts;
 use super::watch::{PROBE_INTERVAL_MAX, PROBE_INTERVAL_MIN};
+use super::{LOST_MAX, receipts};
 use crate::broadcast::links::{LinkRecord, Links};
-use crate::broadcast::store::Store;
+use crate::broadcast::store::{Slot, Store};
 use crate::broadcast::transport::form::withheld;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
@@ -70,6 +70,26 @@ impl Evidence {
     }
 }
 
+/// A member that is missing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Absent {
+    pub(crate) node: NodeId,
+    /// It has had all messages that are older than this. `None` if it may lack any.
+    pub(crate) absent_for: Option<Duration>,
+}
+
+/// Returns the stored messages that were sent before any of these members went missing.
+fn sent_before_absence(now: Monotonic, store: &Store, missing: &[Absent]) -> IdSet {
+    let Some(longest) = missing.iter().map(|it| it.absent_for.unwrap_or(Duration::MAX)).max()
+    else {
+        return IdSet::default();
+    };
+
+    let is_older = |slot: Slot| store.age(slot, now) > Some(longest);
+    let older = store.records_from(0).filter(|(slot, _)| is_older(*slot));
+    older.map(|(_, record)| IdRange::one(record.id)).collect()
+}
+
 /// What is known about the peer on one link.
 #[derive(Debug, Default)]
 struct Peer {
@@ -110,16 +130,31 @@ pub(super) struct Handover {
 }
 
 impl Handover {
-    pub(super) fn new(fx: &Effects, store: &Store, links: &Links, lost: &[Evidence]) -> Self {
+    pub(super) fn new(
+        fx: &Effects,
+        store: &Store,
+        links: &Links,
+        lost: &[Evidence],
+        missing: &[Absent],
+    ) -> Self {
         let peer =
             |it: &Evidence| Peer { link: it.link, known: it.known(store), ..Peer::default() };
         let linked = links.iter().map(Evidence::of).map(|it| (it.node, peer(&it)));
         let lost = lost.iter().map(|it| (it.node, Peer { is_lost: true, ..peer(it) }));
+
+        // The evidence about a present or former neighbour is more exact.
+        let sent_before = sent_before_absence(fx.now, store, missing);
+        let has_no_link =
+            |it: &&Absent| !links.to(it.node).is_some_and(LinkRecord::is_retained_for);
+        let missing = missing.iter().filter(has_no_link).take(LOST_MAX).map(|member| {
+            (member.node, Peer { is_lost: true, known: sent_before.clone(), ..Peer::default() })
+        });
+
         Self {
             covered: store.held().iter().filter(|it| fx.may_forward(it.first_id())).collect(),
             own: receipts::unshared(store).map(IdRange::one).collect(),
             own_stored: IdSet::default(),
-            peers: linked.chain(lost).collect(),
+            peers: linked.chain(missing).chain(lost).collect(),
             joining_since: fx.now,
             probe_at: Some(fx.now),
             interval: PROBE_INTERVAL_MIN,

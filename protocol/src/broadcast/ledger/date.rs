@@ -13,7 +13,7 @@ pub(crate) struct Date {
     pub(crate) sent_at: Wall,
     /// The send time on this node's monotonic clock, derived from the message's age. The message
     /// may be older than that.
-    moment: Moment,
+    pub(super) moment: Moment,
 }
 
 /// An instant on this node's monotonic clock, in nanoseconds. It is negative if it precedes that

@@ -61,10 +61,6 @@ impl Entry {
         self.held.is_empty()
     }
 
-    pub(crate) fn last_held(&self) -> Option<u64> {
-        self.held.ranges().last().map(|(_, last)| *last)
-    }
-
     pub(super) fn holes(&self) -> usize {
         self.known.ranges().len().saturating_sub(1)
     }

@@ -18,6 +18,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::successors::Successors;
 use super::{Entry, Ledger};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
@@ -40,8 +41,9 @@ pub(crate) struct Gaps {
     pub(crate) unjudged: Vec<IdRange>,
     /// During a restore, the ids that an earlier start had given up.
     pub(crate) saved: Vec<IdRange>,
-    /// For each wait that has ended, the first stored message that it held back.
-    pub(super) unblocked: Vec<MessageId>,
+    /// For each wait that has ended, the first sequence number and the last id that it held back.
+    released: Vec<(u64, MessageId)>,
+    pub(super) successors: Successors,
     /// The totals of reported gaps, and of their messages that arrived later.
     pub(crate) count: u64,
     pub(crate) late: u64,
@@ -102,13 +104,6 @@ impl Ledger {
             .collect()
     }
 
-    /// Iterates over each sender's first stored message behind an awaited one.
-    pub(crate) fn first_held_back(&self) -> impl Iterator<Item = MessageId> {
-        self.timers().filter_map(|&Timer { origin, .. }| {
-            Some(MessageId { origin, sequence: self.entry(origin)?.first_held_back()? })
-        })
-    }
-
     /// Returns the last sequence number that has been quiet since a timer started.
     fn quiet_up_to(&self, timer: &Timer) -> u64 {
         let supplied = self.gaps.as_ref().and_then(|gaps| gaps.supplied.get(&timer.origin));
@@ -140,9 +135,32 @@ impl Ledger {
         self.gaps.iter().flat_map(|gaps| &gaps.timers)
     }
 
-    /// Takes [`Gaps::unblocked`].
-    pub(crate) fn take_unblocked(&mut self) -> Vec<MessageId> {
-        self.gaps.as_mut().map(|gaps| std::mem::take(&mut gaps.unblocked)).unwrap_or_default()
+    /// Returns whether subscriptions have to wait before they can read a message.
+    pub(crate) fn holds_back(&self, id: MessageId) -> bool {
+        self.awaits_up_to(id) || self.successors_of(id.origin).any(|(it, _)| it <= id)
+    }
+
+    /// Returns the highest sequence number of a sender that no wait holds back.
+    pub(crate) fn readable_up_to(&self, origin: Origin) -> u64 {
+        let complete = self.entry(origin).map_or(0, Entry::complete_up_to);
+        self.successors_of(origin).next().map_or(complete, |(id, _)| complete.min(id.sequence - 1))
+    }
+
+    /// Notes that a message which was held back is readable, with those after it, if that is so.
+    pub(super) fn note_released(&mut self, first: MessageId) {
+        let last = MessageId { sequence: self.readable_up_to(first.origin), ..first };
+        if first <= last {
+            self.gaps.get_or_insert_default().released.push((first.sequence, last));
+        }
+    }
+
+    pub(crate) fn has_released(&self) -> bool {
+        self.gaps.as_ref().is_some_and(|gaps| !gaps.released.is_empty())
+    }
+
+    /// Takes [`Gaps::released`].
+    pub(crate) fn take_released(&mut self) -> Vec<(u64, MessageId)> {
+        self.gaps.as_mut().map(|gaps| std::mem::take(&mut gaps.released)).unwrap_or_default()
     }
 
     /// Returns whether this message or an earlier one of its sender is awaited.
@@ -283,6 +301,16 @@ impl Ledger {
         for ids in self.awaited(origin, 1, last).collect::<Vec<_>>() {
             self.change(origin, |entry| entry.given_up = ids.first + ids.more);
             self.gaps.get_or_insert_default().report(ids);
+        }
+    }
+
+    /// Gives up all that holds a message back, also among its sender's predecessors.
+    pub(crate) fn give_up_before(&mut self, id: MessageId) {
+        let mut ids = vec![id];
+        while let Some(id) = ids.pop() {
+            let waits = self.successors_of(id.origin).take_while(|(successor, _)| *successor <= id);
+            ids.extend(waits.map(|(_, predecessor)| predecessor));
+            self.give_up(id.origin, id.sequence);
         }
     }
 

@@ -89,6 +89,7 @@ impl Ledger {
         self.give_up(origin, u64::MAX);
         let Some(entry) = self.entries.remove(origin) else { return };
         self.holes -= entry.holes();
+        self.gaps.iter_mut().for_each(|gaps| _ = gaps.successors.dates.remove(&origin));
         let room = self.room.get_or_insert_default();
         room.horizon.cover(origin.incarnation, origin.incarnation, entry.stamp);
         room.forgotten = room.forgotten.max(entry.version);

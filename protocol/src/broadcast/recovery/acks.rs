@@ -165,20 +165,14 @@ impl Acks {
 
         let Lookup::Held(slot) = store.find(id) else {
             // The message is not in the log, so it is not in flight. It may still be kept.
-            let is_awaited = is_up && store.is_spared(id);
-            if let Some(record) = store.kept_mut(id) {
-                record.ack_level = record.ack_level.max(ack_level);
-                if is_awaited {
-                    record.settle(link);
-                }
-            }
-            return;
+            return store.settle_kept(id, is_up.then_some(link), ack_level);
         };
 
         let acknowledged = store.update_at(slot, |record| {
             record.ack_level = record.ack_level.max(ack_level);
             // Only record links that a copy took or may take: forged senders must cost no memory.
-            let may_take_link = is_up && link <= record.newest_link;
+            // The origin also needs to know which later neighbours have its message.
+            let may_take_link = is_up && (link <= record.newest_link || record.is_own());
             if record.copies.get(link).is_none() && !may_take_link {
                 return None;
             }

@@ -471,7 +471,7 @@ impl Repair {
             let is_needless = store.knows(id) || store.is_arriving(id);
             let mut fits = true;
             if !is_needless && !self.wanted.contains_key(&id) {
-                let window = ReceiveWindow { limits, store, repair: self, downloads };
+                let window = ReceiveWindow::new(fx, store, self, downloads);
                 let (first, room) = rooms.entry(id.origin).or_insert((0, 0));
                 // Ids that nobody offers take no room, so look again at the end of it.
                 if *first < id.sequence && id.sequence - *first >= *room {

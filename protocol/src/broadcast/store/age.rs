@@ -71,7 +71,7 @@ impl Store {
 
         // A sender's messages are sent in order, so any one that is dated before the moment shows
         // that all earlier ones are too.
-        [next_stored, last_evicted]
+        [next_stored, last_evicted, self.ledger.date_by_successor(id.origin)]
             .into_iter()
             .flatten()
             .chain(self.dates_behind(id))
@@ -93,9 +93,9 @@ impl Store {
     pub(crate) fn expire(&mut self, now: Monotonic, age_max: Duration) {
         let is_expired = |store: &Self, slot| store.age(slot, now) > Some(age_max);
 
-        // Being spared or protected does not extend a message's life.
+        // Being spared does not extend a message's life, and being held back only by the time to read it.
         self.release_while(is_expired);
-        self.unprotect_all();
+        self.expire_held_back(now, age_max);
 
         // The log and the passed-over messages each expire from their oldest end.
         let mut log = self.messages.first..self.messages.end;

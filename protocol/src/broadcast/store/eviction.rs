@@ -9,18 +9,18 @@
 //! evicted. With 2, 1, 3, ..., 9, it is 2 that goes. Because of this tolerance, the ordinary
 //! reordering between senders never moves a message, in memory or on disk.
 //!
-//! A message that is [held back](super::waits) when its turn comes is *protected*: others go first,
-//! while such messages fit a sixteenth of the retention. That share comes out of both quarters.
-//! When it is full, the sender that uses the most of it loses its oldest message.
+//! When its turn comes, a message that subscriptions cannot have read moves to the
+//! [waiting room](super::waiting_room) instead, and one that a peer still needs may be
+//! [spared](super::kept).
 
 use std::collections::VecDeque;
 
 use super::log::Log;
-use super::waits::held_back_share;
 use super::{Date, Record, Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::set::{Checksum, IdRange};
 use crate::report::statistics::Recorded;
+use crate::time::Monotonic;
 
 /// The quarter of the rule.
 pub(crate) const RECENT_DIVISOR: u64 = 4;
@@ -55,14 +55,13 @@ impl Block {
 }
 
 impl Stamps {
-    /// Returns a stamp below which the log has at most a quarter of the retention, less the share
-    /// for protected messages.
+    /// Returns a stamp below which the log has at most a quarter of the retention.
     fn quartile(&mut self, log: &Log, limits: &Limits) -> u64 {
         self.follow(log, limits);
         *self.quartile.get_or_insert_with(|| {
             let mut blocks = Vec::from(self.blocks.clone());
             blocks.sort_unstable_by_key(|block| block.lowest_stamp);
-            let mut sum = held_back_share(limits);
+            let mut sum = Usage::default();
             let beyond = blocks.into_iter().find(|block| {
                 sum = sum + block.usage;
                 sum.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
@@ -89,53 +88,73 @@ impl Stamps {
     }
 }
 
+/// What an eviction asks about the node's neighbours, and reports to those who track them.
+pub(crate) trait Peers {
+    /// Whether a neighbour may still have to fetch a message.
+    fn may_lack(&self, record: &Record) -> bool;
+
+    /// A message has left the log. It `stays` if neighbours can go on fetching it.
+    fn on_left_log(&mut self, record: &Record, stays: bool);
+}
+
 /// One step towards the limits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
     PassOver,
-    Protect,
+    /// The message's turn has come, because a limit is exceeded.
     Evict,
+    /// Its turn has come, because of its age.
     Expire,
+    /// It has had its turn, and leaves the waiting room.
+    LeaveRoom,
 }
 
 impl Store {
-    /// Evicts messages while they have expired or a limit is exceeded. Shows each that leaves the log
-    /// to `on_left_log`, with whether it stays for peers to fetch, which a protected one may not. Only
-    /// evictions due to a limit are counted.
+    /// Evicts messages while they have expired or a limit is exceeded. Only the turns that a limit causes
+    /// are counted.
     pub(crate) fn evict(
         &mut self,
+        now: Monotonic,
         limits: &Limits,
         counters: &mut Recorded,
-        mut on_left_log: impl FnMut(&Record, bool),
+        peers: &mut impl Peers,
     ) {
         self.limit_values(limits, counters);
         self.limit_spared(limits);
-        self.note_ended_waits();
+        self.note_releases(now);
 
         // The ledger is updated once for each run of consecutive messages of one origin. `run` holds
         // the ids evicted so far, and the date of the last.
         let mut run: Option<(IdRange, Date)> = None;
-        while let Some((slot, step)) = self.next_step(limits, counters) {
+        while let Some((slot, step)) = self.next_step(now, limits, counters) {
+            let Some(id) = self.at(slot).map(|record| record.id) else { break };
             let is_in_log = slot.0 == self.messages.first;
-            if matches!(step, Step::PassOver | Step::Protect) {
+
+            let needs_room = matches!(step, Step::Evict | Step::Expire) && self.needs_room(id);
+            if step == Step::PassOver || needs_room {
                 if is_in_log && let Some(record) = self.pop_log() {
-                    on_left_log(&record, step == Step::PassOver);
+                    peers.on_left_log(&record, step == Step::PassOver);
                     self.pass_over(slot, record);
                 }
-                if step == Step::Protect {
-                    self.protect(slot);
+                if step == Step::Expire {
+                    self.end_wait(now, id);
+                }
+                if needs_room {
+                    self.leave_line(slot);
+                    self.enter_room(now, slot, limits, counters);
                 }
                 continue;
             }
 
             let date = self.date_at(slot);
-            let record = if is_in_log { self.pop_log() } else { self.remove_passed_over(slot) };
+            let record = if is_in_log { self.pop_log() } else { self.remove_kept(slot) };
             let (Some(date), Some(record)) = (date, record) else { break };
 
-            let is_spared =
-                step == Step::Evict && record.is_own() && self.should_spare(&record, limits);
+            let is_spared = step != Step::Expire
+                && record.is_own()
+                && self.should_spare(&record, limits, peers);
             if is_in_log {
-                on_left_log(&record, is_spared);
+                peers.on_left_log(&record, is_spared);
             }
 
             self.unread -= u64::from(!record.read);
@@ -176,8 +195,18 @@ impl Store {
         }
     }
 
-    /// Applies the rule. The slot is the first in the log, the oldest in line or a protected one.
-    fn next_step(&mut self, limits: &Limits, counters: &mut Recorded) -> Option<(Slot, Step)> {
+    /// Applies the rule. The slot is the first in the log, the oldest in line or one in the waiting room.
+    fn next_step(
+        &mut self,
+        now: Monotonic,
+        limits: &Limits,
+        counters: &mut Recorded,
+    ) -> Option<(Slot, Step)> {
+        self.forget_old_releases(limits);
+        if let Some(slot) = self.leave_room(now, limits) {
+            return Some((slot, Step::LeaveRoom));
+        }
+
         let first = Slot(self.messages.first);
         if let Some(slot) =
             self.expired_passed_over().or((first.0 < self.expired_before).then_some(first))
@@ -185,7 +214,6 @@ impl Store {
             return Some((slot, Step::Expire));
         }
 
-        self.drop_old_waits(limits);
         let counter = if self.len() > limits.messages_max.max(1) {
             &mut counters.limit_messages_evicted
         } else if self.bytes() > limits.retained_bytes_max && self.len() > 1 {
@@ -194,13 +222,6 @@ impl Store {
         } else {
             return None;
         };
-
-        if self.messages.len() <= 1 && self.oldest_passed_over().is_none() {
-            // The latest arrival is so large that it leaves no room for the protected messages.
-            self.unprotect_all();
-            *counter += 1;
-            return self.oldest_passed_over().map(|(_, slot)| (Slot(slot), Step::Evict));
-        }
 
         let passed_over = self.oldest_passed_over();
         let slot = match passed_over {
@@ -215,39 +236,14 @@ impl Store {
             }
         };
 
-        let (slot, step) = self.step_at_turn(limits, Slot(slot))?;
-        *counter += u64::from(step == Step::Evict);
-        Some((slot, step))
+        *counter += 1;
+        Some((Slot(slot), Step::Evict))
     }
 
-    /// Evicts the message whose turn has come. If it is held back, protects it or makes room for that.
-    fn step_at_turn(&mut self, limits: &Limits, slot: Slot) -> Option<(Slot, Step)> {
-        let record = self.at(slot)?;
-        let share = held_back_share(limits);
-        if !self.is_held_back(record.id) || Usage::of(record).exceeds(share) {
-            return Some((slot, Step::Evict));
-        }
-
-        while let Some(protected) = self.protected()
-            && let Some(busiest) = protected.busiest_if_full(self.at(slot)?, share)
-        {
-            let victim = protected.oldest_of(busiest).unwrap_or(slot);
-            let order = |slot| self.at(slot).map(|record| (record.stamp(), record.id));
-            if order(victim) <= order(slot) {
-                return Some((victim, Step::Evict));
-            }
-            // Much may be older than a newer victim, so that one waits for a turn of its own.
-            self.unprotect(victim);
-        }
-
-        Some((slot, Step::Protect))
-    }
-
-    /// Whether the log has only the latest arrival, or fits a quarter beside the protected messages.
+    /// Whether the log has only the latest arrival, or fits a quarter.
     fn is_log_short(&self, limits: &Limits) -> bool {
         let log = Usage::new(self.messages.len(), self.log_bytes);
-        let used = self.protected().map_or(log, |protected| log + protected.usage);
-        log.messages <= 1 || !used.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
+        log.messages <= 1 || !log.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
     }
 
     fn pop_log(&mut self) -> Option<Record> {
@@ -260,6 +256,16 @@ impl Store {
     }
 }
 
+/// A node without neighbours.
+#[cfg(test)]
+impl Peers for () {
+    fn may_lack(&self, _: &Record) -> bool {
+        false
+    }
+
+    fn on_left_log(&mut self, _: &Record, _: bool) {}
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -270,21 +276,17 @@ mod tests {
     use crate::broadcast::store::{Arrival, SentCopies};
     use crate::ids::{MessageId, NodeId};
     use crate::report::{MessageQuery, Which};
-    use crate::time::{Monotonic, Wall};
+    use crate::time::Wall;
 
     /// Stores the next message of node 1.
     fn receive(store: &mut Store, limits: &Limits, stamp: u64, bytes: usize) {
         let origin = MessageId::new(1, 1, 1).origin;
         let sequence = store.ledger.entry(origin).map_or(0, |entry| entry.highest) + 1;
-        receive_as(MessageId { origin, sequence }, store, limits, stamp, bytes);
-    }
-
-    fn receive_as(id: MessageId, store: &mut Store, limits: &Limits, stamp: u64, bytes: usize) {
-        let (payload, path) = (vec![7; bytes], [id.origin.node.0 as u8]);
-        let mut arrival = Arrival::of(id, &payload, 1, &path);
+        let payload = vec![7; bytes];
+        let mut arrival = Arrival::of(MessageId { origin, sequence }, &payload, 1, &[1]);
         arrival.rumor.sent_at = Wall(stamp);
         store.insert(&arrival, SentCopies::default());
-        store.evict(limits, &mut Recorded::default(), |_, _| ());
+        store.evict(Monotonic(0), limits, &mut Recorded::default(), &mut ());
     }
 
     fn store_of(stamps: impl IntoIterator<Item = u64>) -> Store {
@@ -318,196 +320,47 @@ mod tests {
             restored.restore_message(me, now, &bytes(index), false).unwrap();
         }
         restored.restore_value(me, now, 0, &bytes(0)).unwrap();
+        restored.finish_restore(now);
         assert_eq!(restored.ledger.checksum, saved.ledger.checksum);
         for mut store in [saved, restored] {
             assert_eq!(listed(&store, Which::All, Some(8)), [20, 2, 3, 4, 5, 6, 7, 8]);
             assert_eq!((listed(&store, Which::Read, None), store.unread), (vec![20], 7));
+            store.end_reading_time(now + Duration::from_secs(2));
             store.expire(now + Duration::from_secs(2), Duration::from_secs(1));
-            store.evict(&Limits::default(), &mut Recorded::default(), |_, _| ());
+            store.evict(now, &Limits::default(), &mut Recorded::default(), &mut ());
             assert_eq!((store.len(), store.bytes(), store.unread), (0, 0, 0));
             assert_eq!(store.held().iter().count(), 0);
         }
     }
 
-    /// Room for 64 messages, and so for 4 protected ones.
-    fn small_limits() -> Limits {
-        Limits { messages_max: 64, ..Limits::default() }
-    }
-
-    fn stream(store: &mut Store, count: u64) {
-        (0..count).for_each(|_| receive(store, &small_limits(), store.messages.end, 1));
-    }
-
-    /// Stores 3.2 to 3.`last` without 3.1, and then `others` messages of node 1.
-    fn store_with_hole(last: u64, others: u64) -> Store {
-        let mut store = Store::default();
-        for sequence in 2..=last {
-            receive_as(MessageId::new(3, 1, sequence), &mut store, &small_limits(), 0, 1);
-        }
-        stream(&mut store, others);
-        store
-    }
-
-    fn behind_hole(store: &Store) -> Vec<u64> {
-        (2..20).filter(|sequence| store.get(MessageId::new(3, 1, *sequence)).is_some()).collect()
-    }
-
-    #[test]
-    fn held_back_messages_outlast_their_wait_whenever_it_ends() {
-        for (others, arrives) in (55..140).flat_map(|it| [(it, true), (it, false)]) {
-            let (mut store, missing) = (store_with_hole(5, others), MessageId::new(3, 1, 1));
-            if arrives {
-                receive_as(missing, &mut store, &small_limits(), 0, 1);
-            } else {
-                store.ledger.give_up(missing.origin, 1);
-            }
-            stream(&mut store, 4);
-            assert_eq!(behind_hole(&store), [2, 3, 4, 5], "{others}");
-            stream(&mut store, 10);
-            assert_eq!((behind_hole(&store), store.len()), (vec![], 64), "{others}");
-        }
-    }
-
-    #[test]
-    fn newest_held_back_messages_fill_the_share_until_they_expire() {
-        let mut store = store_with_hole(12, 200);
-        assert_eq!(behind_hole(&store), [9, 10, 11, 12]);
-        store.expire(Monotonic(0) + Duration::from_secs(2), Duration::from_secs(1));
-        store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
-        assert_eq!((store.len(), store.bytes()), (0, 0));
-    }
-
-    #[test]
-    fn busy_sender_behind_a_hole_does_not_displace_a_quiet_one() {
-        let mut store = store_with_hole(3, 0);
-        for sequence in 2..300 {
-            receive_as(MessageId::new(4, 1, sequence), &mut store, &small_limits(), sequence, 1);
-        }
-        assert_eq!((behind_hole(&store), store.len()), (vec![2, 3], 64));
-    }
-
-    #[test]
-    fn old_backlog_behind_a_hole_gets_its_part_of_the_share() {
-        let (mut store, limits) = (Store::default(), small_limits());
-        (2..6).for_each(|it| receive_as(MessageId::new(3, 1, it), &mut store, &limits, 100, 1));
-        (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
-        (2..60).for_each(|it| receive_as(MessageId::new(4, 1, it), &mut store, &limits, it, 1));
-        assert_eq!((behind_hole(&store), store.len()), (vec![4, 5], 64));
-    }
-
-    #[test]
-    fn flow_control_learns_of_each_held_back_message_that_may_go() {
-        let (mut store, mut at_risk) = (store_with_hole(65, 0), 0);
-        let limits = Limits { messages_max: 32, ..Limits::default() };
-        store.evict(&limits, &mut Recorded::default(), |_, stays| at_risk += usize::from(!stays));
-        assert_eq!((store.len(), at_risk), (32, 64 - store.messages.len()));
-    }
-
-    #[test]
-    fn protection_ends_at_the_same_arrival_in_a_batch() {
-        for count in 1..20 {
-            let [single, batched] = [small_limits(), Limits::default()].map(|limits| {
-                let mut store = store_with_hole(5, 100);
-                receive_as(MessageId::new(3, 1, 1), &mut store, &small_limits(), 0, 1);
-                (200..200 + count).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
-                store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
-                listed(&store, Which::All, None)
-            });
-            assert_eq!(single, batched, "{count}");
-        }
-    }
-
-    /// The messages behind the hole arrive in either order, and into a store that is older or newer.
-    #[test]
-    fn sender_is_endangered_well_before_it_loses_a_message() {
-        let limits = small_limits();
-        for (is_reversed, first_stamp, safe) in
-            [(false, 2_000, 56), (true, 2_000, 56), (false, 0, 8)]
-        {
-            let mut store = Store::default();
-            (1_000..1_100).for_each(|stamp| receive(&mut store, &limits, stamp, 1));
-
-            let mut arrived = 0;
-            while !store
-                .is_any_near_eviction(&limits, &store.held_back_above(held_back_share(&limits)))
-                && arrived < 64
-            {
-                let sequence = if is_reversed { 100 - arrived } else { 2 + arrived };
-                receive_as(
-                    MessageId::new(3, 1, sequence),
-                    &mut store,
-                    &limits,
-                    first_stamp + sequence,
-                    1,
-                );
-                arrived += 1;
-            }
-
-            let held = store.newest_first().filter(|record| record.id.origin.node == NodeId(3));
-            assert_eq!((arrived, held.count() as u64), (safe + 1, safe + 1));
-        }
-    }
-
-    #[test]
-    fn held_back_message_is_protected_after_a_restart() {
-        let saved = store_with_hole(2, 200);
-        let (me, now, log) = (NodeId(2), Monotonic(0), &saved.messages);
-        let bytes = |index| saved.save_message(Slot(index)).unwrap();
-        let mut store = Store::default();
-        store.restore_evicted(now, Some(&saved.save_evicted(now, 0)), log.first).unwrap();
-        for index in log.first..log.end {
-            store.restore_message(me, now, &bytes(index), false).unwrap();
-        }
-        store.evict(&small_limits(), &mut Recorded::default(), |_, _| ());
-        store.restore_value(me, now, 0, &bytes(0)).unwrap();
-        stream(&mut store, 100);
-        assert_eq!(behind_hole(&store), [2]);
-    }
-
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Each run has a first stamp, a length and a size of its messages. `hole_period` says how
-        /// often one is from one of the `blocked` senders, whose first messages never arrive.
+        /// Each run has a first stamp, a length and a size of its messages.
         #[test]
         fn only_old_messages_are_evicted_and_no_recent_arrival(
             messages_max in 1..300_usize,
             retained_bytes_max in 5_000..150_000_usize,
-            hole_period in prop_oneof![Just(u64::MAX), 1..5_u64, 5..200_u64],
-            blocked in 1..6_u32,
             runs in prop::collection::vec((0..1_000_u64, 1..120_u64, prop_oneof![4 => 1..40_usize, 1 => 1..9_000_usize]), 1..12),
         ) {
             let limits = Limits { messages_max, retained_bytes_max, ..Limits::default() };
-            let exceed_quarter = |sizes: Vec<usize>, (count, size): (usize, usize)| {
-                sizes.len() > 1 && (count + sizes.len() > messages_max / 4 || size + sizes.iter().sum::<usize>() > retained_bytes_max / 4)
+            let exceed_quarter = |sizes: Vec<usize>| {
+                sizes.len() > 1 && (sizes.len() > messages_max / 4 || sizes.iter().sum::<usize>() > retained_bytes_max / 4)
             };
-            let is_held_back = |slot: Slot| (slot.0 + 1).is_multiple_of(hole_period);
             let mut store = Store::default();
             // The slot and stamp of each stored message, and the size of each arrival.
             let (mut held, mut sizes) = (Vec::new(), Vec::new());
             for (first, count, bytes) in runs {
                 for stamp in first..first + count {
-                    let slot = Slot(store.messages.end);
-                    held.push((slot, stamp));
-                    if is_held_back(slot) {
-                        receive_as(MessageId::new(3 + slot.0.trailing_zeros() % blocked, 1, slot.0 + 2), &mut store, &limits, stamp, bytes);
-                    } else {
-                        receive(&mut store, &limits, stamp, bytes);
-                    }
-                    let newest = store.messages.newest().unwrap().bytes();
-                    sizes.push(newest);
-                    let held_back = held.iter().filter(|(slot, _)| is_held_back(*slot));
-                    let held_back: Vec<_> = held_back.map(|(slot, _)| sizes[slot.0 as usize]).collect();
-                    let (count, size) = (held_back.len(), held_back.iter().sum::<usize>());
-                    let share = (count.min(messages_max / 16), size.min(retained_bytes_max / 16));
+                    held.push((Slot(store.messages.end), stamp));
+                    receive(&mut store, &limits, stamp, bytes);
+                    sizes.push(store.messages.newest().unwrap().bytes());
                     for (slot, stamp) in held.extract_if(.., |(slot, _)| store.at(*slot).is_none()) {
                         // The latest arrival stays, however large it is.
                         let others = store.newest_first().skip(usize::from(store.messages.len() == 1));
                         let older = others.filter(|record| record.stamp() < stamp);
-                        prop_assert!(!exceed_quarter(older.map(Record::bytes).collect(), (0, 0)));
-                        prop_assert!(exceed_quarter(sizes[slot.0 as usize..].to_vec(), share));
-                        let has_room = share == (count, size) && size + newest <= retained_bytes_max;
-                        prop_assert!(!(is_held_back(slot) && has_room));
+                        prop_assert!(!exceed_quarter(older.map(Record::bytes).collect()));
+                        prop_assert!(exceed_quarter(sizes[slot.0 as usize..].to_vec()));
                     }
                     let total: usize = held.iter().map(|(slot, _)| sizes[slot.0 as usize]).sum();
                     prop_assert_eq!((store.len(), store.bytes()), (held.len(), total));

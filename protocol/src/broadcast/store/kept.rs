@@ -1,12 +1,16 @@
 //! The messages that stay stored after their turn to be evicted.
 //!
 //! A *kept* message has left the log. It is no longer relayed, but keeps its slot, so repair and
-//! subscriptions still find it. Either it was [passed over](super::eviction) and still counts against
-//! the limits, or it *outlasts eviction*, as a retained value or because it is *spared*.
+//! subscriptions still find it. It is in one of three states:
 //!
-//! **History never displaces the only copy.** A node spares a message that it has accepted itself,
-//! if no peer has stored it. Its own messages, spared or not, together have the same limits,
-//! so only its own newer ones can displace such a message.
+//! - It was [passed over](super::eviction), and still counts against the limits.
+//! - It is in the [waiting room](super::waiting_room).
+//! - It *outlasts eviction*, as a retained value or because it is *spared*.
+//!
+//! **Other senders never displace a message that a peer still needs from its origin.** A node spares a
+//! message that it has accepted itself, if a live neighbour may lack it or no peer has stored it. Its own
+//! messages, spared or not, together have the same limits, so only its own newer ones can displace such
+//! a message.
 //!
 //! A spared message stays, also on disk, until the node has caught up and each live neighbour has
 //! stored or refused it. If none can take it, it waits for a new neighbour. A node that fills its
@@ -15,10 +19,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::protected::Protected;
-use super::{AckLevel, Lookup, Record, Slot, Store};
+use super::{AckLevel, Lookup, Peers, Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::MessageId;
+use crate::ids::link::LinkId;
 use crate::ids::set::{Checksum, IdRange};
 
 /// Allocated with the first kept message.
@@ -31,22 +35,13 @@ pub(super) struct Kept {
     pub(super) passed_over: BTreeSet<(u64, u64)>,
     /// How many of the oldest of them have expired.
     pub(super) expired: usize,
-    /// Those that were taken out of that line, because they are [held back](super::waits).
-    protected: Protected,
-    /// The bytes of both sets.
     pub(super) passed_over_bytes: usize,
-    /// The slots of the others.
+    /// The slots of the records that outlast eviction.
     slots: BTreeMap<MessageId, Slot>,
     /// The slots of the spared records.
     spared: BTreeSet<u64>,
     /// The slot at which [`Store::spared`] begins.
     spared_from: u64,
-}
-
-impl Kept {
-    pub(super) fn passed_over_count(&self) -> usize {
-        self.passed_over.len() + self.protected.usage.messages as usize
-    }
 }
 
 /// The number of a node's own messages that are spared or not yet evicted, and their in-flight bytes.
@@ -85,8 +80,7 @@ impl Store {
     /// Whether more of the retention has been passed over than is in the log.
     pub(crate) fn is_mostly_passed_over(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| {
-            kept.passed_over_count() > self.messages.len()
-                || kept.passed_over_bytes > self.log_bytes
+            kept.passed_over.len() > self.messages.len() || kept.passed_over_bytes > self.log_bytes
         })
     }
 
@@ -101,44 +95,22 @@ impl Store {
         kept.passed_over.first().map(|(_, slot)| Slot(*slot))
     }
 
-    /// Takes a message that was passed over out of the line.
-    pub(super) fn protect(&mut self, slot: Slot) {
-        let kept = self.kept.get_or_insert_default();
-        let record = &kept.records[&slot.0];
-        kept.passed_over.remove(&(record.stamp(), slot.0));
-        kept.protected.insert(slot, record);
-    }
-
-    /// Puts a protected message back in line, where eviction looks at it again.
-    pub(super) fn unprotect(&mut self, slot: Slot) {
-        let kept = self.kept.get_or_insert_default();
-        let record = &kept.records[&slot.0];
-        kept.protected.remove(record);
-        kept.passed_over.insert((record.stamp(), slot.0));
-    }
-
-    pub(super) fn unprotect_all(&mut self) {
-        while let Some(slot) = self.protected().and_then(Protected::any) {
-            self.unprotect(slot);
-        }
-    }
-
-    pub(super) fn protected(&self) -> Option<&Protected> {
-        self.kept.as_ref().map(|kept| &kept.protected)
-    }
-
-    /// Removes the oldest message in line, or a protected one.
-    pub(super) fn remove_passed_over(&mut self, slot: Slot) -> Option<Record> {
-        let kept = self.kept.as_mut()?;
-        let record = kept.records.remove(&slot.0)?;
-        if kept.passed_over.remove(&(record.stamp(), slot.0)) {
+    /// Takes a message that was passed over out of the line, and so out of the limits.
+    pub(super) fn leave_line(&mut self, slot: Slot) {
+        if let Some(kept) = &mut self.kept
+            && let Some(record) = kept.records.get(&slot.0)
+            && kept.passed_over.remove(&(record.stamp(), slot.0))
+        {
             kept.expired = kept.expired.saturating_sub(1);
-        } else {
-            kept.protected.remove(&record);
+            kept.passed_over_bytes -= record.bytes();
         }
-        kept.passed_over_bytes -= record.bytes();
+    }
+
+    /// Removes a message that was passed over, or has left the waiting room.
+    pub(super) fn remove_kept(&mut self, slot: Slot) -> Option<Record> {
+        self.leave_line(slot);
         self.revision += 1;
-        Some(record)
+        self.kept.as_mut()?.records.remove(&slot.0)
     }
 
     pub(super) fn outlasts_eviction(&self, id: MessageId) -> bool {
@@ -146,11 +118,17 @@ impl Store {
     }
 
     /// Returns whether to spare the node's own message that is being evicted.
-    pub(super) fn should_spare(&self, record: &Record, limits: &Limits) -> bool {
+    pub(super) fn should_spare(
+        &self,
+        record: &Record,
+        limits: &Limits,
+        peers: &impl Peers,
+    ) -> bool {
         let spared = self.kept.as_ref().map_or(0, |kept| kept.spared.len());
-        // `own` still counts this record, and `len` does not.
-        let is_displaced_by_others = self.own.messages - spared <= self.len();
-        self.spares && record.is_unshared() && is_displaced_by_others && self.own.fit(limits)
+        // `own` still counts this record and those in the waiting room, and `len` does not.
+        let is_displaced_by_others = self.own.messages - spared <= self.len() + self.room_len();
+        let is_needed = || record.is_unshared() || peers.may_lack(record);
+        self.spares && is_displaced_by_others && self.own.fit(limits) && is_needed()
     }
 
     /// Lets a message outlast its eviction.
@@ -181,6 +159,22 @@ impl Store {
         self.kept.as_mut()?.records.get_mut(&slot.0)
     }
 
+    /// Records a peer's answer for a kept message. Only an own message remembers the `link`.
+    pub(crate) fn settle_kept(&mut self, id: MessageId, link: Option<LinkId>, level: AckLevel) {
+        let Some(slot) = self.kept_slot(id) else { return };
+        let Some(kept) = &mut self.kept else { return };
+        let Some(record) = kept.records.get_mut(&slot.0) else { return };
+        record.ack_level = record.ack_level.max(level);
+
+        if let Some(link) = link.filter(|_| record.is_own()) {
+            let before = record.bytes();
+            record.settle(link);
+            if kept.passed_over.contains(&(record.stamp(), slot.0)) {
+                kept.passed_over_bytes += record.bytes() - before;
+            }
+        }
+    }
+
     /// Iterates over the spared messages in arrival order, as a ring.
     pub(crate) fn spared(&self) -> impl Iterator<Item = (Slot, &Record)> {
         self.kept.iter().flat_map(|kept| {
@@ -194,13 +188,6 @@ impl Store {
     /// Makes [`Store::spared`] begin after `slot`.
     pub(crate) fn rotate_spared(&mut self, slot: Slot) {
         self.kept.get_or_insert_default().spared_from = slot.0 + 1;
-    }
-
-    pub(crate) fn is_spared(&self, id: MessageId) -> bool {
-        self.kept
-            .as_ref()
-            .zip(self.kept_slot(id))
-            .is_some_and(|(kept, slot)| kept.spared.contains(&slot.0))
     }
 
     /// Iterates over the slots of the kept messages, and of the retained values in the log.

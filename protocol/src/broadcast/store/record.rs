@@ -171,8 +171,16 @@ impl Record {
 
     /// The time of the message's order stamp.
     pub(crate) fn stamp(&self) -> u64 {
-        let annotation = &self.body[self.annotation_start()..self.paths_start()];
-        self.sent_at.0.saturating_add(Annotation::lead_ns(annotation))
+        self.sent_at.0.saturating_add(Annotation::lead_ns(self.annotation()))
+    }
+
+    /// The last message of the start that its sender has replaced, if it names one.
+    pub(crate) fn predecessor(&self) -> Option<MessageId> {
+        Annotation::predecessor(self.annotation()).map(|(id, _)| id)
+    }
+
+    fn annotation(&self) -> &[u8] {
+        &self.body[self.annotation_start()..self.paths_start()]
     }
 
     /// Where the annotation begins in the body.

@@ -35,7 +35,8 @@ pub enum RestoreError {
 /// The first copy without its payload, the annotation, the arrival time, and the payload's length.
 /// The payload comes last, after any later fields.
 type MessageHeader<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
-/// Since release 0.1.5, one byte with these flags follows the header of a message that was passed over.
+/// Since release 0.1.5, one byte with these flags follows the header of a message that was passed over, or
+/// is in the waiting room.
 const PASSED_OVER: u8 = 1;
 const READ: u8 = 2;
 /// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
@@ -202,6 +203,7 @@ impl Store {
         } else {
             // It had already left the log. Keep it under its old slot.
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(rumor.id));
+            self.track_predecessor(now, rumor);
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);
             self.track_large(slot, rumor);
             self.track_value(slot, rumor);

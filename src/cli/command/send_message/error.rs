@@ -29,8 +29,8 @@ pub(super) fn only_copies(node: NodeId, what: &str) -> Error {
     Error::failed(
         format!("node {node} did not accept {what} within --timeout"),
         "the node is cut off, and full of messages that no other node has; it was not sent",
-        "restore its network and send it again; if the other members are gone for good, run \
-         `gossip forget-member` for each, or restart the node with --slow-peers skip",
+        "restore its network and send it again; if the missing members that `gossip status` lists \
+         are gone for good, run `gossip forget-member` for each, or restart the node with --slow-peers skip",
     )
 }
 

@@ -156,7 +156,9 @@ pub(super) fn is_of_sender(call: &Call) -> bool {
     match call {
         Call::SendTexts { .. } | Call::Send { .. } => true,
         Call::Named { name, .. } => {
-            [names::RETAIN, names::CONFIRM, names::UNSAVED, names::WAS_UNORDERED].contains(&&**name)
+            let before = [names::RETAIN, names::AWAIT_MEMBERS, names::CONTINUE_AFTER];
+            let after = [names::CONFIRM, names::UNSAVED, names::WAS_UNORDERED];
+            before.contains(&&**name) || after.contains(&&**name)
         }
         _ => false,
     }

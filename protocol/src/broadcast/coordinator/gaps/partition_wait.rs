@@ -42,6 +42,8 @@ pub(crate) trait Reachability {
     fn address(&self, node: NodeId) -> Option<PeerAddr>;
     /// The members that are unreachable, and since when.
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)>;
+    /// Whether any other member is alive or missing.
+    fn has_other_members(&self) -> bool;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

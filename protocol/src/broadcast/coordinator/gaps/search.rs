@@ -15,7 +15,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::early_gaps::EarlyGaps;
 use super::partition_wait::{PartitionWaits, Reachability, TIMEOUTS_DEFAULT};
 use crate::broadcast::Broadcast;
 use crate::broadcast::coordinator::delivery::GAP_NEIGHBOURS_MAX;
@@ -64,7 +63,6 @@ pub(in crate::broadcast) struct Search {
     pub(in crate::broadcast) isolated_since: Option<Monotonic>,
     /// When each neighbour was first asked since its latest echo.
     pub(in crate::broadcast) unechoed: BTreeMap<NodeId, Monotonic>,
-    pub(super) early_gaps: EarlyGaps,
     pub(super) partition_waits: PartitionWaits,
     questions: Flooded,
     answers: Flooded,
@@ -73,16 +71,6 @@ pub(in crate::broadcast) struct Search {
     /// The tokens of the latest frames that it handled, oldest first.
     tokens: VecDeque<u64>,
     last_token: u64,
-}
-
-impl Search {
-    /// Lets the node ask for these ids again in the current round.
-    pub(super) fn allow_question(&mut self, ids: IdRange) {
-        let asked = &mut self.questions.ids;
-        for ids in Vec::from_iter(asked.ids().common_with(ids)).into_iter().rev() {
-            asked.remove_range(ids);
-        }
-    }
 }
 
 /// The ids that a node has flooded in the current round. Each goes out once, however many nodes
@@ -133,13 +121,13 @@ impl Broadcast {
         Some(searched_at.max(first) + self.round(fx))
     }
 
-    /// A timeout above the default adds rounds, because a full store may need an answer sooner.
-    pub(super) fn round(&self, fx: &Effects) -> Duration {
+    /// A timeout above the default adds rounds, because a full waiting room ends the wait sooner.
+    fn round(&self, fx: &Effects) -> Duration {
         let timeout = self.delivery_options().gap_timeout.min(NodeOptions::DEFAULT.gap_timeout);
         (timeout.max(self.gap_timeout_min(fx)) / ROUNDS).max(ROUND_MIN)
     }
 
-    pub(super) fn search_time(&self, fx: &Effects) -> Duration {
+    fn search_time(&self, fx: &Effects) -> Duration {
         self.gap_timeout(fx).saturating_sub(self.strategy_delay(fx))
     }
 
@@ -171,7 +159,9 @@ impl Broadcast {
         let wait_max = timeout.saturating_mul(TIMEOUTS_DEFAULT).max(self.partition_wait(fx));
         let round = self.round(fx);
         let was_suspended = fx.now.since(due) > self.search_time(fx) / 2;
-        let awaits_neighbour = self.links.alive().next().is_none() && {
+        let is_whole_cluster =
+            self.catch_up.is_done() && !members.is_some_and(Reachability::has_other_members);
+        let awaits_neighbour = self.links.alive().next().is_none() && !is_whole_cluster && {
             let since = self.search.get_or_insert_default().isolated_since.get_or_insert(fx.now);
             // The handshake after a neighbour's restart is no isolation, or a crash loop would put
             // off every gap.
@@ -196,8 +186,9 @@ impl Broadcast {
                 is_postponed,
             );
         }
-        self.give_up_costly_holes(fx);
         self.send_question(fx, token, sought);
+        // A hole may have stopped closing the receive window.
+        self.recovery.repair.may_request = true;
 
         let (anti_entropy, mut cx) = self.anti_entropy_with(fx);
         anti_entropy.dates.tick(&mut cx);
@@ -205,7 +196,7 @@ impl Broadcast {
 
     /// Whether a neighbour's datagrams still arrive long after a question, but not its echo. That
     /// holds up a gap timer for a bounded time, because the questions may be getting lost.
-    pub(super) fn may_answer_be_queued(&self, fx: &Effects) -> bool {
+    fn may_answer_be_queued(&self, fx: &Effects) -> bool {
         let timeout = self.gap_timeout(fx);
         let wait_max = timeout.saturating_add(timeout.max(fx.config.timing.suspect_after));
         let echo_time = self.search_time(fx) / 4;
@@ -276,15 +267,6 @@ impl Broadcast {
         }
     }
 
-    /// Floods a question outside the rounds. `holes` has a list for each sender.
-    pub(super) fn ask_now(&mut self, fx: &mut Effects, holes: Vec<Vec<IdRange>>) {
-        if !holes.is_empty() {
-            let token = self.new_token(fx);
-            let sought = one_packet(holes.into_iter().map(Vec::into_iter));
-            self.flood(fx, None, token, SearchStep::Sought(sought));
-        }
-    }
-
     /// Returns the first ids in `range` that a live peer has offered or is sending.
     ///
     /// The peer may have evicted them since. So after half a gap timeout and `extra_rtts` without
@@ -314,7 +296,7 @@ impl Broadcast {
         self.first_offered_by(fx, range, is_trusted)
     }
 
-    pub(super) fn first_offered_by(
+    fn first_offered_by(
         &self,
         fx: &Effects,
         range: IdRange,
@@ -347,7 +329,7 @@ impl Broadcast {
     }
 
     /// Returns the time of a peer's latest *held* answer, if that named `id`.
-    pub(super) fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
+    fn confirmed_at(&self, node: NodeId, id: MessageId) -> Option<Monotonic> {
         let (_, at, held) = self.search.as_ref()?.confirmed.iter().find(|(it, ..)| *it == node)?;
         held.iter().any(|ids| ids.first_id() <= id && Some(id) <= ids.last_id()).then_some(*at)
     }
@@ -401,16 +383,12 @@ impl Broadcast {
 
                     let (_, mut cx) = self.anti_entropy_with(fx);
                     // What only the nodes behind this one await has no timer here to end a deferral.
-                    let (wanted, deferred): (Vec<IdRange>, Vec<_>) =
-                        lacking.iter().partition(|range| {
-                            cx.store.ledger.stalled_since(range.origin).is_none()
-                                || !cx.defer_offer(from, range)
-                        });
+                    let mut wanted = lacking.clone();
+                    wanted.retain(|range| {
+                        cx.store.ledger.stalled_since(range.origin).is_none()
+                            || !cx.defer_offer(from, range)
+                    });
                     self.recovery.repair.add_offers(fx, &self.store, from, &wanted);
-                    wanted.into_iter().for_each(|range| self.on_held(range));
-                    deferred.into_iter().for_each(|range| self.on_coming(fx, range));
-                } else {
-                    lacking.iter().for_each(|range| self.on_coming(fx, *range));
                 }
 
                 lacking.retain(|range| self.can_promise(range));

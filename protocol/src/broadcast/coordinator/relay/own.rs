@@ -33,11 +33,38 @@ impl<'a> Draft<'a> {
     }
 }
 
+/// The last message of the start that this one has replaced, as far as the node knows.
+#[derive(Debug)]
+pub(in crate::broadcast) struct Predecessor {
+    id: MessageId,
+    /// Whether one of this start's messages has named it.
+    is_named: bool,
+}
+
 impl Broadcast {
-    /// Takes the next stamp, and encodes it with the draft's topic.
-    pub(super) fn annotate(&mut self, fx: &Effects, draft: &Draft<'_>) -> Vec<u8> {
+    /// Orders this node's further messages after one of an earlier start.
+    pub(crate) fn set_predecessor(&mut self, fx: &Effects, id: MessageId) {
+        let order = |id: MessageId| (id.origin.incarnation, id.sequence);
+        let is_news = self.predecessor.as_ref().is_none_or(|known| order(known.id) < order(id));
+        // Without repair, a node that lacks the earlier messages could only wait in vain.
+        if is_news && id.origin.incarnation < fx.me().incarnation && fx.config.spreading.repair {
+            self.predecessor = Some(Box::new(Predecessor { id, is_named: false }));
+        }
+    }
+
+    /// Takes the next stamp, and encodes it with the draft's topic. A message that names the predecessor
+    /// is sent alone, because a run has one annotation.
+    pub(super) fn annotate(&mut self, fx: &Effects, draft: &mut Draft<'_>) -> Vec<u8> {
+        let unnamed = self.predecessor.as_mut().filter(|it| !it.is_named);
+        let predecessor = unnamed.map(|predecessor| {
+            predecessor.is_named = true;
+            draft.more = &[];
+            let age = self.store.slot(predecessor.id).and_then(|it| self.store.age(it, fx.now));
+            (predecessor.id, age.unwrap_or_default())
+        });
+
         let lead_ns = self.stamps.next(fx.now()) - fx.wall.0;
-        Annotation { lead_ns, topic: draft.topic }.encode_with(draft.retain)
+        Annotation { lead_ns, topic: draft.topic }.encode_with(draft.retain, predecessor)
     }
 
     /// Numbers the draft's payloads, as far as they form a run. A run is too large to return cheaply.

@@ -77,12 +77,11 @@ impl Broadcast {
     fn exceeds_window(&self, fx: &Effects, rumor: &Rumor<'_>) -> bool {
         let Self { store, recovery: Recovery { repair, .. }, downloads, .. } = self;
         let reserved = repair.wanted.get(&rumor.id).and_then(|wanted| wanted.reserved_bytes);
-        let limits = &fx.config.limits;
-        let window = ReceiveWindow { limits, store, repair, downloads: downloads.as_deref() };
+        let window = || ReceiveWindow::new(fx, store, repair, downloads.as_deref());
 
         reserved.is_some_and(|bytes| bytes < rumor.payload.len())
             && !store.is_arriving(rumor.id)
-            && window.room(rumor.id, rumor.payload.len()) == 0
+            && window().room(rumor.id, rumor.payload.len()) == 0
     }
 
     /// Ends the request for a message that has arrived, if there is one.
