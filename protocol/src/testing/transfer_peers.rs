@@ -101,7 +101,10 @@ impl TransferPeers {
     /// Checks that some peer announced this payload, or sent it whole.
     pub(super) fn on_delivered(&mut self, id: MessageId, payload: &[u8]) {
         let hash = Manifest::of(payload).hash;
-        assert!(self.hashes.contains(&(id, hash)), "no peer sent this payload for {id}");
+        // The clearing of a value is delivered without its payload, which is the topic.
+        let is_clearing = payload.is_empty() && self.hashes.iter().any(|(sent, _)| *sent == id);
+        let is_sent = is_clearing || self.hashes.contains(&(id, hash));
+        assert!(is_sent, "no peer sent this payload for {id}");
         self.reassembled += u64::from(payload.len() > CHUNK_BYTES && payload == payload_of(id));
     }
 
