@@ -70,6 +70,7 @@ pub(crate) struct LinkRecord {
     pub(crate) known_before: Monotonic,
     /// See [`LinkRecord::is_retained_for`].
     is_retained_for: bool,
+    has_been_alive: bool,
 }
 
 impl LinkRecord {
@@ -101,6 +102,7 @@ impl Links {
         let is_retained_for = link.state == LinkState::Alive;
         if let Some(record) = self.get_mut(link.id) {
             record.is_retained_for |= is_retained_for;
+            record.has_been_alive |= is_retained_for;
             return Some(std::mem::replace(&mut record.link, link).state);
         }
 
@@ -115,7 +117,9 @@ impl Links {
         let index = self.search(link.id).unwrap_or_else(|index| index);
         let in_flight = InFlight::default();
         let known_before = Monotonic(0);
-        self.list.insert(index, LinkRecord { link, in_flight, known_before, is_retained_for });
+        let has_been_alive = is_retained_for;
+        let record = LinkRecord { link, in_flight, known_before, is_retained_for, has_been_alive };
+        self.list.insert(index, record);
         self.by_node.on_added(&self.list, link);
         None
     }
@@ -137,11 +141,11 @@ impl Links {
         self.in_flight = self.in_flight.saturating_sub(gone.in_flight.messages.into());
     }
 
-    /// Returns whether a neighbour that messages are retained for, or one that is about to follow, may lack
-    /// a message.
+    /// Returns whether a neighbour that has been alive, or one that is about to follow, may lack a message.
+    /// A suspected link may already work again.
     pub(crate) fn may_lack(&self, message: &Record) -> bool {
         let lacks = |it: &LinkRecord| {
-            it.is_retained_for
+            it.has_been_alive
                 && it.known_before <= message.arrived
                 && !message.is_settled_on(it.link.id)
         };
