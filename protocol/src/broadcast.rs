@@ -19,10 +19,12 @@
 //! | [`misses`] | Counts the gaps on which operators alert |
 //! | [`store`] | Keeps messages and retained values |
 //! | [`ledger`] | Knows each sender: which ids are held, gone, awaited or given up |
+//! | [`archive`] | Knows what the driver has on disk, and replays it |
 //! | [`copies`] | Counts one message's copies on each link |
 //! | [`stamp_clock`] | Stamps new messages |
 
 mod anti_entropy;
+pub(crate) mod archive;
 pub(crate) mod catch_up;
 mod coordinator;
 pub(crate) mod copies;
@@ -42,5 +44,6 @@ mod transport;
 pub(crate) use coordinator::{
     Broadcast, Draft, Members, Presence, RUN_MAX, Reachability, Run, describe_discovery,
 };
+pub use coordinator::{Fetched, PageJob};
 pub(crate) use flow_control::send_window::window_max;
 pub(crate) use holders::{Absent, OnlyCopies};

@@ -11,6 +11,7 @@ pub(crate) mod faults;
 mod filler;
 pub(crate) mod frame;
 pub(crate) mod header;
+pub(crate) mod history;
 pub(crate) mod members;
 pub(crate) mod observer;
 pub(crate) mod outbox;

@@ -170,6 +170,13 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_macros, clippy::disallowed_types))]
 
 mod aggregation;
+/// What a driver needs to keep history on disk. Not a stable API.
+#[doc(hidden)]
+pub mod archive {
+    pub use crate::broadcast::archive::{Block, LoadError, Run, Runs, Segments, pack, unpack};
+    pub use crate::broadcast::{Fetched, PageJob};
+    pub use crate::report::history::FollowerLag;
+}
 mod broadcast;
 mod config;
 mod datagram;

@@ -49,6 +49,7 @@ use crate::survey::Surveys;
 use crate::time::{Monotonic, Now, round_trip};
 
 mod aggregating;
+mod archive;
 mod burst;
 mod catch_up;
 pub(crate) mod clocks;
@@ -611,6 +612,7 @@ impl Node {
         }
 
         self.broadcast.count_misses(&self.fx);
+        self.broadcast.watch_archive(&self.fx);
 
         let Self { fx, membership, broadcast, .. } = self;
         fx.flush(|node| membership.addr_of(node), out);

@@ -13,6 +13,7 @@ use crate::time::Wall;
 mod aggregate;
 pub(crate) mod bytes;
 pub(crate) mod delivery;
+pub(crate) mod history;
 mod notice;
 pub(crate) mod observation;
 mod partition_wait;

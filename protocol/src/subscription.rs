@@ -3,7 +3,8 @@
 //! Relaying is unordered. A subscription restores each sender's order by keeping one *position* per
 //! sender, the last message that it has dealt with. Together the positions form its *cursor*. It
 //! merges the senders by stamp. It buffers no messages, so a stalled consumer uses no extra memory.
-//! If messages are evicted before the consumer reads them, it gets a *gap* instead.
+//! If messages are evicted before the consumer reads them, it reads them from the node's [`history`],
+//! or else gets a *gap*.
 //!
 //! The ids of forgotten senders cannot be named. A batch begins with an *unnamed gap* if the ledger
 //! has forgotten a sender that changed after the subscription last looked. It also does if senders
@@ -24,10 +25,13 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
+use history::History;
 use losses::{Losses, Since};
+use sent_from::SentFrom;
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
+use crate::broadcast::archive::{LoadError, Saved, Segments};
 use crate::broadcast::ledger::Moment;
 use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Slot, Store};
@@ -35,10 +39,12 @@ use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
 use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
-use crate::time::{Monotonic, Now};
+use crate::time::{Now, Wall};
 
 mod cursor;
+mod history;
 mod losses;
+mod sent_from;
 
 /// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
 /// builds a batch.
@@ -54,7 +60,8 @@ const UNKNOWN_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartAt {
-    /// With each sender's first message. Those that are no longer stored are a gap.
+    /// With each sender's first message. Those that are no longer in memory are a gap, even if a
+    /// data directory has them.
     Beginning,
     /// With the messages sent from now on. Older ones are skipped even if they arrive later,
     /// provided that the age stated in their copies shows them to be older. That age may be too low
@@ -67,8 +74,13 @@ pub enum StartAt {
     /// unknown. A new message can be skipped only if it was restored from a data directory by a
     /// clock that jumped forward, and its sender's clock also disagrees with the follower's.
     Now,
-    /// After the positions of an earlier subscription.
+    /// After the positions of an earlier subscription. A node with a data directory reads what it has
+    /// evicted since from there.
     Cursor(Cursor),
+    /// With the messages whose [`sent_at`](Message::sent_at) is this time or later, also from a data
+    /// directory. Those that it no longer has are a gap. A message that arrives live, a minute or more
+    /// after this time, is never skipped.
+    Time(Wall),
     /// With the current [retained values](crate::Node::send_retained), and then their changes.
     ///
     /// There are no other messages and no gaps. The stamps on a topic only rise, and a value that
@@ -174,6 +186,7 @@ pub struct Subscription {
     /// has forgotten them, and their age may be too low to show that they are old.
     known_at_start: Vec<MessageId>,
     pub(crate) losses: Losses,
+    history: Option<Box<History>>,
 }
 
 /// What [`Subscription::find_pending`] saw, so that its next call can look only at what is new.
@@ -195,7 +208,7 @@ pub(crate) enum Entry<'a> {
 }
 
 /// What comes next from one sender. The derived order decides which sender is read first: gaps,
-/// then skips, then messages by stamp.
+/// then skips, then what needs the disk, then messages by stamp.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Next {
     /// The messages from `first` to sequence number `last` are lost.
@@ -207,16 +220,29 @@ enum Next {
     Skip {
         last: MessageId,
     },
+    /// The sender's next message is only in the archive.
+    Archived {
+        first: MessageId,
+    },
     Message {
         stamp: Stamp,
         slot: u64,
     },
 }
 
+/// Why nothing comes next from a sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wait {
+    /// Its next message is still awaited, or has not been sent.
+    Message,
+    /// The archive has yet to get that message, or its predecessor has yet to be replayed.
+    History,
+}
+
 impl Next {
     fn origin(&self) -> Origin {
         match self {
-            Self::Gap { first, .. } => first.origin,
+            Self::Gap { first, .. } | Self::Archived { first } => first.origin,
             Self::Skip { last } => last.origin,
             Self::Message { stamp, .. } => stamp.id.origin,
         }
@@ -224,11 +250,19 @@ impl Next {
 }
 
 /// A sender's new position, and how the consumer learns of it.
+#[derive(Clone, Copy)]
 enum Progress {
     /// From an item at that position.
     Yielded(Position),
     /// From the batch's `skipped` list.
     Skipped(Position),
+}
+
+impl Progress {
+    fn position(self) -> Position {
+        let (Self::Yielded(position) | Self::Skipped(position)) = self;
+        position
+    }
 }
 
 /// The state of [`Subscription::merge`] while it fills one batch.
@@ -274,6 +308,7 @@ impl Merge<'_> {
         match *next {
             Next::Gap { .. } => true,
             Next::Skip { .. } => self.bytes < BATCH_BYTES,
+            Next::Archived { .. } => false,
             Next::Message { slot, .. } => self.has_room_for_message(Slot(slot)),
         }
     }
@@ -294,16 +329,24 @@ impl Merge<'_> {
 
 impl Subscription {
     pub(crate) fn new(
-        now: Monotonic,
+        at: Now,
         broadcast: &Broadcast,
         topic: Option<Topic>,
         start: StartAt,
     ) -> Self {
+        let now = at.monotonic;
         let store = &broadcast.store;
-        let mut new = Self { topic, live_from: store.messages.end, ..Self::default() };
+        let has_cursor = start != StartAt::Beginning && start != StartAt::Cursor(Cursor::default());
+        let history = History::new(at, store, has_cursor);
+        let mut new = Self { topic, live_from: store.messages.end, history, ..Self::default() };
+
         match start {
             StartAt::Beginning => new,
-            StartAt::Retained => Self { next_value_slot: Some(0), ..new },
+            StartAt::Retained => Self { next_value_slot: Some(0), history: None, ..new },
+            StartAt::Time(time) => {
+                let cursor = vec![Position::of_sent_from(time)].into();
+                Self::new(at, broadcast, new.topic, StartAt::Cursor(cursor))
+            }
             StartAt::Cursor(cursor) => {
                 let unverified = cursor.positions().map(|position| position.id.origin).collect();
                 let stamp_of = |position: Position| {
@@ -313,12 +356,15 @@ impl Subscription {
                 let began = Moment::before(now, Duration::ZERO);
                 let undated = cursor.read_time().map_or(Since::New, Since::ReadTime);
                 new.losses.since = newest.map_or(undated, |stamp| Since::Stamp(stamp, began));
-                new.is_undated = cursor == Cursor::default();
+                new.is_undated = cursor.is_new();
 
                 let forgotten = store.ledger.horizon().map(|horizon| horizon.stamp);
                 let missed_stamp =
                     forgotten.filter(|stamp| newest.is_some_and(|it| it.time < *stamp));
-                let read_version = store.ledger.forgotten_version();
+                let starts_among_forgotten = cursor.is_new()
+                    && cursor.sent_from().is_some_and(|time| Some(time.0) <= forgotten);
+                let read_version =
+                    if starts_among_forgotten { 0 } else { store.ledger.forgotten_version() };
                 Self { cursor, unverified, read_version, missed_stamp, ..new }
             }
             StartAt::Now => {
@@ -448,12 +494,55 @@ impl Subscription {
         let items = entries.into_iter().map(|entry| match entry {
             Entry::Gap(gap) => Item::Gap(gap),
             Entry::Message(record, slot) => Item::Message(to_message(
-                record,
+                &record.as_saved(),
                 self.is_replayed(broadcast, record, slot),
                 &mut copy,
             )),
         });
         Batch { items: items.collect(), ..batch }
+    }
+
+    /// Reads the next batch from the driver's disk, while the subscription
+    /// [is replaying](Subscription::is_replaying). Not a stable API.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`LoadError::Unavailable`], and reads nothing, if `segments` does.
+    #[doc(hidden)]
+    pub fn replay(
+        &mut self,
+        now: Wall,
+        segments: &mut dyn Segments,
+        mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
+    ) -> Result<Batch, LoadError> {
+        let mut items = Vec::new();
+        let batch = self.replay_with(now, segments, 0, |message, is_replayed| {
+            items.push(Item::Message(to_message(message, is_replayed, &mut copy)));
+        })?;
+        Ok(Batch { items, ..batch })
+    }
+
+    /// Returns how many messages the subscription has yet to pass, on any topic, and the time by which
+    /// the first of them had been sent. Call it after a read.
+    pub(crate) fn unread(&self, store: &Store) -> (u64, Option<Wall>) {
+        let waiting = self.history.iter().flat_map(|history| history.waiting());
+        let (mut count, mut oldest) = (0u64, None::<Wall>);
+
+        for origin in self.pending.iter().copied().chain(waiting) {
+            let read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
+            let highest = store.ledger.entry(origin).map_or(0, |entry| entry.highest);
+            count = count.saturating_add(highest.saturating_sub(read));
+
+            let next = MessageId { origin, sequence: read.saturating_add(1) };
+            let stored = store.get(next).map(|record| record.as_saved().born());
+            let born = stored.or_else(|| store.ledger.archive.as_ref()?.estimate_birth(next));
+            oldest = oldest.into_iter().chain(born).min();
+        }
+        (count, oldest)
+    }
+
+    fn sent_from(&self) -> Option<SentFrom> {
+        self.cursor.sent_from().map(SentFrom)
     }
 
     /// Advances the cursor past the next batch. Returns the batch's items as references into the
@@ -472,20 +561,25 @@ impl Subscription {
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
-        if self.skipped.positions().len() > 0 || broadcast.holds_subscriptions(now.monotonic) {
+        if self.skipped.positions().len() > 0
+            || broadcast.holds_subscriptions(now.monotonic)
+            || self.is_replaying()
+        {
             self.is_drained = false;
         } else if let Some(first) = self.next_value_slot {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
         } else {
             let store = &broadcast.store;
             self.find_pending(store);
+            self.examine_waiting(store);
             self.verify_positions(now, store);
             // A consumer that stops within a batch must not keep a position of an earlier network.
             if self.skipped.positions().len() == 0 {
                 entries = self.merge(now, broadcast, fill_bytes);
             }
             self.prune(store, store.ledger.capacity(senders_max));
-            self.is_drained = self.pending.is_empty();
+            let is_waiting = self.history.as_ref().is_some_and(|it| it.waiting().next().is_some());
+            self.is_drained = self.pending.is_empty() && !is_waiting;
         }
 
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
@@ -495,6 +589,9 @@ impl Subscription {
 
     /// Adds the read time to a batch that may leave the consumer's cursor without a stamp.
     fn add_read_time(&mut self, time: u64, entries: &[Entry<'_>], skipped: &mut Vec<Position>) {
+        skipped.extend(
+            self.cursor.sent_from().filter(|_| self.is_undated).map(Position::of_sent_from),
+        );
         let is_needed = std::mem::take(&mut self.is_undated)
             || entries.iter().any(|entry| matches!(entry, Entry::Gap(_)))
             || skipped.iter().any(Position::lacks_stamp);
@@ -519,7 +616,9 @@ impl Subscription {
                 return false;
             }
             self.next_value_slot = Some(slot.0 + 1);
-            if let Some(record) = store.at(slot).filter(|it| self.matches(content(it).0)) {
+            if let Some(record) =
+                store.at(slot).filter(|it| self.matches(content(&it.as_saved()).0))
+            {
                 bytes += record.payload().len();
                 entries.push(Entry::Message(record, slot));
             }
@@ -594,17 +693,28 @@ impl Subscription {
                     Progress::Skipped(Position::new(last, stamp_time))
                 }
                 Next::Message { stamp, slot } => self.read_messages(&mut merge, stamp, slot),
+                Next::Archived { .. } => unreachable!("a batch has no room for it"),
             };
 
-            let (Progress::Yielded(position) | Progress::Skipped(position)) = progress;
-            self.move_cursor(&mut merge, progress);
-            match self.next_of(now, store, origin) {
+            // Forgotten messages are reported once the cursor passes them. Any sooner, and a consumer
+            // that resumes for each batch would get the gap again and again.
+            let position = progress.position();
+            merge.has_unnamed_gap |=
+                self.missed_stamp.is_some_and(|missed| position.stamp_time >= Some(missed));
+
+            self.move_cursor(progress);
+            match self.look_at(now, store, origin) {
                 Some(next) => merge.frontier.push(Reverse(next)),
                 None => self.losses.on_stopped(store, position.id),
             }
         }
 
-        self.finish_merge(merge)
+        let needs_disk = matches!(merge.frontier.peek(), Some(Reverse(Next::Archived { .. })));
+        let entries = self.finish_merge(merge);
+        if let Some(archive) = store.ledger.archive.as_deref().filter(|_| needs_disk) {
+            self.begin_replay(broadcast, archive);
+        }
+        entries
     }
 
     /// Moves the pending senders that have something to read to the frontier of a new merge.
@@ -617,7 +727,7 @@ impl Subscription {
         let store = &broadcast.store;
         let mut frontier = Vec::new();
         for origin in std::mem::take(&mut self.pending) {
-            frontier.extend(self.next_of(now, store, origin).map(Reverse));
+            frontier.extend(self.look_at(now, store, origin).map(Reverse));
         }
 
         Merge {
@@ -657,7 +767,7 @@ impl Subscription {
     fn read_messages(&self, merge: &mut Merge<'_>, mut stamp: Stamp, mut slot: u64) -> Progress {
         let Merge { now, store, .. } = *merge;
         loop {
-            let wanted = store.at(Slot(slot)).filter(|record| self.wants(record));
+            let wanted = store.at(Slot(slot)).filter(|record| self.wants(&record.as_saved()));
             if let Some(record) = wanted {
                 merge.bytes += record.payload().len();
                 merge.entries.push(Entry::Message(record, Slot(slot)));
@@ -683,16 +793,12 @@ impl Subscription {
     }
 
     /// Records a sender's new position, and whether it must still be reported as skipped.
-    fn move_cursor(&mut self, merge: &mut Merge<'_>, progress: Progress) {
-        let (Progress::Yielded(position) | Progress::Skipped(position)) = progress;
+    fn move_cursor(&mut self, progress: Progress) {
+        let position = progress.position();
         self.cursor.extend([position]);
         // From here on, the position is one of this network.
         self.unverified.remove(&position.id.origin);
-
-        // Forgotten messages are reported once the cursor passes them. Any sooner, and a consumer
-        // that resumes for each batch would get the gap again and again.
-        merge.has_unnamed_gap |=
-            self.missed_stamp.is_some_and(|missed| position.stamp_time >= Some(missed));
+        self.history.iter_mut().for_each(|history| history.on_cursor_moved());
 
         match progress {
             Progress::Yielded(_) => self.skipped.remove(position.id.origin),
@@ -732,7 +838,8 @@ impl Subscription {
         let record =
             store.at(slot).filter(|it| it.id == id && !self.awaits_predecessor(store, id))?;
         let is_old = |start| store.date_at(slot).is_some_and(|date| date.is_before(start, now));
-        (!self.start.is_some_and(is_old)).then(|| merge_stamp(store, record))
+        (!self.start.is_some_and(is_old) && !self.follows_sought(store, record))
+            .then(|| merge_stamp(store, record))
     }
 
     fn verify_positions(&mut self, now: Now, store: &Store) {
@@ -760,7 +867,11 @@ impl Subscription {
                 (1..=id.sequence).contains(&date.sequence) && date.sent_at <= now.wall
             });
         let stamp = stored.map(|record| record.first_copy().stamp());
-        let Some(found) = stamp.or(evicted.map(|date| date.sent_at.0)) else { return };
+        let archive = store.ledger.archive.as_deref();
+        let archived = archive.and_then(|it| it.run_from(MessageId { origin, sequence: 1 }));
+        let archived =
+            archived.filter(|run| run.ids.first <= id.sequence).map(|run| run.first_stamp);
+        let Some(found) = stamp.or(evicted.map(|date| date.sent_at.0)).or(archived) else { return };
 
         self.unverified.remove(&origin);
         if found > time {
@@ -769,55 +880,68 @@ impl Subscription {
         }
     }
 
-    /// Returns what comes next from a sender, or `None` if its next message is still awaited or has
-    /// not been sent.
-    fn next_of(&self, now: Now, store: &Store, origin: Origin) -> Option<Next> {
+    /// Returns what comes next from a sender, or notes what it waits for.
+    fn look_at(&mut self, now: Now, store: &Store, origin: Origin) -> Option<Next> {
+        let next = self.next_of(now, store, origin);
+        if let (Err(Wait::History), Some(history)) = (&next, &mut self.history) {
+            history.note_waiting(origin);
+        }
+        next.ok()
+    }
+
+    fn next_of(&self, now: Now, store: &Store, origin: Origin) -> Result<Next, Wait> {
         let last_read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
         // A sender whose position was pruned resumes where the subscription began.
         if last_read == 0
             && let Ok(index) = self.known_at_start.binary_search_by_key(&origin, |id| id.origin)
         {
-            return Some(Next::Skip { last: self.known_at_start[index] });
+            return Ok(Next::Skip { last: self.known_at_start[index] });
         }
 
-        let id = MessageId { origin, sequence: last_read.checked_add(1)? };
+        let id = MessageId { origin, sequence: last_read.checked_add(1).ok_or(Wait::Message)? };
         if let Some(sequence) = self.start.and_then(|start| store.last_sent_before(start, now, id))
         {
-            return Some(Next::Skip { last: MessageId { origin, sequence } });
+            return Ok(Next::Skip { last: MessageId { origin, sequence } });
         }
 
-        if let Some(slot) = store.slot(id) {
-            let stamp = merge_stamp(store, store.at(slot)?);
-            let next = Next::Message { stamp, slot: slot.0 };
-            return (!self.awaits_predecessor(store, id)).then_some(next);
+        if let Some((slot, record)) = store.slot(id).and_then(|slot| Some((slot, store.at(slot)?)))
+        {
+            return match () {
+                () if self.awaits_predecessor(store, id) => Err(Wait::Message),
+                () if self.follows_sought(store, record) => Err(Wait::History),
+                () => Ok(Next::Message { stamp: merge_stamp(store, record), slot: slot.0 }),
+            };
+        }
+        if let Some(sequence) = self.sent_from().and_then(|time| time.last_before(now, store, id)) {
+            return Ok(Next::Skip { last: MessageId { origin, sequence } });
         }
 
         // The next message is not stored. Messages that were evicted, or that the node has given up
         // waiting for, form a gap. The gap ends before the first message that is stored or still
         // awaited. If that is the very next message, there is no gap.
-        let given_up = store.ledger.entry(origin)?.given_up;
+        let given_up = store.ledger.entry(origin).ok_or(Wait::Message)?.given_up;
         let ids_from = |sequence| IdRange::starting_at(MessageId { origin, sequence });
         let first_not_given_up = given_up.max(last_read).saturating_add(1);
         let awaited = store.known().missing_in(ids_from(first_not_given_up)).next();
         let stored = store.held().common_with(ids_from(id.sequence)).next();
         let end = awaited.into_iter().chain(stored).map(|range| range.first - 1).min();
         let last = end.unwrap_or(u64::MAX);
-        (last > last_read).then_some(Next::Gap { first: id, last })
+        self.next_in_history(now, store, id, (last > last_read).then_some(last))
     }
 
     /// Whether a message follows one of an earlier start that this subscription has yet to get.
     #[inline]
     fn awaits_predecessor(&self, store: &Store, id: MessageId) -> bool {
-        store.ledger.awaited_predecessor(id).is_some_and(|predecessor| {
-            self.cursor.get(predecessor.origin).is_none_or(|position| position.id < predecessor)
-        })
+        store.ledger.awaited_predecessor(id).is_some_and(|last| !self.cursor.has_passed(last))
     }
 
     /// Whether the consumer gets this message. A marker is skipped, like a message on another
     /// topic.
-    fn wants(&self, record: &Record) -> bool {
-        let (topic, payload) = content(record);
-        !payload.is_empty() && self.matches(topic)
+    #[inline]
+    fn wants(&self, message: &Saved<'_>) -> bool {
+        let (topic, payload) = content(message);
+        let is_old = self.sent_from().is_some_and(|time| time.follows_message(message));
+        !payload.is_empty() && self.matches(topic) && !is_old
     }
 
     /// Whether `topic` passes the subscription's filter.
@@ -846,25 +970,26 @@ fn merge_stamp(store: &Store, record: &Record) -> Stamp {
 
 /// Returns the topic and the payload as a consumer sees them. The payload of a marker is empty.
 #[inline]
-pub(crate) fn content(record: &Record) -> (&str, &[u8]) {
-    let copy = record.first_copy();
+pub(crate) fn content<'a>(message: &Saved<'a>) -> (&'a str, &'a [u8]) {
+    let copy = &message.rumor;
     copy.retained().unwrap_or_else(|| (copy.topic(), copy.payload))
 }
 
 pub(crate) fn to_message(
-    record: &Record,
+    message: &Saved<'_>,
     replayed: bool,
     copy: impl FnOnce(Stamp, &[u8]) -> Vec<u8>,
 ) -> Message {
-    let stamp = Stamp { time: record.first_copy().stamp(), id: record.id };
-    let (topic, payload) = content(record);
+    let id = message.rumor.id;
+    let stamp = Stamp { time: message.rumor.stamp(), id };
+    let (topic, payload) = content(message);
     Message {
-        id: record.id,
+        id,
         stamp,
         topic: Topic::from_checked(topic),
         payload: copy(stamp, payload),
-        sent_at: record.sent_at,
-        received_at: record.received_at,
+        sent_at: message.rumor.sent_at,
+        received_at: message.received_at,
         replayed,
     }
 }

@@ -78,6 +78,15 @@ impl Wall {
     }
 }
 
+impl Sub<Duration> for Wall {
+    type Output = Self;
+
+    /// Saturates at the epoch.
+    fn sub(self, duration: Duration) -> Self {
+        Self((Monotonic(self.0) - duration).0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

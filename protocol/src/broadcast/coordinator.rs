@@ -12,6 +12,7 @@
 //! - To *expect* an id is to note that its message exists, so that a gap is reported if it never
 //!   arrives.
 
+use archive::Exchange;
 use catch_up::{Mark, Owed};
 use delivery::Delivery;
 use gaps::Search;
@@ -40,6 +41,7 @@ use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
+mod archive;
 mod catch_up;
 mod delivery;
 mod duplicates;
@@ -51,6 +53,7 @@ mod strategy_driver;
 mod transfer;
 mod transmit;
 
+pub use archive::{Fetched, PageJob};
 pub(crate) use catch_up::{Members, describe_discovery};
 pub(crate) use gaps::{Presence, Reachability};
 pub(crate) use relay::Draft;
@@ -86,6 +89,7 @@ pub(crate) struct Broadcast {
     search: Option<Box<Search>>,
     /// Allocated on first use.
     pub(crate) misses: Option<Box<Misses>>,
+    exchange: Option<Box<Exchange>>,
 }
 
 impl Broadcast {
@@ -120,6 +124,10 @@ impl Broadcast {
                 }
                 if let Some(search) = &mut self.search {
                     search.isolated_since.take_if(|_| link.state == LinkState::Alive);
+                }
+
+                if link.state == LinkState::Alive && before != Some(LinkState::Alive) {
+                    self.on_new_neighbour(fx, link.node);
                 }
 
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
@@ -194,11 +202,13 @@ impl Broadcast {
             self.release_orphans(fx.now);
         }
         self.tick_gaps(fx, members);
+        self.tick_archive(fx, members);
 
         if membership_ticked {
             // The front of a window may have been given up.
             self.recovery.repair.may_request = true;
             self.tick_overdue(fx);
+            self.exchange.iter_mut().for_each(|exchange| exchange.streams.expire(fx.now));
             if self.catch_up.is_done() {
                 holders::pass_on_spared(fx, &mut self.store, &self.links, &self.transport);
             }
@@ -221,6 +231,7 @@ impl Broadcast {
             self.delivery.as_ref().and_then(|delivery| delivery.expiry.earliest()),
             self.holders.deadline(),
             self.gap_deadline(fx),
+            self.exchange.as_ref().and_then(|exchange| exchange.deadline()),
         ])
     }
 
@@ -444,6 +455,7 @@ impl Broadcast {
             Extension::Search { token, step } => self.on_search(fx, from, *token, step),
             Extension::StoreAck(summary) => self.anti_entropy.heads.on_ack(from, *summary),
             Extension::CaughtUp(frame) => self.on_caught_up(fx, from, *frame),
+            Extension::WantHistory(frame) => self.on_want_history(fx, from, frame),
             Extension::WantHeads(after) => heads::send_page(fx, &self.store, from, *after),
             Extension::Heads(page) => {
                 // Setting an unknown topic again must win over its head.

@@ -13,7 +13,8 @@
 //! Held and gone ids are *known*. Two rules bound the ledger, and [`room`] applies them:
 //!
 //! 1. **A new id is never refused for lack of room.** The oldest knowledge goes instead.
-//! 2. **Ids outlive messages.** A sender with a stored message is listed and remembered.
+//! 2. **Ids outlive messages.** A sender with a stored message is listed and remembered, and one with an
+//!    archived message is remembered.
 //!
 //! The ledger knows nothing of payloads, peers or frames.
 //!
@@ -23,12 +24,14 @@
 use gaps::Gaps;
 use room::Room;
 
+use super::archive::Archive;
 use crate::datagram::extension::Unsent;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{Incarnation, MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 
+mod archived;
 mod date;
 mod entry;
 #[cfg(test)]
@@ -58,6 +61,8 @@ pub(crate) struct Ledger {
     pub(crate) checksum: Checksum,
     pub(crate) gaps: Option<Box<Gaps>>,
     room: Option<Box<Room>>,
+    /// Present if the driver keeps one.
+    pub(crate) archive: Option<Box<Archive>>,
 }
 
 /// The result of looking up a message id.

@@ -243,6 +243,11 @@ impl Transport {
         uploads.request(fx.now + Duration::from_millis(offset_ms), request)
     }
 
+    /// Sends a page of history of `bytes`, after all else.
+    pub(super) fn send_history(&mut self, fx: &Effects, to: NodeId, id: MessageId, bytes: usize) {
+        self.channel(fx, to).uploads.push_page(id, bytes.div_ceil(CHUNK_BYTES) as u32);
+    }
+
     /// Notes that chunks of a message have arrived, or that its download has ended.
     pub(super) fn on_payload_changed(&mut self, id: MessageId) {
         for channel in self.channels.iter_mut().filter(|channel| channel.uploads.contains(id)) {

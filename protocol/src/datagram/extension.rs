@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::datagram::codec;
 use crate::datagram::frame::{ABOUT_MAX, About, Frame};
+use crate::datagram::history::WantHistory;
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
@@ -20,6 +21,8 @@ use crate::time::{Monotonic, Wall};
 /// The feature bits in [`Extension::Capabilities`]. The last release requires all ten, and ignores
 /// higher ones.
 pub(crate) const FEATURES: u64 = 0x3ff;
+/// The further bit of a node that answers [`Extension::WantHistory`].
+pub(crate) const KEEPS_ARCHIVE: u64 = 1 << 10;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;
@@ -65,6 +68,7 @@ const HELD: u32 = 34;
 const COMING: u32 = 35;
 const OVERDUE: u32 = 36;
 const FETCHING: u32 = 37;
+const WANT_HISTORY: u32 = 41;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +112,8 @@ pub(crate) enum Extension {
     Search { token: u64, step: SearchStep },
     /// 37: what the sender, which is catching up without a voucher, still lacks.
     Fetching(Vec<Fetching>),
+    /// 41: requests what the receiver has on disk.
+    WantHistory(WantHistory),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -340,6 +346,7 @@ impl Extension {
             Self::CatchingUp(frame) => (CATCHING_UP, codec::encode(frame)),
             Self::CaughtUp(frame) => (CAUGHT_UP, codec::encode(frame)),
             Self::Fetching(frame) => (FETCHING, codec::encode(frame)),
+            Self::WantHistory(frame) => (WANT_HISTORY, codec::encode(frame)),
             Self::AckDelay(micros) => (ACK_DELAY, codec::encode(micros)),
             Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
             Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
@@ -379,6 +386,7 @@ impl Extension {
             CATCHING_UP => Self::CatchingUp(prefix(body)?),
             CAUGHT_UP => Self::CaughtUp(prefix(body)?),
             FETCHING => Self::Fetching(prefix(body)?),
+            WANT_HISTORY => Self::WantHistory(prefix(body)?),
             ACK_DELAY => Self::AckDelay(prefix(body)?),
             WANT_HEADS => Self::WantHeads(prefix(body)?),
             HEADS_PAGE => Self::Heads(prefix(body)?),
@@ -416,6 +424,7 @@ impl Extension {
                 report.len() <= FETCHING_MAX && !report.iter().any(is_invalid)
             }
             Self::Dates(dates, _) => dates.len() <= DATES_MAX,
+            Self::WantHistory(frame) => frame.is_valid(),
             Self::Request(Request { envelope, query, .. }) => {
                 query.len() <= QUERY_BYTES_MAX && envelope.has_valid_route()
             }

@@ -42,6 +42,16 @@ impl IdRange {
         Some(Self { origin: self.origin, first: self.first.checked_add(count)?, more })
     }
 
+    /// The ids of a sender from sequence number `first` to `last`, if any.
+    pub(crate) fn spanning(origin: Origin, first: u64, last: u64) -> Option<Self> {
+        Some(Self { origin, first, more: last.checked_sub(first)? })
+    }
+
+    /// The ids that two valid ranges of one sender have in common, if any.
+    pub(crate) fn common_with(self, other: Self) -> Option<Self> {
+        Self::spanning(self.origin, self.first.max(other.first), self.last()?.min(other.last()?))
+    }
+
     /// Whether both ranges are valid and have an id in common.
     pub(crate) fn overlaps(self, other: Self) -> bool {
         self.origin == other.origin
@@ -181,6 +191,20 @@ impl IdSet {
         self.ranges == 0
     }
 
+    /// The number of senders.
+    pub(crate) fn senders(&self) -> usize {
+        self.origins.len()
+    }
+
+    pub(crate) fn has_sender(&self, origin: Origin) -> bool {
+        self.origins.get(origin).is_some()
+    }
+
+    /// The number of ids.
+    pub(crate) fn count(&self) -> u64 {
+        self.ids().iter().fold(0, |sum, ids| sum.saturating_add(ids.more).saturating_add(1))
+    }
+
     /// A read-only view of the set.
     pub(crate) fn ids(&self) -> Ids<'_, Numbers> {
         Ids::new(&self.origins, |numbers| numbers)
@@ -207,6 +231,12 @@ impl IdSet {
     pub(crate) fn remove_while(&mut self, is_removed: impl Fn(IdRange) -> bool) {
         let ranges: Vec<_> = self.ids().iter().take_while(|ids| is_removed(*ids)).collect();
         ranges.into_iter().rev().for_each(|range| self.remove_range(range));
+    }
+
+    /// Removes whichever ids of `range` the set has.
+    pub(crate) fn subtract(&mut self, range: IdRange) {
+        let common = Vec::from_iter(self.ids().common_with(range));
+        common.into_iter().rev().for_each(|range| self.remove_range(range));
     }
 
     /// Removes a range, if the set has all of it.

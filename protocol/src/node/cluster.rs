@@ -185,7 +185,8 @@ impl Node {
     /// and drops one that gives an ordinary answer.
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
-            self.fx.send_extension(from, &Extension::Capabilities(FEATURES));
+            let features = FEATURES | self.broadcast.features(&self.fx);
+            self.fx.send_extension(from, &Extension::Capabilities(features));
         }
     }
 
@@ -197,8 +198,9 @@ impl Node {
 
         let Some(extension) = Extension::decode(kind, body) else { return };
         match extension {
-            // No feature depends on them yet.
-            Extension::Capabilities(_) => {}
+            Extension::Capabilities(features) => {
+                self.broadcast.on_capabilities(&self.fx, from.node, features);
+            }
             Extension::Clock(reading) => self.on_clock(from, reading),
             Extension::Signal(signal) if !is_registered_tag(signal.strategy) => {
                 self.report_once.on_unknown_strategy(from.addr);
@@ -222,6 +224,7 @@ impl Node {
             | Extension::StoreAck(_)
             | Extension::CaughtUp(_)
             | Extension::WantHeads(_)
+            | Extension::WantHistory(_)
             | Extension::Heads(_) => {
                 self.broadcast.on_extension(&mut self.fx, from.node, &extension)
             }

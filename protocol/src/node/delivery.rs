@@ -96,7 +96,7 @@ impl Node {
     /// The node keeps no state for it. Pass it to [`Node::read`] after each flush.
     #[must_use]
     pub fn subscribe(&self, topic: Option<Topic>, start: StartAt) -> Subscription {
-        Subscription::new(self.fx.now, &self.broadcast, topic, start)
+        Subscription::new(self.fx.now(), &self.broadcast, topic, start)
     }
 
     /// Returns the subscription's next items. Call it until the batch is empty.

@@ -4,7 +4,10 @@
 //! saves the node an allocation per message, and reading them by hand takes a fraction of the time.
 
 use crate::broadcast::Broadcast;
-use crate::datagram::codec::{self, put_bytes, put_id, put_u64, take_bytes, take_u32, take_u64};
+use crate::broadcast::archive::{LoadError, Saved, Segments};
+use crate::datagram::codec::{
+    self, put_bytes, put_id, put_u16, put_u64, take_bytes, take_u32, take_u64,
+};
 use crate::ids::MessageId;
 use crate::report::delivery::{Gap, Item, Message, Stamp};
 use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription, content};
@@ -47,24 +50,56 @@ impl Subscription {
             match *entry {
                 Entry::Gap(gap) => codec::encode_into(&Item::Gap(gap), &mut bytes),
                 Entry::Message(record, slot) => {
-                    let copy = record.first_copy();
-                    let to = &mut bytes;
-                    to.push(MESSAGE);
-                    put_id(copy.id, to);
-                    // A `Stamp` is a time and the id again.
-                    put_u64(copy.stamp(), to);
-                    put_id(copy.id, to);
-                    let (topic, payload) = content(record);
-                    put_bytes(topic.as_bytes(), to);
-                    put_bytes(payload, to);
-                    put_u64(record.sent_at.0, to);
-                    put_u64(record.received_at.0, to);
-                    to.push(self.is_replayed(broadcast, record, slot).into());
+                    let is_replayed = self.is_replayed(broadcast, record, slot);
+                    put_message(&record.as_saved(), is_replayed, &mut bytes);
                 }
             }
         }
         bytes
     }
+
+    /// Like [`Subscription::replay`], with the items as [`Node::read_encoded`](crate::Node::read_encoded)
+    /// returns them. Not a stable API.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Subscription::replay`].
+    #[doc(hidden)]
+    pub fn replay_encoded(
+        &mut self,
+        now: Wall,
+        segments: &mut dyn Segments,
+    ) -> Result<(Vec<u8>, Batch), LoadError> {
+        let mut bytes = Vec::with_capacity(FILL_BYTES / 4);
+        put_u16(0, &mut bytes);
+        let mut count = 0;
+        let batch = self.replay_with(now, segments, FILL_BYTES / 2, |message, is_replayed| {
+            put_message(message, is_replayed, &mut bytes);
+            count += 1;
+        })?;
+
+        let mut length = Vec::new();
+        put_u16(count, &mut length);
+        bytes[..length.len()].copy_from_slice(&length);
+        Ok((if count == 0 { Vec::new() } else { bytes }, batch))
+    }
+}
+
+#[inline]
+fn put_message(message: &Saved<'_>, is_replayed: bool, to: &mut Vec<u8>) {
+    let copy = &message.rumor;
+    to.push(MESSAGE);
+    put_id(copy.id, to);
+    // A `Stamp` is a time and the id again.
+    put_u64(copy.stamp(), to);
+    put_id(copy.id, to);
+
+    let (topic, payload) = content(message);
+    put_bytes(topic.as_bytes(), to);
+    put_bytes(payload, to);
+    put_u64(copy.sent_at.0, to);
+    put_u64(message.received_at.0, to);
+    to.push(is_replayed.into());
 }
 
 impl Batch {

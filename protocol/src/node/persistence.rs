@@ -35,7 +35,7 @@ impl Node {
         if self.holds_for_disk() || self.hold_for_only_copies() {
             return 0;
         }
-        self.broadcast.send_window(&self.fx, bytes)
+        self.broadcast.send_window(&self.fx, bytes).min(self.broadcast.room_for_unsaved(&self.fx))
     }
 
     /// Records the age of the oldest unsaved message, and whether senders have to wait for the disk.

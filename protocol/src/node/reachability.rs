@@ -93,6 +93,11 @@ impl Reachability for View<'_> {
         unreachable
     }
 
+    fn others(&self) -> Vec<NodeId> {
+        let is_member = |node: &NodeId| *node != self.me && self.presence(*node) != Presence::Ended;
+        self.table.nodes().filter(is_member).collect()
+    }
+
     fn has_other_members(&self) -> bool {
         self.table.has_other_members()
     }

@@ -72,7 +72,9 @@ impl Node {
         let store = &self.broadcast.store;
         let replayed = true;
         let slots = store.values_by_topic(prefix, after.map_or("", Topic::as_str));
-        slots.filter_map(move |slot| Some(to_message(store.at(slot)?, replayed, &mut copy)))
+        slots.filter_map(move |slot| {
+            Some(to_message(&store.at(slot)?.as_saved(), replayed, &mut copy))
+        })
     }
 
     /// Iterates over the topics that begin with `prefix` and whose current value this node lacks,

@@ -26,6 +26,7 @@ impl Node {
             transport: Some(&self.transport_status()),
             traffic: Some(&self.traffic()),
             delivery: Some(&self.delivery_status()),
+            history: Some(&self.broadcast.history_status(&self.fx)),
             security: Some(&self.security_status()),
             recorded: Some(&self.fx.counters),
         }

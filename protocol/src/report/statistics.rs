@@ -11,6 +11,7 @@ use std::ops::{Deref, DerefMut};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::delivery::DeliveryStatus;
+use super::history::HistoryStatus;
 use super::security::SecurityStatus;
 use super::statistic::{Kind, Reading, Statistic, derived_statistics, with_statistics};
 use super::traffic::TrafficCounters;
@@ -177,6 +178,7 @@ pub(crate) struct Reports<'a> {
     pub(crate) transport: Option<&'a TransportStatus>,
     pub(crate) traffic: Option<&'a TrafficCounters>,
     pub(crate) delivery: Option<&'a DeliveryStatus>,
+    pub(crate) history: Option<&'a HistoryStatus>,
     pub(crate) security: Option<&'a SecurityStatus>,
     pub(crate) recorded: Option<&'a Recorded>,
 }
@@ -195,7 +197,7 @@ impl Reports<'_> {
         ) -> impl Iterator<Item = (Statistic, Option<u64>)> {
             readings.iter().flatten().map(move |(statistic, read)| (*statistic, report.map(read)))
         }
-        let Self { status, transport, traffic, delivery, security, recorded } = self;
+        let Self { status, transport, traffic, delivery, history, security, recorded } = self;
         table(OF_STATUS, status)
             .chain(table(Counters::STATISTICS, status.map(|status| &status.counters)))
             .chain(table(OF_TRANSPORT, transport))
@@ -204,6 +206,7 @@ impl Reports<'_> {
             .chain(table(OF_TRAFFIC, traffic))
             .chain(table(OF_DELIVERY, delivery))
             .chain(table(DeliveryStatus::STATISTICS, delivery))
+            .chain(table(HistoryStatus::STATISTICS, history))
             .chain(table(OF_SECURITY, security))
             .chain(table(SecurityStatus::STATISTICS, security))
             .chain(table(Recorded::STATISTICS, recorded))

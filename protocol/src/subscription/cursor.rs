@@ -3,7 +3,8 @@
 //! Stamps tell a cursor's own network from a recreated one, and its losses from history. A cursor
 //! has no stamp after a gap, or before its first message, so it then also keeps the time of that
 //! read. This *read time* travels as the position `0.0`, which earlier releases take for the removal
-//! of a sender that does not exist.
+//! of a sender that does not exist. The time at which a [`StartAt::Time`](super::StartAt::Time) began
+//! travels in the same way.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{MessageId, NodeId, Origin};
 use crate::report::delivery::Item;
+use crate::time::Wall;
 
 /// The id of the position that carries a read time. No node has number 0.
 const READ_TIME_ID: MessageId =
     MessageId { origin: Origin { node: NodeId(0), incarnation: 0 }, sequence: 0 };
+
+/// The id of the position that carries [`Cursor::sent_from`]. Incarnation 1 is that of an unnamed gap.
+const SENT_FROM_ID: MessageId =
+    MessageId { origin: Origin { node: NodeId(0), incarnation: 2 }, sequence: 0 };
 
 /// The last message of one sender that a consumer has dealt with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +57,13 @@ impl Position {
         Self::new(READ_TIME_ID, Some(time))
     }
 
+    /// Returns the position that sets [`Cursor::sent_from`]. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_sent_from(time: Wall) -> Self {
+        Self::new(SENT_FROM_ID, Some(time.0))
+    }
+
     /// Returns whether this sets a read time, and moves no sender. Not a stable API.
     #[doc(hidden)]
     #[must_use]
@@ -71,6 +84,7 @@ impl Position {
 pub struct Cursor {
     positions: BTreeMap<Origin, Position>,
     read_time: Option<u64>,
+    sent_from: Option<Wall>,
 }
 
 impl Cursor {
@@ -90,6 +104,23 @@ impl Cursor {
     #[must_use]
     pub fn read_time(&self) -> Option<u64> {
         self.read_time
+    }
+
+    /// Returns the time before which it skips all messages. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sent_from(&self) -> Option<Wall> {
+        self.sent_from
+    }
+
+    /// Whether nothing has been read with it.
+    pub(super) fn is_new(&self) -> bool {
+        self.positions.is_empty() && self.read_time.is_none()
+    }
+
+    /// Whether it is at this message or after it.
+    pub(super) fn has_passed(&self, id: MessageId) -> bool {
+        self.get(id.origin).is_some_and(|position| id <= position.id)
     }
 
     pub(super) fn get(&self, origin: Origin) -> Option<Position> {
@@ -119,6 +150,7 @@ impl Extend<Position> for Cursor {
         for position in positions {
             match position.id.sequence {
                 0 if position.is_read_time() => self.read_time = position.stamp_time,
+                0 if position.id == SENT_FROM_ID => self.sent_from = position.stamp_time.map(Wall),
                 0 => self.remove(position.id.origin),
                 _ => self.set(position),
             }
@@ -137,6 +169,7 @@ impl From<Vec<Position>> for Cursor {
 impl From<Cursor> for Vec<Position> {
     fn from(cursor: Cursor) -> Self {
         let read_time = cursor.read_time.map(Position::of_read_time);
-        cursor.positions.into_values().chain(read_time).collect()
+        let sent_from = cursor.sent_from.map(Position::of_sent_from);
+        cursor.positions.into_values().chain(read_time).chain(sent_from).collect()
     }
 }

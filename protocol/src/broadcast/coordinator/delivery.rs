@@ -8,9 +8,10 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use crate::broadcast::store::RestoreError;
+use crate::broadcast::store::{Mark, RestoreError};
 use crate::config::NodeOptions;
 use crate::effects::Effects;
+use crate::report::history::FollowerLag;
 use crate::time::Wall;
 use crate::time::timers::Due;
 
@@ -29,6 +30,9 @@ pub(crate) struct Delivery {
     pub(super) expiry: Due,
     /// The last disk status that the driver reported; `None` if it keeps nothing on disk.
     pub(crate) storage: Option<Result<(), String>>,
+    /// The messages that the driver has yet to save, if senders wait for that.
+    pub(super) unsaved: Option<Mark>,
+    pub(crate) followers: FollowerLag,
 }
 
 impl Broadcast {
@@ -78,7 +82,7 @@ impl Broadcast {
         }
     }
 
-    pub(super) fn retention_age(&self) -> Option<Duration> {
+    pub(crate) fn retention_age(&self) -> Option<Duration> {
         self.delivery_options().retention_age
     }
 

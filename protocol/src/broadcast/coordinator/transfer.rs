@@ -22,6 +22,7 @@
 use std::time::Duration;
 
 use super::Broadcast;
+use super::archive::Exchange;
 use crate::broadcast::downloads::{Download, Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;
@@ -29,6 +30,7 @@ use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::broadcast::transport::{Available, Payloads};
 use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Rumor;
+use crate::datagram::history::PageId;
 use crate::datagram::transfer::{
     CHUNK_BYTES, Chunk, ChunkRange, FETCH_RUN_MAX, Manifest, TransferFrame,
 };
@@ -48,6 +50,7 @@ const BURST_CHUNKS: u32 = 4;
 pub(super) struct AllPayloads<'a> {
     pub(super) store: &'a mut Store,
     pub(super) downloads: Option<&'a mut Downloads>,
+    pub(super) exchange: Option<&'a Exchange>,
 }
 
 impl Payloads for AllPayloads<'_> {
@@ -56,6 +59,10 @@ impl Payloads for AllPayloads<'_> {
             Some(record) => Some(Available { payload: record.payload(), missing: None }),
             None => self.downloads.as_ref()?.available(id),
         }
+    }
+
+    fn page(&self, to: NodeId, id: PageId) -> Option<&[u8]> {
+        self.exchange?.streams.page(to, id)
     }
 
     fn on_sent(&mut self, id: MessageId, frame_bytes: u64) {
@@ -203,8 +210,7 @@ impl Broadcast {
         id: MessageId,
         ranges: &[ChunkRange],
     ) -> bool {
-        let payloads =
-            AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() };
+        let payloads = self.payloads();
         let available = payloads.get(id).filter(|_| fx.may_forward(id));
         let total = available.map(|it| it.payload.len().div_ceil(CHUNK_BYTES) as u32);
         if total.is_none() && self.store.knows(id) {
@@ -250,6 +256,10 @@ impl Broadcast {
     fn on_chunk(&mut self, fx: &mut Effects, from: Sender, chunk: &Chunk<'_>) {
         self.transport.on_packet(fx, from.node, chunk.packet, chunk.ack_now);
         fx.transport_counters().chunk_bytes_received += chunk.bytes.len() as u64;
+        if PageId::of(chunk.id).is_some() {
+            return self.on_history_chunk(fx, from.node, chunk);
+        }
+
         let may_be_pushed = (chunk.index as usize) < MEDIUM_BYTES_MAX.div_ceil(CHUNK_BYTES)
             && (from.node == chunk.id.origin.node || self.strategy.handlers.has_one_parent());
         if may_be_pushed {

@@ -61,15 +61,20 @@ impl Broadcast {
         let lost = transport.flush(
             fx,
             &self.links,
-            &mut AllPayloads { store: &mut self.store, downloads },
+            &mut AllPayloads {
+                store: &mut self.store,
+                downloads,
+                exchange: self.exchange.as_deref(),
+            },
         );
         // Whatever took those chunks may have taken their copy too, which only a probe recovers.
         self.on_losses(fx.now, lost);
         self.transport = transport;
     }
 
-    fn payloads(&mut self) -> AllPayloads<'_> {
-        AllPayloads { store: &mut self.store, downloads: self.downloads.as_deref_mut() }
+    pub(super) fn payloads(&mut self) -> AllPayloads<'_> {
+        let Self { store, downloads, exchange, .. } = self;
+        AllPayloads { store, downloads: downloads.as_deref_mut(), exchange: exchange.as_deref() }
     }
 
     /// Takes a copy out of its message's counts while it waits for a session, which may never come,

@@ -39,7 +39,7 @@ pub(crate) struct Entry {
     pub(crate) highest: u64,
     /// Unknown messages up to this number are given up, and later ones are awaited.
     pub(crate) given_up: u64,
-    pub(super) has_timer: bool,
+    pub(crate) has_timer: bool,
     /// The highest stamp of the known messages.
     pub(crate) stamp: u64,
     /// The horizon's stamp when the entry was created, if the sender may have been forgotten before.
@@ -71,7 +71,7 @@ impl Entry {
     }
 
     /// Returns the highest number up to which no message is awaited or yet to come.
-    pub(super) fn complete_up_to(&self) -> u64 {
+    pub(crate) fn complete_up_to(&self) -> u64 {
         let known = self.known.ranges();
         let next = known.get(known.partition_point(|(_, last)| *last <= self.given_up));
         let adjacent = next.filter(|(first, _)| *first <= self.given_up + 1);

@@ -300,7 +300,7 @@ impl Ledger {
     pub(crate) fn give_up(&mut self, origin: Origin, last: u64) {
         for ids in self.awaited(origin, 1, last).collect::<Vec<_>>() {
             self.change(origin, |entry| entry.given_up = ids.first + ids.more);
-            self.gaps.get_or_insert_default().report(ids);
+            self.report_given_up(ids);
         }
     }
 

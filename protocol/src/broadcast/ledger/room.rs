@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use super::{Horizon, Ledger};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
+use crate::time::Wall;
 
 /// Making room scans the ledger, so it frees this fraction of the capacity at a time.
 const STEP_DIVISOR: usize = 32;
@@ -40,11 +41,12 @@ pub(super) struct Room {
 impl Ledger {
     /// Returns the most senders, and the most holes, that the ledger keeps.
     ///
-    /// This is `limit`, unless the stored messages have very many senders. A peer may evict a
+    /// This is `limit`, unless the stored or archived messages have very many senders. A peer may evict a
     /// message a whole store later than this node. With 2.5 times their number, they fit in either
     /// half of the ledger, with some idle senders beside them.
     pub(crate) fn capacity(&self, limit: usize) -> usize {
-        limit.max(self.storing * 5 / 2)
+        let archived = self.archive.as_ref().map_or(0, |archive| archive.archived.senders());
+        limit.max(self.storing.max(archived) * 5 / 2)
     }
 
     /// Returns whether senders and holes are within the capacity.
@@ -68,6 +70,7 @@ impl Ledger {
         }
 
         let idle = self.entries().filter(|(origin, entry)| entry.is_idle() && *origin != me);
+        let idle = idle.filter(|(origin, _)| !self.is_archived_sender(*origin));
         let mut idle: Vec<_> = idle.map(|(origin, entry)| (entry.version, origin)).collect();
         let unlisted = lowest(&mut idle, len - capacity.div_ceil(2));
         let version = unlisted.iter().map(|(version, _)| *version).max().unwrap_or(0);
@@ -87,6 +90,8 @@ impl Ledger {
 
     pub(super) fn forget(&mut self, origin: Origin) {
         self.give_up(origin, u64::MAX);
+        self.abandon(IdRange::starting_at(MessageId { origin, sequence: 1 }), Wall(0));
+        self.archive.iter_mut().for_each(|archive| archive.forget(origin));
         let Some(entry) = self.entries.remove(origin) else { return };
         self.holes -= entry.holes();
         self.gaps.iter_mut().for_each(|gaps| _ = gaps.successors.dates.remove(&origin));
@@ -109,6 +114,9 @@ impl Ledger {
             oldest.iter().map(|&(.., origin, last)| (origin, last)).collect();
         for (origin, last) in ends {
             self.give_up(origin, last);
+            // Once they count as known, their gaps could not be reported.
+            let holes = self.known().missing_in(IdRange { origin, first: 1, more: last - 1 });
+            Vec::from_iter(holes).into_iter().for_each(|ids| self.abandon(ids, Wall(u64::MAX)));
             self.change(origin, |entry| entry.known.insert_range(entry.known.ranges()[0].0, last));
         }
     }

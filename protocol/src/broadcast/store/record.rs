@@ -9,6 +9,7 @@
 
 use smallvec::SmallVec;
 
+use crate::broadcast::archive::Saved;
 use crate::broadcast::copies::{Ack, Copies, LinkCopies};
 use crate::broadcast::ledger::Ledger;
 use crate::config::UDP_PAYLOAD_BYTES_MAX;
@@ -228,6 +229,12 @@ impl Record {
         let payload = self.payload();
         let annotation = &self.body[self.annotation_start()..self.paths_start()];
         Rumor { id, sent_at, relays, repaired, hops, path, payload, annotation }
+    }
+
+    /// Returns the message as a consumer or a disk gets it.
+    #[inline]
+    pub(crate) fn as_saved(&self) -> Saved<'_> {
+        Saved { rumor: self.first_copy(), received_at: self.received_at, flags: 0 }
     }
 
     /// Returns the first copy together with mutable access to the per-link state.

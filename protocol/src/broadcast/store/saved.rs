@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use super::{Arrival, Date, Record, SentCopies, Slot, Store};
+use crate::broadcast::archive::{Abandoned, Archive, Saved};
 use crate::config::RELAYS_MAX;
 use crate::datagram::extension::{Head, Unsent};
-use crate::datagram::frame::Rumor;
 use crate::datagram::{codec, path};
 use crate::ids::link::LinkId;
 use crate::ids::set::{Checksum, IdRange};
@@ -32,11 +32,7 @@ pub enum RestoreError {
     NotEmpty,
 }
 
-/// The first copy without its payload, the annotation, the arrival time, and the payload's length.
-/// The payload comes last, after any later fields.
-type MessageHeader<'a> = (Rumor<'a>, &'a [u8], Wall, u32);
-/// Since release 0.1.5, one byte with these flags follows the header of a message that was passed over, or
-/// is in the waiting room.
+/// The [flags](Saved::flags) of a message that was passed over, or is in the waiting room.
 const PASSED_OVER: u8 = 1;
 const READ: u8 = 2;
 /// The lowest stamp for the next message, and the checksum and ranges of the evicted ids.
@@ -58,24 +54,26 @@ type GivenUp = Vec<IdRange>;
 type SavedSender = (u64, u64, Wall, u64);
 
 impl Store {
-    /// Encodes a stored message as a [`MessageHeader`] followed by the payload.
-    pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
+    /// Returns a stored message as it is saved.
+    #[inline]
+    pub(crate) fn saved(&self, slot: Slot) -> Option<Saved<'_>> {
         let record = self.at(slot)?;
-        let rumor = record.first_copy();
-        let fields = Rumor { payload: &[], ..rumor.plain() };
-        let length = u32::try_from(rumor.payload.len()).ok()?;
-        let header: MessageHeader<'_> = (fields, rumor.annotation, record.received_at, length);
-        let mut bytes = Vec::with_capacity(rumor.payload.len() + 64);
-        codec::encode_into(&header, &mut bytes);
-        if slot.0 < self.messages.first && !self.outlasts_eviction(record.id) {
-            bytes.push(if record.read { PASSED_OVER | READ } else { PASSED_OVER });
-        }
-        bytes.extend_from_slice(rumor.payload);
+        let flags = match slot.0 < self.messages.first && !self.outlasts_eviction(record.id) {
+            true if record.read => PASSED_OVER | READ,
+            true => PASSED_OVER,
+            false => 0,
+        };
+        Some(Saved { flags, ..record.as_saved() })
+    }
+
+    pub(crate) fn save_message(&self, slot: Slot) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.saved(slot)?.encode(&mut bytes);
         Some(bytes)
     }
 
     /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`],
-    /// [`Details`] and [`GivenUp`]. `stamp_floor` is the lowest stamp for the next message.
+    /// [`Details`], [`GivenUp`] and [`Abandoned`]. `stamp_floor` is the lowest stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -94,8 +92,16 @@ impl Store {
         let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
         let details: Details = (incarnations.to_vec(), unknown.collect());
         let given_up: GivenUp = self.ledger.given_up().collect();
+        let abandoned = self.ledger.archive.as_deref().map(Archive::save_abandoned);
 
-        codec::encode(&(evicted, senders, no_floor(), details, given_up))
+        codec::encode(&(
+            evicted,
+            senders,
+            no_floor(),
+            details,
+            given_up,
+            abandoned.unwrap_or_default(),
+        ))
     }
 
     /// Sets the evicted ids of an empty store, and makes `first` the index of its next message.
@@ -116,6 +122,7 @@ impl Store {
             (horizon, senders),
             (incarnations, unknown),
             given_up,
+            abandoned,
         ) = decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -127,6 +134,9 @@ impl Store {
             self.ledger.horizon_mut().cover(low, high, horizon_stamp);
         }
         self.ledger.gaps.get_or_insert_default().saved = given_up;
+        if let Some(archive) = &mut self.ledger.archive {
+            archive.restore_abandoned(abandoned);
+        }
 
         // The order of the ledger's entries is not saved, and that of their stamps is close to it.
         let mut senders: Vec<_> = senders.into_iter().zip(ranges).collect();
@@ -233,7 +243,7 @@ fn no_floor() -> Stamp {
 
 /// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
 /// first parts.
-fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenUp)> {
+fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenUp, Abandoned)> {
     fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -250,20 +260,18 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenU
     next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
+    let abandoned: Abandoned = next(&mut bytes, Some(Abandoned::default()))?;
 
     let is_valid = senders.len() == ranges.len()
         && ranges.iter().chain(&given_up).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up, abandoned))
 }
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.
 fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'_>, u8)> {
-    let ((fields, annotation, received_at, length), used): (MessageHeader<'_>, _) =
-        codec::decode_prefix(bytes).ok()?;
-    let start = bytes.len().checked_sub(length as usize).filter(|start| *start >= used)?;
-    let rumor = Rumor { payload: &bytes[start..], ..fields }.annotated(annotation)?;
+    let Saved { rumor, received_at, flags } = Saved::decode(bytes)?;
 
     // Peers drop any datagram with a copy whose path does not begin at its origin. So the message
     // must either be this node's own, with an empty path, or have a valid path.
@@ -272,11 +280,9 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'
         && rumor.id.origin.node == me
         && (1..=RELAYS_MAX).contains(&rumor.relays);
     let is_relayed = || path::check(rumor.path).is_some_and(|path| rumor.is_valid(path.last));
-    let has_valid_id = IdRange::one(rumor.id).last().is_some();
-    let is_valid = length > 0 && has_valid_id && rumor.path.len() <= u16::MAX.into();
+    let is_valid = rumor.path.len() <= u16::MAX.into();
 
     // With `LinkId::NONE`, no link gets a copy. Peers learn of the message through anti-entropy.
     let arrival = Arrival { rumor, received_at, arrived: now, newest_link: LinkId::NONE };
-    let flags = bytes[used..start].first().copied().unwrap_or(0);
     (is_valid && (is_own || is_relayed())).then_some((arrival, flags))
 }

@@ -7,6 +7,8 @@
 //! A push takes one trip instead of three. The origin does not push to a neighbour that lags by
 //! more than a congestion window or by over 192 messages, or that is fetching a large message from
 //! it. That neighbour fetches instead, so it can choose another source.
+//!
+//! The pages of a node's [history](crate::datagram::history) are uploads too. They come after all others.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use super::flight::{Chunks, Flight};
 use crate::config::MEDIUM_BYTES_MAX;
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
+use crate::datagram::history::PageId;
 use crate::datagram::transfer::{
     CHUNK_BYTES, CHUNK_OVERHEAD_BYTES, Chunk, ChunkRange, TransferFrame,
 };
@@ -32,6 +35,9 @@ pub(super) const PUSHES_MAX: usize = UPLOADS_MAX - UPLOADS_MAX / 4;
 /// A small message thus overtakes a large one, but cannot delay it for ever.
 const DELAY_PER_CHUNK: Duration = Duration::from_millis(1);
 
+/// The sort key of a page of history.
+const LAST: Monotonic = Monotonic(u64::MAX);
+
 /// A payload, whole or in part.
 #[derive(Clone, Copy)]
 pub(in crate::broadcast) struct Available<'a> {
@@ -43,6 +49,7 @@ pub(in crate::broadcast) struct Available<'a> {
 /// Where chunks are read from, and their cost is recorded.
 pub(in crate::broadcast) trait Payloads {
     fn get(&self, id: MessageId) -> Option<Available<'_>>;
+    fn page(&self, to: NodeId, id: PageId) -> Option<&[u8]>;
     fn on_sent(&mut self, id: MessageId, frame_bytes: u64);
     fn on_last_chunk_sent(&mut self, id: MessageId);
 }
@@ -90,13 +97,16 @@ impl Uploads {
     }
 
     pub(super) fn has_bulk(&self) -> bool {
-        self.list
-            .range(self.sent..)
+        self.unsent_messages()
             .any(|upload| upload.unsent.len() as usize > MEDIUM_BYTES_MAX.div_ceil(CHUNK_BYTES))
     }
 
+    fn unsent_messages(&self) -> impl Iterator<Item = &Upload> {
+        self.list.range(self.sent..).take_while(|upload| upload.order < LAST)
+    }
+
     pub(super) fn unsent_bytes(&self) -> usize {
-        self.list.range(self.sent..).map(|upload| upload.unsent.len() as usize * CHUNK_BYTES).sum()
+        self.unsent_messages().map(|upload| upload.unsent.len() as usize * CHUNK_BYTES).sum()
     }
 
     /// Returns for how long the next upload has been due.
@@ -149,6 +159,19 @@ impl Uploads {
         }
     }
 
+    /// Begins the upload of a page of history that has `count` chunks.
+    pub(super) fn push_page(&mut self, id: MessageId, count: u32) {
+        self.list.push_back(Upload {
+            id,
+            order: LAST,
+            unsent: ChunkSet::of(count, &[ChunkRange { first: 0, count }]),
+            packets: 0,
+            counts_as: None,
+            is_pushed: false,
+            ignores_cancel: false,
+        });
+    }
+
     /// Sends what is left of the pushed uploads, so that each message's chunks follow its manifest.
     /// Returns whether that is done, and there is room for another.
     pub(super) fn finish_push(
@@ -158,7 +181,7 @@ impl Uploads {
         flight: &mut Flight,
         payloads: &mut dyn Payloads,
     ) -> bool {
-        self.send(fx, to, flight, payloads);
+        self.send_messages(fx, to, flight, payloads);
         self.list.len() < PUSHES_MAX
             && self
                 .list
@@ -204,8 +227,45 @@ impl Uploads {
         flight: &mut Flight,
         payloads: &mut dyn Payloads,
     ) -> bool {
-        let mut index = self.sent;
+        self.send_messages(fx, to, flight, payloads) || self.send_pages(fx, to, flight, payloads)
+    }
+
+    /// Like [`Uploads::send`], for the pages of history.
+    fn send_pages(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        flight: &mut Flight,
+        payloads: &dyn Payloads,
+    ) -> bool {
+        let mut index = self.list.partition_point(|upload| upload.order < LAST);
         while let Some(upload) = self.list.get_mut(index) {
+            let Some(payload) = PageId::of(upload.id).and_then(|id| payloads.page(to, id)) else {
+                self.list.remove(index);
+                continue;
+            };
+
+            while let Some(first) = upload.unsent.first_without(None) {
+                if !flight.may_send_chunks(fx.now) {
+                    return true;
+                }
+                upload.send_from(fx, to, flight, Available { payload, missing: None }, first);
+            }
+            index += 1;
+        }
+        false
+    }
+
+    /// Like [`Uploads::send`], for the messages.
+    fn send_messages(
+        &mut self,
+        fx: &mut Effects,
+        to: NodeId,
+        flight: &mut Flight,
+        payloads: &mut dyn Payloads,
+    ) -> bool {
+        let mut index = self.sent;
+        while let Some(upload) = self.list.get_mut(index).filter(|upload| upload.order < LAST) {
             if upload.unsent.is_empty() && upload.packets == 0 {
                 self.list.remove(index);
             } else if upload.unsent.is_empty() {

@@ -42,6 +42,8 @@ pub(crate) trait Reachability {
     fn address(&self, node: NodeId) -> Option<PeerAddr>;
     /// The members that are unreachable, and since when.
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)>;
+    /// The other members that have not ended.
+    fn others(&self) -> Vec<NodeId>;
     /// Whether any other member is alive or missing.
     fn has_other_members(&self) -> bool;
 }
@@ -62,7 +64,7 @@ pub(crate) enum Presence {
 
 impl Broadcast {
     /// Returns the longest wait through a partition, which is zero if that is turned off.
-    pub(super) fn partition_wait(&self, fx: &Effects) -> Duration {
+    pub(in crate::broadcast) fn partition_wait(&self, fx: &Effects) -> Duration {
         let configured = self.delivery_options().partition_wait;
         configured.unwrap_or_else(|| self.gap_timeout(fx).saturating_mul(TIMEOUTS_DEFAULT))
     }
@@ -213,6 +215,7 @@ impl PartitionWaits {
             }
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
+            let had_absent = !wait.absent.is_empty();
             if matches!(silence.presence, Presence::Linked | Presence::Listed) {
                 wait.absent.clear();
             } else {
@@ -221,7 +224,7 @@ impl PartitionWaits {
             }
 
             let has_just_timed_out = sender.has_timed_out && !wait.has_timed_out;
-            if wait.goes_on(&silence) {
+            if wait.goes_on(&silence, had_absent) {
                 let first = MessageId { origin: sender.origin, sequence: sender.first };
                 questions.newly_postponed.extend(has_just_timed_out.then(|| IdRange::one(first)));
                 self.active.insert(sender.origin, wait);
@@ -279,14 +282,15 @@ impl Wait {
         });
     }
 
-    /// Ends a round, and returns whether the gap is still postponed.
-    fn goes_on(&mut self, silence: &Silence) -> bool {
+    /// Ends a round, and returns whether the gap is still postponed. `had_absent` is whether a member was
+    /// absent in the last one, and so may have been until now.
+    fn goes_on(&mut self, silence: &Silence, had_absent: bool) -> bool {
         let Silence { times, sender, presence } = *silence;
         let is_linked = presence == Presence::Linked;
         let has_sender_returned = self.was_linked.replace(is_linked) == Some(false) && is_linked;
 
         // The gap timer may have run out meanwhile, so whoever returns needs time to answer.
-        if !self.absent.is_empty() || has_sender_returned {
+        if had_absent || !self.absent.is_empty() || has_sender_returned {
             self.until = times.now + times.gap_timeout;
         }
         if presence == Presence::Ended {

@@ -1,0 +1,141 @@
+//! What a node knows of its *archive*: the log of messages on its driver's disk, which outlasts their
+//! eviction from memory. Users know its contents as the node's history.
+//!
+//! The driver writes *segments*, and says which [runs](Run) each has. It reads them only for a
+//! [`Replay`], on another thread, so the node never waits for the disk.
+//!
+//! A message that is known to exist, and is neither held nor awaited, is in one of three states:
+//!
+//! | State | Meaning | A subscription |
+//! |---|---|---|
+//! | Archived | A segment has it | Replays it |
+//! | Abandoned | No reachable archive had it, or this one has dropped or declined it | Gets a gap |
+//! | Sought | Neither; other archives are being asked | Waits |
+
+use std::collections::BTreeMap;
+
+use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, Origin};
+use crate::time::Wall;
+
+mod block;
+mod replay;
+mod runs;
+mod saved;
+
+pub use block::{Block, pack, unpack};
+pub(crate) use replay::{Cause, Lead, Loss, Replay, Sink, Taken};
+pub use replay::{LoadError, Segments};
+pub use runs::{Run, Runs};
+pub(crate) use saved::Saved;
+
+/// The runs that an archive may have for each range that the ledger keeps.
+const RUNS_PER_RANGE: usize = 4;
+
+/// The abandoned ids, the declined ones, and [`Archive::abandoned_by`]. These bytes outlive releases.
+pub(crate) type Abandoned = (Vec<IdRange>, Vec<IdRange>, Vec<(Origin, Wall)>);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Archive {
+    /// The place of each is its segment.
+    pub(crate) runs: Runs,
+    /// The ids of `runs`.
+    pub(crate) archived: IdSet,
+    /// The ids in the write that is in progress.
+    pub(crate) writing: IdSet,
+    pub(crate) abandoned: IdSet,
+    /// The abandoned ids that are not fetched even if they turn up.
+    pub(crate) declined: IdSet,
+    /// For each sender, a time by which its abandoned messages had been sent.
+    pub(crate) abandoned_by: BTreeMap<Origin, Wall>,
+    /// Changes whenever a subscription may no longer have to wait.
+    pub(crate) version: u64,
+    /// Whether ids may have become sought without a change of the ledger.
+    pub(crate) has_new_holes: bool,
+    /// The messages that could not be read back, and those that came from other archives.
+    pub(crate) damaged_messages: u64,
+    pub(crate) fetched_messages: u64,
+    /// The size of the segments, and the size up to which they may grow.
+    pub(crate) bytes: u64,
+    pub(crate) bytes_max: u64,
+}
+
+impl Archive {
+    pub(crate) fn add(&mut self, run: Run) {
+        self.runs.add(run);
+        self.archived.extend([run.ids]);
+        self.abandoned.subtract(run.ids);
+        self.declined.subtract(run.ids);
+    }
+
+    /// Removes ids that one segment no longer has. Another may still have them.
+    pub(crate) fn remove(&mut self, segment: u64, ids: IdRange) {
+        self.runs.remove(segment, ids);
+        self.archived.subtract(ids);
+        let others = self.runs.overlapping(ids).filter_map(|run| run.ids.common_with(ids));
+        self.archived.extend(others);
+        self.version += 1;
+    }
+
+    /// Whether the archive has more senders or runs than a node with this limit on ranges tracks.
+    pub(crate) fn exceeds(&self, ranges_max: usize) -> bool {
+        self.archived.senders() > ranges_max / 2 || self.runs.len() > ranges_max * RUNS_PER_RANGE
+    }
+
+    /// Iterates over the parts of `range` that are neither archived nor abandoned.
+    pub(crate) fn unsettled(&self, range: IdRange) -> impl Iterator<Item = IdRange> {
+        let unarchived = self.archived.ids().missing_in(range);
+        unarchived.flat_map(|ids| self.abandoned.ids().missing_in(ids))
+    }
+
+    /// Returns the first of `range`'s ids, as far as one segment has them.
+    pub(crate) fn lead(&self, range: IdRange) -> Option<Lead> {
+        let run = self.run_with(range.first_id())?;
+        let ids = run.ids.common_with(range)?;
+
+        // After a hole, the sender may go on with any later stamp.
+        let next = range.skip(ids.more + 1).map(|rest| rest.first_id());
+        let then = next.and_then(|id| self.run_from(id)).map(|run| run.first_stamp);
+        Some(Lead::new(ids, run.place, run.first_stamp, then))
+    }
+
+    fn run_with(&self, id: MessageId) -> Option<&Run> {
+        self.archived.ids().contains(id).then(|| self.runs.with(id)).flatten()
+    }
+
+    /// Returns a run that has this message, or else its sender's next one.
+    pub(crate) fn run_from(&self, id: MessageId) -> Option<&Run> {
+        let next = self.archived.ids().common_with(IdRange::starting_at(id)).next()?;
+        self.runs.with(next.first_id())
+    }
+
+    /// Estimates when a message was sent by this node's clock, as if its run were evenly spaced.
+    pub(crate) fn estimate_birth(&self, id: MessageId) -> Option<Wall> {
+        let run = self.run_from(id)?;
+        let step = run.newest.0.saturating_sub(run.oldest.0) / run.ids.more.max(1);
+        Some(Wall(run.oldest.0 + step * id.sequence.saturating_sub(run.ids.first)))
+    }
+
+    pub(crate) fn save_abandoned(&self) -> Abandoned {
+        let times = self.abandoned_by.iter().map(|(origin, time)| (*origin, *time));
+        (
+            self.abandoned.ids().iter().collect(),
+            self.declined.ids().iter().collect(),
+            times.collect(),
+        )
+    }
+
+    pub(crate) fn restore_abandoned(&mut self, (abandoned, declined, times): Abandoned) {
+        self.abandoned.extend(abandoned);
+        self.declined.extend(declined);
+        self.abandoned_by.extend(times);
+    }
+
+    /// Forgets a sender that has no archived message.
+    pub(crate) fn forget(&mut self, origin: Origin) {
+        let all = IdRange::starting_at(MessageId { origin, sequence: 1 });
+        self.abandoned.subtract(all);
+        self.declined.subtract(all);
+        self.abandoned_by.remove(&origin);
+    }
+}

@@ -1,0 +1,134 @@
+//! The node's interface for a driver that keeps an [archive](crate::broadcast::archive). None of it is a
+//! stable API.
+//!
+//! Each write of the driver takes [packed messages](Node::pack_messages), and
+//! [what was fetched](Node::take_fetched). When it has ended, the driver reports the
+//! [new runs](Node::on_archived), any [dropped segments](Node::on_segment_dropped), and then
+//! [that end](Node::on_write_ended).
+
+use super::Node;
+use crate::broadcast::archive::Run;
+use crate::broadcast::store::Usage;
+use crate::broadcast::{Fetched, PageJob};
+use crate::ids::MessageId;
+use crate::report::history::FollowerLag;
+use crate::subscription::Subscription;
+use crate::time::{Now, Wall};
+
+#[doc(hidden)]
+impl Node {
+    /// Call this before [`Node::restore`], and report the archive's runs after that.
+    pub fn keep_archive(&mut self) {
+        self.broadcast.keep_archive();
+    }
+
+    #[must_use]
+    pub fn has_archive(&self) -> bool {
+        self.broadcast.store.ledger.archive.is_some()
+    }
+
+    /// Appends the [stored](Node::stored) messages from the index `first` on, until one of the limits is
+    /// reached. Returns the index after the last.
+    pub fn pack_messages(
+        &mut self,
+        first: u64,
+        messages_max: usize,
+        bytes_max: usize,
+        to: &mut Vec<u8>,
+    ) -> u64 {
+        self.broadcast.pack_messages(first, Usage::new(messages_max, bytes_max), to)
+    }
+
+    /// Returns whether [`Node::take_fetched`] would return anything.
+    #[must_use]
+    pub fn has_fetched(&self) -> bool {
+        self.broadcast.has_fetched()
+    }
+
+    /// Takes the messages that have arrived from another archive, and asks for more.
+    pub fn take_fetched(&mut self, now: Now) -> Vec<Fetched> {
+        self.fx.set_time(now);
+        self.broadcast.take_fetched(&mut self.fx)
+    }
+
+    /// Records what the archive has gained. The place of each run is its segment.
+    pub fn on_archived(
+        &mut self,
+        now: Now,
+        runs: impl IntoIterator<Item = Run>,
+        are_fetched: bool,
+    ) {
+        self.fx.set_time(now);
+        for run in runs {
+            self.broadcast.on_archived(&self.fx, run);
+            if let Some(archive) =
+                self.broadcast.store.ledger.archive.as_mut().filter(|_| are_fetched)
+            {
+                archive.fetched_messages += run.ids.more + 1;
+            }
+        }
+    }
+
+    pub fn on_segment_dropped(&mut self, segment: u64) {
+        self.broadcast.store.ledger.on_segment_dropped(segment);
+    }
+
+    /// Ends a write, whether or not it has succeeded. The stored messages before the index `saved_end`
+    /// need no saving. From the first call on, senders wait while half of the retention is unsaved.
+    pub fn on_write_ended(&mut self, saved_end: u64) {
+        self.broadcast.on_write_ended(&self.fx, saved_end);
+    }
+
+    /// Records the size of the archive, and the size up to which it may grow.
+    pub fn report_archive_size(&mut self, bytes: u64, bytes_max: u64) {
+        if let Some(archive) = &mut self.broadcast.store.ledger.archive {
+            (archive.bytes, archive.bytes_max) = (bytes, bytes_max);
+        }
+    }
+
+    /// Returns whether the driver should drop a segment, because the archive has too many senders.
+    #[must_use]
+    pub fn has_too_many_archived_senders(&self) -> bool {
+        let archive = self.broadcast.store.ledger.archive.as_ref();
+        archive.is_some_and(|archive| archive.exceeds(self.fx.config.limits.ledger_max()))
+    }
+
+    /// Returns a page that another member waits for. Run it, and pass it to [`Node::on_page_job`].
+    pub fn next_page_job(&mut self) -> Option<PageJob> {
+        self.broadcast.next_page_job(&self.fx)
+    }
+
+    pub fn on_page_job(&mut self, now: Now, job: PageJob) {
+        self.fx.set_time(now);
+        self.broadcast.on_page_job(&self.fx, job);
+    }
+
+    /// Learns what a subscription's replay has not found. Call it before the next [`Node::read`].
+    pub fn on_replayed(&mut self, subscription: &mut Subscription) {
+        for loss in subscription.take_archive_losses() {
+            self.broadcast.store.ledger.on_archive_loss(self.fx.wall, loss);
+        }
+    }
+
+    /// Returns whether the archive has this message.
+    #[must_use]
+    pub fn has_archived(&self, id: MessageId) -> bool {
+        self.broadcast
+            .store
+            .ledger
+            .archive
+            .as_ref()
+            .is_some_and(|it| it.archived.ids().contains(id))
+    }
+
+    /// Returns how many messages a subscription has yet to pass after its last read, on any topic, and
+    /// about when the oldest was sent.
+    #[must_use]
+    pub fn unread(&self, subscription: &Subscription) -> (u64, Option<Wall>) {
+        subscription.unread(&self.broadcast.store)
+    }
+
+    pub fn report_followers(&mut self, lag: FollowerLag) {
+        self.broadcast.delivery.get_or_insert_default().followers = lag;
+    }
+}

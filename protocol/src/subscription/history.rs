@@ -1,0 +1,290 @@
+//! Continues a subscription from the node's [archive](crate::broadcast::archive).
+//!
+//! While any sender's next message is only on disk, the subscription *replays* all senders from there,
+//! which keeps them in stamp order. The driver runs the replay apart from the node. Only the cursor
+//! says how far it has got, so the subscription moves between disk and memory without a repeat or a skip.
+//!
+//! A subscription that begins without a cursor gets gaps for what the node has evicted by then, as it
+//! would without an archive. That gives its consumer a position for each of those senders.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{
+    BATCH_BYTES, Batch, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX, Subscription, Wait,
+    content,
+};
+use crate::broadcast::Broadcast;
+use crate::broadcast::archive::{
+    Archive, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken,
+};
+use crate::broadcast::ledger::Moment;
+use crate::broadcast::store::{Record, Store};
+use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, Origin};
+use crate::time::{Now, Wall};
+
+/// A batch ends after this much of other topics, so that its consumer's cursor keeps moving.
+const SCANNED_BYTES_MAX: usize = 4 << 20;
+
+/// What only the subscriptions of a node with an archive have.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    began: Wall,
+    /// For a subscription without a cursor: when it began, and what the node held then.
+    first_read: Option<(Moment, IdSet)>,
+    /// The senders that wait for a sought message, or for another sender.
+    waiting: BTreeSet<Origin>,
+    /// The archive's version when they were last examined; `None` if the cursor has moved since.
+    examined_at: Option<u64>,
+    /// The archived messages that a replay has stopped at, each with its predecessor until that is read.
+    successors: BTreeMap<MessageId, Option<MessageId>>,
+    replay: Option<Replay>,
+    age_max: Option<Duration>,
+    losses: Vec<Loss>,
+}
+
+impl History {
+    pub(super) fn new(now: Now, store: &Store, has_cursor: bool) -> Option<Box<Self>> {
+        store.ledger.archive.as_ref()?;
+        let began = Moment::before(now.monotonic, Duration::ZERO);
+        let first_read = (!has_cursor).then(|| (began, store.held().iter().collect()));
+        Some(Box::new(Self { began: now.wall, first_read, ..Self::default() }))
+    }
+
+    pub(super) fn note_waiting(&mut self, origin: Origin) {
+        self.waiting.insert(origin);
+    }
+
+    pub(super) fn waiting(&self) -> impl Iterator<Item = Origin> {
+        self.waiting.iter().copied()
+    }
+
+    pub(super) fn on_cursor_moved(&mut self) {
+        self.examined_at = None;
+    }
+
+    /// Returns the last of the messages from `id` on that a subscription without a cursor leaves to
+    /// history.
+    fn last_left_out(&self, now: Now, store: &Store, id: MessageId) -> Option<u64> {
+        let (began, held) = self.first_read.as_ref()?;
+        match held.ids().common_with(IdRange::starting_at(id)).next() {
+            Some(next) => (next.first > id.sequence).then(|| next.first - 1),
+            None => store.last_sent_before(*began, now, id),
+        }
+    }
+}
+
+impl Subscription {
+    /// Returns whether the next batch comes from [`Subscription::replay`]. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_replaying(&self) -> bool {
+        self.history.as_ref().is_some_and(|history| history.replay.is_some())
+    }
+
+    /// Frees the memory that a replay keeps between batches. Not a stable API.
+    #[doc(hidden)]
+    pub fn free_blocks(&mut self) {
+        self.history.iter_mut().flat_map(|it| &mut it.replay).for_each(Replay::free_blocks);
+    }
+
+    pub(crate) fn take_archive_losses(&mut self) -> Vec<Loss> {
+        self.history.as_mut().map(|it| std::mem::take(&mut it.losses)).unwrap_or_default()
+    }
+
+    /// Makes the waiting senders pending again, if their wait may have ended.
+    pub(super) fn examine_waiting(&mut self, store: &Store) {
+        let (Some(history), Some(archive)) = (&mut self.history, &store.ledger.archive) else {
+            return;
+        };
+        if history.examined_at.replace(archive.version) == Some(archive.version) {
+            return;
+        }
+
+        history.successors.retain(|id, predecessor| {
+            predecessor.take_if(|last| {
+                let highest = store.ledger.entry(last.origin).map_or(0, |entry| entry.highest);
+                let known = MessageId { sequence: last.sequence.min(highest), ..*last };
+                highest == 0 || self.cursor.has_passed(known)
+            });
+            !self.cursor.has_passed(*id)
+        });
+        self.pending.append(&mut history.waiting);
+    }
+
+    /// Decides about a message that is not held. Without an archive, the next thing would be `gap`.
+    pub(super) fn next_in_history(
+        &self,
+        now: Now,
+        store: &Store,
+        id: MessageId,
+        gap: Option<u64>,
+    ) -> Result<Next, Wait> {
+        let gap_up_to = |end: u64| {
+            gap.map(|last| Next::Gap { first: id, last: last.min(end) }).ok_or(Wait::Message)
+        };
+        let (Some(history), Some(archive)) = (&self.history, &store.ledger.archive) else {
+            return gap_up_to(u64::MAX);
+        };
+        if let Some(last) = history.last_left_out(now, store, id) {
+            return gap_up_to(last);
+        }
+
+        if archive.archived.ids().contains(id) {
+            let has_to_wait = history.successors.get(&id).is_some_and(Option::is_some);
+            return if has_to_wait { Err(Wait::History) } else { Ok(Next::Archived { first: id }) };
+        }
+        match archive.abandoned.ids().common_with(IdRange::starting_at(id)).next() {
+            Some(ids) if ids.first == id.sequence => gap_up_to(ids.first + ids.more),
+            _ => Err(if gap.is_some() { Wait::History } else { Wait::Message }),
+        }
+    }
+
+    /// Whether a stored message follows one of an earlier start that another archive may have.
+    pub(super) fn follows_sought(&self, store: &Store, record: &Record) -> bool {
+        let Some(last) = self.history.as_ref().and_then(|_| record.predecessor()) else {
+            return false;
+        };
+        let read = self.cursor.get(last.origin).map_or(0, |position| position.id.sequence);
+        let unread = IdRange::between(read, MessageId { sequence: last.sequence + 1, ..last });
+        store.ledger.sought(last.origin).any(|ids| unread.is_some_and(|it| it.overlaps(ids)))
+    }
+
+    /// Begins a replay of the pending senders.
+    pub(super) fn begin_replay(&mut self, broadcast: &Broadcast, archive: &Archive) {
+        let lead = |origin: &Origin| {
+            let read = self.cursor.get(*origin).map_or(0, |position| position.id.sequence);
+            let next = MessageId { origin: *origin, sequence: read.checked_add(1)? };
+            archive.lead(IdRange::starting_at(next))
+        };
+        let replay = Replay::new(self.pending.iter().filter_map(lead).collect());
+
+        if let Some(history) = &mut self.history {
+            history.replay = Some(replay);
+            history.age_max = broadcast.retention_age();
+        }
+    }
+
+    /// Reads the next batch of a replay, and passes each message to `on_message`, with whether it is
+    /// history to this subscription. The batch has no items.
+    pub(crate) fn replay_with(
+        &mut self,
+        now: Wall,
+        segments: &mut dyn Segments,
+        fill_bytes: usize,
+        on_message: impl FnMut(&Saved<'_>, bool),
+    ) -> Result<Batch, LoadError> {
+        let mut batch = Batch::default();
+        let Some(mut history) = self.history.take() else { return Ok(batch) };
+        let mut result = Ok(());
+
+        // As in `advance`, positions that are left over come before any new item.
+        if let Some(mut replay) = history.replay.take_if(|_| self.skipped.positions().len() == 0) {
+            let expiry = history.age_max.map_or(Wall(0), |age| now - age);
+            let mut sink = BatchSink {
+                subscription: self,
+                history: &mut history,
+                on_message,
+                progress: None,
+                bytes_max: fill_bytes.max(BATCH_BYTES),
+                messages: 0,
+                bytes: 0,
+                scanned_bytes: 0,
+            };
+            result = replay.read(segments, expiry, &mut sink);
+            sink.save_progress();
+            if sink.scanned_bytes > 0 {
+                // What was read comes first. The next batch meets the error again.
+                result = Ok(());
+            }
+
+            history.on_cursor_moved();
+            history.losses.append(&mut replay.losses);
+            history.replay = Some(replay).filter(|replay| !replay.has_ended());
+        }
+
+        self.history = Some(history);
+        result?;
+        batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
+        Ok(batch)
+    }
+}
+
+/// Fills one batch from a replay.
+struct BatchSink<'a, F> {
+    subscription: &'a mut Subscription,
+    history: &'a mut History,
+    on_message: F,
+    /// The position of the sender that was read last, which is not in the cursor yet.
+    progress: Option<Progress>,
+    bytes_max: usize,
+    messages: usize,
+    bytes: usize,
+    scanned_bytes: usize,
+}
+
+impl<F> BatchSink<'_, F> {
+    #[inline]
+    fn set_progress(&mut self, progress: Progress) {
+        let origin = progress.position().id.origin;
+        if self.progress.is_some_and(|earlier| earlier.position().id.origin != origin) {
+            self.save_progress();
+        }
+        self.progress = Some(progress);
+    }
+
+    fn save_progress(&mut self) {
+        if let Some(progress) = self.progress.take() {
+            self.subscription.move_cursor(progress);
+        }
+    }
+
+    /// Whether a message has to wait for the last one of its sender's earlier start.
+    fn awaits_predecessor(&mut self, message: &Saved<'_>) -> bool {
+        let id = message.rumor.id;
+        let Some(last) = message.predecessor() else { return false };
+        self.save_progress();
+
+        let has_to_wait = last.origin.incarnation < id.origin.incarnation
+            && !self.subscription.cursor.has_passed(last);
+        has_to_wait && self.history.successors.entry(id).or_insert(Some(last)).is_some()
+    }
+}
+
+impl<F: FnMut(&Saved<'_>, bool)> Sink for BatchSink<'_, F> {
+    #[inline]
+    fn is_full(&self) -> bool {
+        self.messages >= STEPS_MAX
+            || self.bytes >= self.bytes_max
+            || self.scanned_bytes >= SCANNED_BYTES_MAX
+    }
+
+    fn skip(&mut self, run: &Run, last: MessageId) -> bool {
+        let is_old = self.subscription.sent_from().is_some_and(|time| time.follows_run(run));
+        if is_old {
+            // The stamp is that of `last`, or a later one.
+            self.set_progress(Progress::Skipped(Position::new(last, Some(run.last_stamp))));
+        }
+        is_old
+    }
+
+    #[inline]
+    fn take(&mut self, message: &Saved<'_>, bytes: &[u8]) -> Taken {
+        if self.awaits_predecessor(message) {
+            return Taken::NotYet;
+        }
+
+        self.scanned_bytes += bytes.len();
+        let position = Position::new(message.rumor.id, Some(message.rumor.stamp()));
+        if self.subscription.wants(message) {
+            self.messages += 1;
+            self.bytes += content(message).1.len();
+            (self.on_message)(message, message.born() < self.history.began);
+            self.set_progress(Progress::Yielded(position));
+        } else {
+            self.set_progress(Progress::Skipped(position));
+        }
+        Taken::Yes
+    }
+}
