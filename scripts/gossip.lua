@@ -697,7 +697,8 @@ end
 
 -- The feature bits of a capabilities frame, by position.
 local feature_names =
-  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads", "searches", "parts" }
+  { [0] = "queries", "chunks", "signals", "clocks", "receipts", "dates", "members", "heads", "searches", "parts",
+    "history" }
 
 local features = {
   declare = function(abbr, name)
@@ -1243,6 +1244,17 @@ local extensions = {
     { "offset", joined_bytes },
     { "bytes", remainder },
   }, say_part, check_part),
+  [41] = extension_kind("want_history", {
+    { "token", u64 },
+    { "next_page", u32 },
+    { "wanted", one_of("wanted", {
+      [0] = { name = "catalogue", body = struct({ { "bytes_max", u64 }, { "age_max_ms", option(u64) } }) },
+      { name = "messages", body = list(id_range) },
+    }) },
+  }, function(e) return "wants page " .. tostring(e.next_page.value) .. " of the history" end, function(e)
+    local ranges = e.wanted.body.count or 0
+    if ranges > 32 then refuse("%d ranges", ranges) end
+  end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

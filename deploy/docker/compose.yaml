@@ -29,8 +29,8 @@ services:
       # Far fewer bytes between billed zones, from about 100 messages a second. Slower after a crash.
       # GOSSIP_STRATEGY: tree:roots=separate
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
-    # Slow followers spool to another at /var/tmp. A tmpfs would not be used.
-    volumes: ["keys:/keys:ro", /data, /var/tmp]
+    # Its history takes up to 10 GiB, and leaves part of the disk free.
+    volumes: ["keys:/keys:ro", /data]
     restart: unless-stopped
     healthcheck:
       test: [CMD, /gossip, check-node, --caught-up]

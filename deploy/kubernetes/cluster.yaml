@@ -56,9 +56,6 @@ spec:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
             - { name: GOSSIP_DATA_DIR, value: /data }
-            # Slow followers spool to the same volume, and leave half of it free. An emptyDir would block
-            # `kubectl drain`, and is in memory under gVisor.
-            - { name: GOSSIP_SPOOL_DIR, value: /data }
             # Both are defaults, which a rollback of the image must not turn off.
             - { name: GOSSIP_ENCRYPT, value: "true" }
             - { name: GOSSIP_EVENTS, value: "off" }
@@ -97,7 +94,8 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: 1Gi } }
+        # Room for the default history of 10 GiB. A smaller volume works too, with a shorter history.
+        resources: { requests: { storage: 16Gi } }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -176,6 +176,33 @@ tests:
           - { labels: '{alertname="GossipDiskLagging",instance="a"}', value: 1 }
           - { labels: '{alertname="GossipDiskLagging",instance="b"}', value: 1 }
 
+  # The followers of a and b are stuck, and the history of b is full. That of c is always a little behind.
+  - name: a stuck follower fires while its messages are still there
+    interval: 1m
+    input_series:
+      - series: gossip_follower_lag_seconds{job="gossip",instance="a"}
+        values: 0+60x10
+      - series: gossip_follower_lag_seconds{job="gossip",instance="b"}
+        values: 0+60x10
+      - series: gossip_follower_lag_seconds{job="gossip",instance="c"}
+        values: 20x10
+      - series: gossip_history_age_seconds{job="gossip",instance="b"}
+        values: 300x10
+      - series: gossip_history_bytes{job="gossip",instance="b"}
+        values: 990x10
+      - series: gossip_history_limit_bytes{job="gossip",instance="b"}
+        values: 1000x10
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="GossipFollowerBehind",instance="b"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="GossipFollowerBehind",instance="a"}', value: 1 }
+          - { labels: '{alertname="GossipFollowerBehind",instance="b"}', value: 1 }
+
   - name: one refused post fires however the counter begins
     interval: 1m
     input_series:

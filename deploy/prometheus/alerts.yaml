@@ -67,6 +67,17 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slower than the stream"
 
+      # The second line is for a history that is full after a few minutes.
+      - alert: GossipFollowerBehind
+        expr: |
+          gossip_follower_lag_seconds > 300
+            or (gossip_follower_lag_seconds > gossip_history_age_seconds / 2
+              and gossip_history_bytes > gossip_history_limit_bytes * 0.9)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A follower of {{ $labels.instance }} is stuck or too slow"
+
       - alert: GossipPartitionWait
         expr: gossip_partition_waits > 0
         for: 1m

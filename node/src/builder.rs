@@ -118,6 +118,8 @@ pub struct Builder {
     data_dir: Option<PathBuf>,
     #[cfg(feature = "storage")]
     adopted_fingerprint: Option<String>,
+    #[cfg(feature = "storage")]
+    history_bytes_max: Option<u64>,
 }
 
 impl Builder {
@@ -163,6 +165,8 @@ impl Builder {
             data_dir: None,
             #[cfg(feature = "storage")]
             adopted_fingerprint: None,
+            #[cfg(feature = "storage")]
+            history_bytes_max: None,
         }
     }
 
@@ -397,12 +401,20 @@ impl Builder {
         Self { further_series: series, ..self }
     }
 
-    /// Keeps the node's number, peers, stored messages and read marks in a directory, which is
+    /// Keeps the node's number, peers, read marks and [history](Self::history_bytes_max) in a directory, which is
     /// created if it is missing. A directory is refused if it was last used with another
     /// [label](Self::cluster), or with none of the node's keys.
     #[cfg(feature = "storage")]
     pub fn data_dir(self, path: impl Into<PathBuf>) -> Self {
         Self { data_dir: Some(path.into()), ..self }
+    }
+
+    /// Limits the *history*: the messages that stay in the [data directory](Self::data_dir) after they have
+    /// left memory. The directory remembers the limit, which is 10 GiB until one is set. With 0, it keeps only
+    /// what memory holds.
+    #[cfg(feature = "storage")]
+    pub fn history_bytes_max(self, bytes: u64) -> Self {
+        Self { history_bytes_max: Some(bytes), ..self }
     }
 
     /// Accepts a data directory with this fingerprint, which
@@ -448,8 +460,11 @@ impl Builder {
     pub fn bind(self) -> Result<Bound, SpawnError> {
         let (options, cluster) = self.resolve_options()?;
         #[cfg(feature = "storage")]
-        if let Some(path) = &self.data_dir {
-            return self.bind_durable(path, options, cluster);
+        if let Some(path) = self.data_dir.clone() {
+            let thread = crate::handle::LoopThread::spawn()?;
+            let mut bound = thread.call(move || self.bind_durable(&path, options, cluster))?;
+            bound.running.loop_thread = Some(thread);
+            return Ok(bound);
         }
         self.bind_ports(&options, &cluster)
     }

@@ -26,10 +26,13 @@ mod unix;
 mod wire;
 
 pub use client::Client;
-pub use wire::{EXCERPT_BYTES_MAX, Excerpt, FollowOptions, Hello, Request, Response, VERSION};
+pub use wire::{
+    EXCERPT_BYTES_MAX, Excerpt, FollowOptions, FollowSupport, Hello, Request, Response, VERSION,
+};
 
 pub use crate::runtime::activity::{Activity, ActivityCursor};
 pub use crate::runtime::members::PersistError;
+pub use crate::runtime::readers::FollowerStatus;
 
 /// The maximum frame length in either direction, not counting one large payload in a response.
 pub const FRAME_BYTES_MAX: u32 = 1 << 20;

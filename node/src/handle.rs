@@ -21,12 +21,14 @@ use crate::subscription::Subscription;
 
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
+mod loop_thread;
 #[cfg(feature = "control")]
 mod operating;
 mod operations;
 pub(crate) mod serving;
 mod shared;
 
+pub(crate) use loop_thread::LoopThread;
 use operations::Operations;
 pub(crate) use shared::Running;
 use shared::{Owner, Shared};

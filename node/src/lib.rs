@@ -165,6 +165,7 @@
 #[doc(hidden)]
 pub mod access;
 mod addresses;
+mod backlog;
 mod builder;
 mod catch_up_goal;
 mod confirm_request;
@@ -203,6 +204,8 @@ mod storage;
 mod subscription;
 mod sync;
 
+#[doc(hidden)]
+pub use backlog::{Backlog, Unhandled};
 #[doc(hidden)]
 pub use builder::{Bound, Launch};
 pub use builder::{Builder, SpawnError};

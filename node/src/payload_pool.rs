@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use gossip_protocol::{MessageId, Node, Stamp};
+use gossip_protocol::{MessageId, Stamp};
 
 use crate::spool_files::Extent;
 use crate::sync::lock;
@@ -17,6 +18,8 @@ use crate::sync::lock;
 const SHARED_BYTES_MIN: usize = 512;
 /// The limit is enforced whenever this much has been copied.
 const SWEEP_BYTES: usize = 4 << 20;
+/// The most readers that have blocks of the archive in memory.
+const REPLAYS_MAX: usize = 4;
 
 /// The long payloads of a batch. Their messages have only [`PayloadPool::PLACEHOLDER`]. Not a stable
 /// API.
@@ -105,6 +108,9 @@ fn too_slow() -> io::Error {
 pub struct PayloadPool {
     bytes_max: usize,
     copies: Mutex<Copies>,
+    /// Readers take these in turn, to read from the disk.
+    replay_permits: [Mutex<()>; REPLAYS_MAX],
+    next_permit: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -120,13 +126,18 @@ impl PayloadPool {
     /// Creates a pool. Its limit should exceed what the node stores.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, copies: Mutex::default() }
+        let (copies, replay_permits, next_permit) = Default::default();
+        Self { bytes_max, copies, replay_permits, next_permit }
+    }
+
+    pub(crate) fn replay_permit(&self) -> MutexGuard<'_, ()> {
+        lock(&self.replay_permits[self.next_permit.fetch_add(1, Ordering::Relaxed) % REPLAYS_MAX])
     }
 
     /// Returns a short payload, or adds a long one to `shared` and returns the placeholder.
     pub(crate) fn copy(
         &self,
-        node: &Node,
+        is_stored: impl Fn(MessageId) -> bool,
         stamp: Stamp,
         payload: &[u8],
         shared: &mut SharedPayloads,
@@ -134,7 +145,7 @@ impl PayloadPool {
         if payload.len() < SHARED_BYTES_MIN {
             return payload.to_vec();
         }
-        shared.insert(stamp, self.share(stamp, payload, |id| node.holds(id)));
+        shared.insert(stamp, self.share(stamp, payload, is_stored));
         Self::PLACEHOLDER.to_vec()
     }
 

@@ -23,7 +23,7 @@ impl RawBatch {
         let Some(pool) = pool else { return node.read(now, subscription).into() };
         let mut shared = SharedPayloads::new();
         let batch = node.read_with(now, subscription, |stamp, payload| {
-            pool.copy(node, stamp, payload, &mut shared)
+            pool.copy(|id| node.holds(id), stamp, payload, &mut shared)
         });
         Self { shared, ..batch.into() }
     }
@@ -34,14 +34,15 @@ impl RawBatch {
         self.batch.items.len().max(encoded)
     }
 
-    /// Returns about how much memory the items take, apart from shared payloads.
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns about how much memory the items take.
+    pub(crate) fn bytes_with_shared(&self) -> usize {
         let payload = |item: &Item| match item {
             Item::Message(message) => message.payload.len(),
             Item::Gap(_) => 0,
         };
         let items = self.batch.items.iter().map(|item| size_of::<Item>() + payload(item));
-        self.encoded_items.len() + items.sum::<usize>()
+        let shared = self.shared.values().map(|payload| payload.bytes());
+        self.encoded_items.len() + items.chain(shared).sum::<usize>()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -28,7 +28,7 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
 ///
-/// If it is read too slowly, it [spools](crate::Builder::spool_bytes_max) to disk.
+/// If it is read too slowly, it goes on from the node's history, or else [spools](crate::Builder::spool_bytes_max).
 #[derive(Debug)]
 pub struct Reader {
     slot: Arc<Slot>,
@@ -36,6 +36,8 @@ pub struct Reader {
     remote: Remote,
     /// The state that was reported last.
     connectivity: Option<Connectivity>,
+    /// The number of items returned. They count as handled at the next read.
+    returned: u64,
 }
 
 /// Empty while a thread reads ahead, and locked while the consumer reads.
@@ -63,7 +65,7 @@ impl Reader {
             let watched = Arc::downgrade(&slot);
             caller.call(|runtime| runtime.readers.watch(watched)).await?;
         }
-        Ok(Self { slot, spool, remote, connectivity: None })
+        Ok(Self { slot, spool, remote, connectivity: None, returned: 0 })
     }
 
     /// Makes [`Batch::connectivity`] report whether the node is cut off or has caught up: first the
@@ -91,6 +93,7 @@ impl Reader {
         mut timeout: Duration,
         outlet: Option<&Sender<Item>>,
     ) -> Option<(Batch, SharedPayloads)> {
+        self.remote.set_handled(self.returned.saturating_sub(outlet.map_or(0, Sender::len) as u64));
         loop {
             let mut slot = lock(&self.slot.0);
             let (mut batch, shared) = if let Some(spooled) = self.spool.take_shared(None) {
@@ -109,6 +112,7 @@ impl Reader {
             };
 
             if has_news(&mut batch, &mut self.connectivity) || timeout.is_zero() {
+                self.returned += batch.items.len() as u64;
                 return Some((batch, shared));
             }
         }
@@ -117,6 +121,7 @@ impl Reader {
     /// Like [`Reader::read`], for a task.
     #[cfg(feature = "async")]
     pub(crate) fn poll_read(&mut self, waker: &Waker) -> Poll<Option<Batch>> {
+        self.remote.set_handled(self.returned);
         loop {
             let mut slot = lock(&self.slot.0);
             let mut batch = if let Some((spooled, _)) = self.spool.take_shared(Some(waker)) {
@@ -132,6 +137,7 @@ impl Reader {
             };
 
             if has_news(&mut batch, &mut self.connectivity) {
+                self.returned += batch.items.len() as u64;
                 return Poll::Ready(Some(batch));
             }
         }

@@ -433,6 +433,7 @@ impl Runtime {
             return false;
         }
 
+        self.readers.report_lag(self.clock.now(), &mut self.node);
         #[cfg(feature = "async")]
         self.begin_calls();
         for _ in 0..COMMANDS_PER_TURN {
@@ -507,7 +508,7 @@ impl Runtime {
             if events.iter().any(|event| matches!(event, Event::IncarnationRaised { .. })) {
                 journal.update_identity(&self.node);
             }
-            journal.serve(now.monotonic, &mut self.node, &mut self.admission);
+            journal.serve(now, &mut self.node, &mut self.admission);
         }
 
         self.reply_to_senders();
@@ -790,7 +791,7 @@ impl Runtime {
     fn close_storage(&mut self) -> Option<Result<(), String>> {
         #[cfg(feature = "storage")]
         if let Some(journal) = self.journal.take() {
-            return Some(journal.close(&self.node));
+            return Some(journal.close(&mut self.node, self.clock));
         }
         None
     }

@@ -1,11 +1,12 @@
-//! The data directory: a node's identity, stored messages and read marks on disk.
+//! The data directory: a node's identity, messages and read marks on disk.
 //!
-//! Records are opaque bytes here. They live in one redb database, and this module adds what redb
-//! does not provide: a damaged file is refused without a panic, a write or a rollback.
+//! Messages go to the [`archive`]. All else is small, and lives in a redb database: the *checkpoint*. A start
+//! fills the node's store from the checkpoint and the messages that follow it. This module adds what redb does
+//! not provide: a damaged file is refused without a panic, a write or a rollback.
 //!
-//! Each message has an *index*, which rises by one for each message that the node stores. *Pruning*
-//! deletes the messages below an index, after the node has evicted them. A *read mark* records that
-//! a message has been shown to a user. A *retained value* is the current value of a topic, which
+//! Each message has an *index*, which rises by one for each message that the node stores. *Pruning* records
+//! that the node has evicted the messages below an index, which are only history from then on. A *read mark*
+//! records that a message has been shown to a user. A *retained value* is the current value of a topic, which
 //! must outlive the pruning of its message.
 //!
 //! - [`directory`] locks the directory, checks the format version and makes creation atomic.
@@ -13,14 +14,17 @@
 //! - [`header`] adds a checksum to redb's header, which is the root of its tree of checksums.
 //! - [`overlay`] lets redb verify that tree without writing to the file.
 //! - [`device`] is redb's access to the file afterwards, and outlives I/O errors.
-//! - [`tables`] maps [`Batch`] and [`Contents`] to [`row`]s.
+//! - [`tables`] maps [`Checkpoint`] and [`Contents`] to [`row`]s.
+//! - [`migration`] converts format 1.
 
+mod archive;
 mod claim;
 mod device;
 mod directory;
 mod error;
 mod header;
 mod identity;
+mod migration;
 mod overlay;
 mod row;
 mod tables;
@@ -28,27 +32,35 @@ mod tables;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod volume;
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
 use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
 
+use self::archive::Archive;
+pub(crate) use self::archive::{ArchiveReader, Changes, Upkeep};
 pub(crate) use self::claim::{Claim, fingerprints};
 use self::device::Device;
 use self::directory::{Directory, State};
-use self::error::ErrorCause;
 pub use self::error::StorageError;
+use self::error::{ErrorCause, is_full};
 pub(crate) use self::identity::{Identity, SavedTags};
 use self::overlay::Overlay;
+use self::volume::{Folder, Volume};
 
 /// The size of redb's page cache. It can be small, because commits touch only the ends of each
 /// table, and the kernel caches the file anyway.
 const CACHE_BYTES: usize = 2 << 20;
 
-/// Everything that a data directory holds.
+/// The limit on the history of a directory that was never given one.
+pub(crate) const HISTORY_BYTES_DEFAULT: u64 = 10 << 30;
+
+/// What a start needs from a data directory.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) identity: Option<Vec<u8>>,
@@ -62,34 +74,39 @@ pub(crate) struct Contents {
     pub(crate) retained: BTreeMap<u64, Vec<u8>>,
 }
 
-/// The changes of one transaction, applied in the order of the fields.
-#[derive(Debug, Default)]
-pub(crate) struct Batch {
+/// Changes to the database, which are applied atomically.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checkpoint {
     /// Replaces the stored identity.
     pub(crate) identity: Option<Vec<u8>>,
-    /// An index and an eviction record. Messages and marks below the index are deleted, and the
-    /// record replaces [`Contents::evicted`]. If the index is beyond the stored messages, it
-    /// becomes the index of the next message.
+    /// An index and an eviction record, which replace [`Contents::first`] and [`Contents::evicted`]. If the
+    /// index is beyond the stored messages, it becomes the index of the next message.
     pub(crate) prune: Option<(u64, Vec<u8>)>,
-    /// The index of `messages[0]`, ignored if there are none.
-    ///
-    /// It is normally the end of the stored messages. It is lower if a commit that reported
-    /// failure did reach the disk: `messages` then replaces all messages and marks from here on.
-    pub(crate) first: u64,
-    pub(crate) messages: Vec<Vec<u8>>,
-    /// Indexes to mark as read. Those that are not stored are ignored.
+    /// Indexes to mark as read. Those that earlier batches have not stored are ignored.
     pub(crate) read: Vec<u64>,
     /// Sets entries of [`Contents::retained`], or deletes them with `None`.
     pub(crate) retained: Vec<(u64, Option<Vec<u8>>)>,
 }
 
-impl Batch {
-    /// Estimates the space that the batch needs.
+impl Checkpoint {
+    /// Estimates the space that it needs.
     fn bytes(&self) -> usize {
         let evicted = self.prune.as_ref().map(|(_, evicted)| evicted);
         let values = self.retained.iter().filter_map(|(_, value)| value.as_ref());
-        self.messages.iter().chain(&self.identity).chain(evicted).chain(values).map(Vec::len).sum()
+        self.identity.iter().chain(evicted).chain(values).map(Vec::len).sum()
     }
+}
+
+/// The changes of one commit, in the order in which they become durable.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) checkpoint: Checkpoint,
+    pub(crate) upkeep: Upkeep,
+    /// The index of the first of `messages`, ignored if there are none.
+    pub(crate) first: u64,
+    /// Packed messages from the node's store, and from other archives.
+    pub(crate) messages: Vec<u8>,
+    pub(crate) fetched: Vec<u8>,
 }
 
 /// An open data directory, locked until it is dropped.
@@ -98,105 +115,187 @@ pub(crate) struct DataDir {
     // Fields are dropped in order: the database closes before the locks are released.
     /// `None` after a failed commit, because redb refuses all work after an I/O error.
     database: Option<Database>,
+    archive: Archive,
+    volume: Arc<dyn Volume>,
     device: Device,
     directory: Directory,
-    /// The size of the last batch that failed.
+    /// What the first commit has left to migrate.
+    state: State,
+    history_bytes_max: u64,
+    /// The size of the last checkpoint that failed.
     failed_bytes: usize,
+    /// The end index in the database, while the last commit has succeeded.
+    recorded_end: Option<u64>,
 }
 
 impl DataDir {
     #[cfg(test)]
     pub(crate) fn open(path: &Path) -> Result<(Self, Contents), StorageError> {
-        Self::open_with(path, |file| Arc::new(file))
+        Self::open_for(path, &Claim::default())
     }
 
-    /// Opens and verifies the directory, or creates it if it is missing or empty.
+    /// Opens and verifies the directory, or creates it if it is missing or empty. No stored data changes
+    /// before the first commit.
     ///
     /// # Errors
     ///
     /// A directory that is locked, corrupt, newer or foreign is left untouched, as is one that
     /// belongs to another node or cluster than that of the `claim`.
     pub(crate) fn open_for(path: &Path, claim: &Claim) -> Result<(Self, Contents), StorageError> {
-        Self::open_checked(path, claim, |file| Arc::new(file))
+        let opened = Self::open_with(path, claim, |file| Arc::new(file), |it| Arc::new(it));
+        opened.map_err(|cause| cause.at(path))
     }
 
-    /// Like [`open`](Self::open), but tests can `wrap` the database file to inject faults.
-    #[cfg(test)]
+    /// The implementation of `open_for`. Tests wrap the files to inject faults.
     fn open_with(
         path: &Path,
-        wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
-    ) -> Result<(Self, Contents), StorageError> {
-        Self::open_checked(path, &Claim::default(), wrap)
-    }
-
-    /// The implementation of `open_for`. `wrap` turns the database file into redb's backend.
-    fn open_checked(
-        path: &Path,
         claim: &Claim,
-        wrap: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
-    ) -> Result<(Self, Contents), StorageError> {
-        let open = || {
-            let directory = Directory::lock(path)?;
-            let state = directory.inspect()?;
-            let device = Device::lock(wrap(FileBackend::new(directory.open_database(state)?)))?;
+        wrap_database: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
+        wrap_archive: impl FnOnce(Folder) -> Arc<dyn Volume>,
+    ) -> Result<(Self, Contents), ErrorCause> {
+        let directory = Directory::lock(path)?;
+        let state = directory.inspect()?;
+        let device =
+            Device::lock(wrap_database(FileBackend::new(directory.open_database(state)?)))?;
+        let volume = wrap_archive(directory.archive());
 
-            let (database, contents) = match state {
-                State::Vacant => (create(&directory, &device)?, Contents::default()),
-                State::Complete => {
-                    let contents = verify(&device)?;
-                    if let Some(owner) = contents.identity.as_deref().and_then(Identity::decode) {
-                        claim.check(&owner)?;
-                    }
-                    // The process that created the database may have been killed after renaming the
-                    // file into place, but before syncing the directory.
-                    directory.sync()?;
-                    (open_database(&device)?, contents)
-                }
-            };
-
-            let database = Some(database);
-            Ok((Self { database, device, directory, failed_bytes: 0 }, contents))
+        let (database, archive, contents) = if state == State::Vacant {
+            let archive = Archive::empty(Arc::clone(&volume), 0);
+            (create(&directory, &device)?, archive, Contents::default())
+        } else {
+            let (archive, contents) = verify(&device, Arc::clone(&volume), state)?;
+            if let Some(owner) = contents.identity.as_deref().and_then(Identity::decode) {
+                claim.check(&owner)?;
+            }
+            // The process that created the database may have been killed after renaming the
+            // file into place, but before syncing the directory.
+            directory.sync()?;
+            (open_database(&device)?, archive, contents)
         };
-        open().map_err(|cause: ErrorCause| cause.at(path))
+
+        let mut opened = Self {
+            database: Some(database),
+            archive,
+            volume,
+            device,
+            directory,
+            state,
+            history_bytes_max: 0,
+            failed_bytes: 0,
+            recorded_end: None,
+        };
+        opened.limit_history(HISTORY_BYTES_DEFAULT);
+        Ok((opened, contents))
     }
 
     pub(crate) fn path(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Applies `batch` atomically. It is durable when this returns `Ok`.
+    /// Sets the size above which commits drop the oldest segments.
+    pub(crate) fn limit_history(&mut self, bytes_max: u64) {
+        self.history_bytes_max = bytes_max;
+        self.archive.set_limit(bytes_max);
+    }
+
+    /// Call this after the first commit.
+    pub(crate) fn reader(&self) -> ArchiveReader {
+        self.archive.reader()
+    }
+
+    /// Returns what has happened to the archive since the last call. The first call returns all that it has.
+    pub(crate) fn take_changes(&mut self) -> Changes {
+        self.archive.take_changes()
+    }
+
+    /// Applies `batch`. It is durable when this returns `Ok`.
     ///
     /// # Errors
     ///
-    /// After an error the batch is stored either completely or not at all, and the call can be
-    /// repeated. A batch that would skip an index is refused as invalid input.
+    /// After an error a first part of the batch may be stored, and the call can be repeated. A batch that
+    /// would skip an index is refused as invalid input.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
-        self.try_commit(batch).map_err(|cause| cause.at(self.directory.path()))
+        let mut result = self.try_commit(batch);
+        if matches!(&result, Err(ErrorCause::Io(error)) if is_full(error))
+            && self.archive.free_space()
+        {
+            result = self.try_commit(batch);
+        }
+
+        self.recorded_end.take_if(|_| result.is_err());
+        result.map_err(|cause| cause.at(self.directory.path()))
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {
+        self.migrate()?;
+        self.archive.repair()?;
+
+        // The checkpoint comes first, because the messages may begin where it prunes.
+        if batch.checkpoint != Checkpoint::default() {
+            self.write_checkpoint(&batch.checkpoint)?;
+        }
+
+        self.archive.trim(batch.upkeep, (batch.messages.len() + batch.fetched.len()) as u64)?;
+        self.archive.append(batch.first, &batch.messages)?;
+        Ok(self.archive.append_fetched(&batch.fetched)?)
+    }
+
+    fn migrate(&mut self) -> Result<(), ErrorCause> {
+        if self.state == State::Old {
+            let database = self.take_database()?;
+            let database = self.database.insert(database);
+            let bytes_max = self.history_bytes_max;
+            self.archive = migration::copy(&self.directory, database, &self.volume, bytes_max)?;
+            self.state = State::Migrated;
+        }
+        if self.state == State::Migrated {
+            let mut database = self.take_database()?;
+            migration::clean_up(&self.directory, &mut database)?;
+            (self.database, self.state) = (Some(database), State::Complete);
+        }
+        Ok(())
+    }
+
+    fn write_checkpoint(&mut self, checkpoint: &Checkpoint) -> Result<(), ErrorCause> {
         // Reopening after a failure scans the whole file, so first check that space has been
-        // freed. Skip the check for a smaller batch, which may fit where the last one did not.
-        if self.database.is_none() && batch.bytes() >= self.failed_bytes {
+        // freed. Skip the check for a smaller checkpoint, which may fit where the last one did not.
+        if self.database.is_none() && checkpoint.bytes() >= self.failed_bytes {
             self.device.check_space()?;
         }
 
         self.device.forget_failure();
-        let database = self.database.take().map_or_else(|| self.reopen(), Ok);
-        let result = database.and_then(|database| {
-            transact(&database, |transaction| tables::apply(transaction, batch))?;
-            self.database = Some(database);
-            Ok(())
-        });
-        result.inspect_err(|_| self.failed_bytes = batch.bytes())
+        self.failed_bytes = checkpoint.bytes();
+        let database = self.take_database()?;
+        transact(&database, |it| tables::apply(it, checkpoint, self.archive.end()))?;
+        self.database = Some(database);
+
+        checkpoint.prune.iter().for_each(|(below, _)| self.archive.on_pruned(*below));
+        self.recorded_end = Some(self.archive.end());
+        Ok(())
     }
 
     /// Opens the database again after a failure. This needs no [`verify`], because redb's own repair
     /// checks the pages if anything was committed.
-    fn reopen(&self) -> Result<Database, ErrorCause> {
+    fn take_database(&mut self) -> Result<Database, ErrorCause> {
+        if let Some(database) = self.database.take() {
+            return Ok(database);
+        }
         tracing::debug!(path = %self.directory.path().display(), "reopening the database");
         header::check(self.device.file().as_ref())?;
         open_database(&self.device)
+    }
+}
+
+impl Drop for DataDir {
+    /// Records where the archive ends, so that the next start notices a missing segment. Nothing is lost if
+    /// this fails.
+    fn drop(&mut self) {
+        if let Some(end) = self.recorded_end
+            && self.archive.close().is_ok()
+            && end != self.archive.end()
+        {
+            let _ = self.write_checkpoint(&Checkpoint::default());
+        }
     }
 }
 
@@ -206,17 +305,35 @@ fn create(directory: &Directory, device: &Device) -> Result<Database, ErrorCause
     let database = open_database(device)?;
     transact(&database, tables::create)?;
     directory.publish()?;
+    // Release 0.2.0 may have begun the creation.
+    directory.remove_old_marker()?;
     Ok(database)
 }
 
 /// Checks every page that the last commit refers to and reads the contents, without writing.
-fn verify(device: &Device) -> Result<Contents, ErrorCause> {
+fn verify(
+    device: &Device,
+    volume: Arc<dyn Volume>,
+    state: State,
+) -> Result<(Archive, Contents), ErrorCause> {
     header::check(device.file().as_ref())?;
     let database = Database::builder()
         .set_cache_size(CACHE_BYTES)
         .set_check_integrity_on_open(true)
         .create_with_backend(Overlay::new(Arc::clone(device.file()))?)?;
-    tables::load(&database.begin_read()?)
+    let transaction = database.begin_read()?;
+    let bounds = tables::bounds(&transaction)?;
+
+    let (archive, messages) = match state {
+        State::Old => (Archive::empty(volume, bounds.start), tables::load_messages(&transaction)?),
+        _ => Archive::open(volume, bounds).map_err(|cause| match cause {
+            ErrorCause::Io(error) if error.kind() == ErrorKind::NotFound => {
+                ErrorCause::corrupt(format!("{} is missing", directory::ARCHIVE))
+            }
+            cause => cause,
+        })?,
+    };
+    Ok((archive, tables::load(&transaction, messages)?))
 }
 
 fn open_database(device: &Device) -> Result<Database, ErrorCause> {

@@ -612,7 +612,8 @@ impl Node {
         }
 
         self.broadcast.count_misses(&self.fx);
-        self.broadcast.watch_archive(&self.fx);
+        let members_revision = self.member_table.as_ref().map_or(0, |it| it.cursor().revision);
+        self.broadcast.watch_archive(&self.fx, members_revision);
 
         let Self { fx, membership, broadcast, .. } = self;
         fx.flush(|node| membership.addr_of(node), out);

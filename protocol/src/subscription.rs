@@ -512,7 +512,7 @@ impl Subscription {
     pub fn replay(
         &mut self,
         now: Wall,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
         mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> Result<Batch, LoadError> {
         let mut items = Vec::new();
@@ -748,7 +748,9 @@ impl Subscription {
     fn read_gap(&mut self, merge: &mut Merge<'_>, first: MessageId, last: u64) -> Progress {
         let gap = Gap::new(first.origin, first.sequence, last);
         merge.entries.push(Entry::Gap(gap));
-        self.losses.on_gap(merge.now, merge.store, merge.misses, gap);
+        if self.last_left_out(merge.now, merge.store, first).is_none() {
+            self.losses.on_gap(merge.now, merge.store, merge.misses, gap);
+        }
 
         // After missing an idle sender's last messages, the consumer may have missed those of
         // dropped senders too.
@@ -908,7 +910,9 @@ impl Subscription {
         {
             return match () {
                 () if self.awaits_predecessor(store, id) => Err(Wait::Message),
-                () if self.follows_sought(store, record) => Err(Wait::History),
+                () if self.follows_archived(id) || self.follows_sought(store, record) => {
+                    Err(Wait::History)
+                }
                 () => Ok(Next::Message { stamp: merge_stamp(store, record), slot: slot.0 }),
             };
         }

@@ -54,6 +54,8 @@ mod waiting_room;
 /// library.
 pub use snow;
 
+use crate::broadcast::archive::{Block, Saved};
+use crate::datagram::frame::Rumor;
 use crate::ids::{Incarnation, Start};
 pub use crate::inspect;
 
@@ -61,4 +63,21 @@ pub use crate::inspect;
 #[must_use]
 pub fn start(incarnation: Incarnation) -> Start {
     Start { incarnation, nonce: u128::from(incarnation).to_le_bytes() }
+}
+
+/// Returns a message as a driver saves it, which arrived as soon as it was sent.
+#[must_use]
+pub fn saved_message(id: crate::MessageId, sent_at: crate::Wall, payload: &[u8]) -> Vec<u8> {
+    let (path, annotation) = (&[], &[]);
+    let rumor =
+        Rumor { id, sent_at, relays: 3, repaired: false, hops: 0, path, payload, annotation };
+    let mut bytes = Vec::new();
+    Saved { rumor, received_at: sent_at, flags: 0 }.encode(&mut bytes);
+    bytes
+}
+
+/// Iterates over the saved messages of a block.
+pub fn block_messages(block: &Block) -> impl Iterator<Item = (crate::MessageId, &[u8])> {
+    let messages = block.messages_from(crate::MessageId::new(0, 0, 0));
+    messages.filter_map(|bytes| Some((Saved::decode(bytes)?.rumor.id, bytes)))
 }

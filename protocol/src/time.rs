@@ -78,6 +78,15 @@ impl Wall {
     }
 }
 
+impl Add<Duration> for Wall {
+    type Output = Self;
+
+    /// Saturates in the year 2554.
+    fn add(self, duration: Duration) -> Self {
+        Self((Monotonic(self.0) + duration).0)
+    }
+}
+
 impl Sub<Duration> for Wall {
     type Output = Self;
 

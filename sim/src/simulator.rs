@@ -32,6 +32,7 @@ use crate::topology::{self, Graph};
 mod action;
 mod allowances;
 mod application;
+mod archive;
 mod arrival;
 #[doc(hidden)]
 pub mod bounds;
@@ -46,6 +47,7 @@ mod event_queue;
 mod evictions;
 pub mod experiment;
 mod feed;
+mod history;
 mod holders;
 mod hosts;
 mod invariants;
@@ -71,6 +73,8 @@ pub use action::Action;
 pub(crate) use allowances::Allowance;
 pub use application::Application;
 use application::Applications;
+#[doc(hidden)]
+pub use archive::History;
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::{EventQueue, SHORT_BYTES_MAX};
@@ -451,6 +455,9 @@ impl Simulation {
         if let Some(applications) = &mut self.applications {
             let began_to_leave = applications.drive(index, self.at, node, now);
             member.leaving |= began_to_leave;
+            if let Some(archive) = &mut member.archive {
+                archive.drive(self.at, now, node, &mut applications.of(index).disk);
+            }
         }
 
         if node.rumors_received() > received_before {

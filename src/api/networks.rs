@@ -263,6 +263,10 @@ pub(crate) enum Health {
         /// The members that the nodes on this host miss, up to 1,024. A node without a neighbour holds its
         /// senders for them.
         awaited_members: Box<[MissingMember]>,
+        /// The nodes that keep a history on disk.
+        histories: Box<[NodeHistory]>,
+        /// The nodes that have followers.
+        followed_nodes: Box<[FollowedNode]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
         cluster: Option<ClusterView>,
@@ -294,6 +298,59 @@ pub(crate) struct MissingMember {
     pub(crate) node: NodeId,
     /// Its name; null if it has none.
     pub(crate) name: Option<String>,
+}
+
+/// The messages in a node's data directory.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeHistory {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// Whether it has fetched all that the other members have.
+    pub(crate) is_whole: bool,
+    /// The messages that it has.
+    pub(crate) message_count: u64,
+    /// The messages that it is still fetching or asking for.
+    pub(crate) missing_count: u64,
+    /// The messages that it lacks, because no member that it could reach had them.
+    pub(crate) unobtainable_count: u64,
+    /// Its size on disk.
+    pub(crate) bytes: u64,
+    /// The size up to which it can grow, by its limit and the free space.
+    pub(crate) limit_bytes: u64,
+    /// The age of its oldest message.
+    pub(crate) age_us: u64,
+}
+
+/// A node that has followers.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct FollowedNode {
+    /// The node's number.
+    pub(crate) node: NodeId,
+    /// Its name; null if it has none.
+    pub(crate) name: Option<String>,
+    /// The number of its followers.
+    pub(crate) follower_count: u64,
+    /// Their largest lag in messages.
+    pub(crate) lag_messages: u64,
+    /// Their largest lag in time.
+    pub(crate) lag_us: u64,
+    /// Each of them, the slowest first; null for a node on another host.
+    pub(crate) followers: Option<Vec<Follower>>,
+}
+
+/// A `follow-messages` command, an HTTP stream or a subscription of the library.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Follower {
+    /// Its topic or prefix; null for all topics.
+    pub(crate) topic: Option<String>,
+    /// Whether `topic` is a prefix.
+    pub(crate) is_prefix: bool,
+    /// The messages that it has yet to handle or, on other topics, to skip.
+    pub(crate) lag_messages: u64,
+    /// The age of the oldest of them.
+    pub(crate) lag_us: u64,
 }
 
 /// A node that holds back messages, because members may have a missing one behind a partition.

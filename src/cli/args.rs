@@ -16,6 +16,7 @@ use rand::rngs::SysRng;
 use crate::cli::Error;
 pub(crate) use crate::settings::value::{delay, fraction, merge_ranges, node};
 
+pub(crate) mod beginning;
 mod latency_table;
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;

@@ -84,7 +84,7 @@ const RARE: [&str; 21] = [
 ];
 
 /// The options that the guides advise to an operator, in the order in which `run-node -h` shows them.
-const OPERATOR_OPTIONS: [&str; 20] = [
+const OPERATOR_OPTIONS: [&str; 21] = [
     "key-file",
     "join",
     "listen",
@@ -92,6 +92,7 @@ const OPERATOR_OPTIONS: [&str; 20] = [
     "name",
     "tag",
     "data-dir",
+    "history-bytes-max",
     "commit-interval",
     "partition-wait",
     "min-members",

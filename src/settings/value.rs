@@ -47,7 +47,7 @@ pub(crate) enum ValueError {
     Topology,
     #[error(transparent)]
     Strategy(#[from] StrategyError),
-    #[error("expected a positive size, such as 500B, 50kB or 4MiB")]
+    #[error("expected a size such as 500B, 50kB or 4MiB")]
     Size,
     #[error(
         "expected a bandwidth of at least 10kbit, such as 50Mbit, or classes such as 10Mbit:20%,1Gbit"
@@ -112,6 +112,25 @@ pub(crate) fn fraction(text: &str) -> Result<f64, ValueError> {
         Ok(_) if is_decimal => Err(ValueError::FractionTooLarge),
         _ => Err(ValueError::Fraction),
     }
+}
+
+/// Parses a number of bytes, such as `500`, `50kB` or `1.5GiB`.
+pub(crate) fn bytes(text: &str) -> Result<u64, ValueError> {
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let bytes_per_unit = match unit.trim_start().to_ascii_lowercase().as_str() {
+        "" | "b" => return number.parse().map_err(|_| ValueError::Size),
+        "kb" => 1e3,
+        "mb" => 1e6,
+        "gb" => 1e9,
+        "kib" => 1_024.0,
+        "mib" => 1_048_576.0,
+        "gib" => 1_073_741_824.0,
+        _ => return Err(ValueError::Size),
+    };
+
+    let bytes = number.parse::<f64>().map(|number| (number * bytes_per_unit).round());
+    bytes.ok().filter(|it| *it < u64::MAX as f64).map(|it| it as u64).ok_or(ValueError::Size)
 }
 
 /// Parses the delay of a datagram: from zero to 60 s.
@@ -291,6 +310,18 @@ mod tests {
             assert!(fraction(text).is_err(), "{text:?}");
         }
         assert_matches!(fraction("101%"), Err(ValueError::FractionTooLarge));
+    }
+
+    #[test]
+    fn a_size_has_a_decimal_or_binary_unit() {
+        for (text, expected) in
+            [("0", 0), ("17", 17), ("500 mb", 500_000_000), ("4GiB", 4 << 30), ("1.5kB", 1_500)]
+        {
+            assert_eq!(bytes(text).unwrap(), expected, "{text}");
+        }
+        for text in ["", "GiB", "-1", "1.5", "4G", "99999999999GiB", "é"] {
+            assert!(bytes(text).is_err(), "{text}");
+        }
     }
 
     #[test]

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use gossip_node::{Builder, Handle, Item, Key, NodeId, StartAt};
+use gossip_protocol::Wall;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
-use crate::harness::{Lab, wait_for};
+use crate::harness::{Lab, TEST_TIMEOUT, wait_for};
 
 /// A database in format 1. `stored/README.md` describes its contents.
 const FORMAT_1: &[u8] = include_bytes!("stored/data-dir-1.redb.gz");
@@ -28,7 +29,12 @@ fn open(lab: &Lab, compressed: &[u8]) -> Handle {
     fs::create_dir(&path).unwrap();
     File::create(path.join("gossip-format-1")).unwrap();
     unpack(compressed, &path.join("gossip.redb"));
+    start(lab)
+}
 
+/// Starts node 7 on the directory `data`.
+fn start(lab: &Lab) -> Handle {
+    let path = lab.directory().join("data");
     // With a number and no seed, the node contacts none of the stored peers.
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
     // Without a neighbour, a missing message holds back later ones for 60 gap timeouts.
@@ -36,15 +42,57 @@ fn open(lab: &Lab, compressed: &[u8]) -> Handle {
     builder.number(NodeId(7)).data_dir(&path).spawn().unwrap()
 }
 
+fn text(item: Item) -> String {
+    match item {
+        Item::Message(message) => String::from_utf8(message.payload).unwrap(),
+        Item::Gap(gap) => format!("gap of {}", gap.count()),
+    }
+}
+
 /// The texts and gaps that a new reader gets.
 fn history(node: &Handle) -> Vec<String> {
     let mut reader = node.reader(None, StartAt::Beginning).unwrap();
-    let text = |item| match item {
-        Item::Message(message) => String::from_utf8(message.payload).unwrap(),
-        Item::Gap(gap) => format!("gap of {}", gap.count()),
-    };
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     items.into_iter().map(text).collect()
+}
+
+/// The texts and gaps of the whole history, of which there must be `count`.
+fn replay(node: &Handle, count: usize) -> Vec<String> {
+    let items = node.subscribe_from(None, StartAt::Time(Wall(0))).unwrap();
+    (0..count).map(|_| text(items.recv_timeout(TEST_TIMEOUT).unwrap())).collect()
+}
+
+#[test]
+fn format_2_opens_intact() {
+    let lab = Lab::new();
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/stored/data-dir-2");
+    let data = lab.directory().join("data");
+    fs::create_dir_all(data.join("log")).unwrap();
+    File::create(data.join("gossip-format-2")).unwrap();
+    let log = fs::read_dir(stored.join("log")).unwrap().map(|entry| entry.unwrap().path());
+    for file in log.chain([stored.join("gossip.redb.gz")]) {
+        let name = file.strip_prefix(&stored).unwrap().with_extension("");
+        unpack(&fs::read(&file).unwrap(), &data.join(name));
+    }
+
+    let node = start(&lab);
+    let mut expected = vec!["red".to_owned()];
+    expected.extend((1..=100).map(|number| number.to_string()));
+    expected.extend(["apple".into(), "pear".into()]);
+    assert_eq!(replay(&node, expected.len()), expected);
+    assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
+}
+
+#[test]
+fn migrated_messages_survive_the_next_start() {
+    let lab = Lab::new();
+    let node = open(&lab, WITH_MIXED_SIZES);
+    let before = history(&node);
+    node.shutdown().unwrap();
+
+    let node = start(&lab);
+    assert_eq!(history(&node), before);
+    assert_eq!(replay(&node, before.len()), before);
 }
 
 #[test]

@@ -6,13 +6,14 @@ use gossip::internals::Cli;
 use crate::generated;
 
 /// The sections that explain an option, relative to `docs/`.
-const GUIDES: [(&str, &str); 26] = [
+const GUIDES: [(&str, &str); 27] = [
     ("advertise", "operate/deployment.md#port-mapping"),
     ("api", "embed/http-api.md"),
     ("api-token-file", "embed/http-api.md#tokens"),
     ("batch", "internals/protocol.md#batching"),
     ("cluster", "operate/security.md#cluster-labels"),
     ("commit-interval", "operate/storage.md#commit-interval"),
+    ("history-bytes-max", "operate/storage.md#history"),
     ("data-dir", "operate/storage.md"),
     ("encrypt", "operate/security.md#encryption"),
     ("events", "operate/troubleshooting.md#logs"),

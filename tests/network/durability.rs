@@ -14,6 +14,7 @@ mod commit_interval;
 mod crashes;
 mod directories;
 mod handover;
+mod history;
 mod http_api;
 mod missing_members;
 mod partition_wait;

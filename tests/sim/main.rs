@@ -21,6 +21,7 @@ mod findings;
 mod flood;
 mod harness;
 mod hazards;
+mod history;
 mod idle;
 mod liveness;
 mod members;

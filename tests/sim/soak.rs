@@ -1,6 +1,6 @@
 //! The soak test that `scripts/soak` runs. In the ordinary suite it runs one seed per core.
 //!
-//! Each seed generates four random [scenarios](scenario). A scenario continues after a *miss*, which
+//! Each seed generates five random [scenarios](scenario). A scenario continues after a *miss*, which
 //! is an exceeded internal bound on time or traffic. Any other failed check is a *violation*, and
 //! ends the scenario. The soak always runs all its seeds, and then gives its [verdict].
 
@@ -45,7 +45,7 @@ fn soak() -> Verdict {
     let elapsed = || clock::now().monotonic.since(began);
     let results = Mutex::new((verdict, Statistics::default()));
     for_each_seed(elapsed, |seed| {
-        let runs = Scenario::ALL.map(|scenario| (scenario, scenario.run(seed)));
+        let runs = Vec::from_iter(scenarios().into_iter().map(|it| (it, it.run(seed))));
 
         let (verdict, statistics) = &mut *results.lock().unwrap();
         for (scenario, findings) in &runs {
@@ -62,15 +62,18 @@ fn soak() -> Verdict {
     verdict
 }
 
-/// Runs the scenario that `GOSSIP_SOAK_SCENARIO` names, or all. No violation counts as known.
-fn replay(seed: u64) -> Verdict {
-    let scenarios = match std::env::var("GOSSIP_SOAK_SCENARIO") {
+/// Returns the scenario that `GOSSIP_SOAK_SCENARIO` names, or all.
+fn scenarios() -> Vec<Scenario> {
+    match std::env::var("GOSSIP_SOAK_SCENARIO") {
         Ok(name) => vec![Scenario::named(&name)],
         Err(_) => Scenario::ALL.to_vec(),
-    };
+    }
+}
 
+/// No violation counts as known.
+fn replay(seed: u64) -> Verdict {
     let mut verdict = Verdict::default();
-    for scenario in scenarios {
+    for scenario in scenarios() {
         verdict.on_run(seed, scenario, &scenario.run(seed));
     }
     verdict

@@ -339,6 +339,8 @@ const COMING: &str = "17 23 06 07 01 08 01 01 00";
 const FETCHING: &str = "17 25 0a 02 00 00 07 05 01 08 01 01 00";
 const FETCH_RUN: &str = "17 26 04 08 01 01 01";
 const RUN_REPLY: &str = "17 27 04 08 01 01 01";
+const WANT_CATALOGUE: &str = "17 29 05 07 00 00 64 00";
+const WANT_HISTORY: &str = "17 29 08 08 00 01 01 08 01 01 04";
 const OVERDUE: &str = "17 24 16 07 01 05 6361636865 fd15cd853dfe9c9717 08 01 01 01 04";
 
 /// Node 9's first message.
@@ -349,7 +351,7 @@ const WANT_FIRST: &str = "03 01 08 01 01 00";
 const EXTENSION_KIND: u8 = 0x17;
 
 /// The examples that the document must show.
-const ALL: [&str; 77] = [
+const ALL: [&str; 79] = [
     RUMOR,
     RELAYED,
     REPAIRED,
@@ -427,6 +429,8 @@ const ALL: [&str; 77] = [
     FETCHING,
     FETCH_RUN,
     RUN_REPLY,
+    WANT_CATALOGUE,
+    WANT_HISTORY,
 ];
 
 pub(crate) mod examples_shown;

@@ -5,7 +5,9 @@ use std::path::Path;
 use super::bound::Bound;
 use super::{Builder, SpawnError};
 use crate::runtime::{self, ClusterConfig, Options};
-use crate::storage::{Batch, Claim, DataDir, Identity, SavedTags, StorageError, fingerprints};
+use crate::storage::{
+    Batch, Claim, DataDir, HISTORY_BYTES_DEFAULT, Identity, SavedTags, StorageError, fingerprints,
+};
 
 impl Builder {
     /// Opens the data directory at `path`, binds the node with the identity stored there, and
@@ -29,6 +31,7 @@ impl Builder {
         let mut stamp_clock = Vec::new();
         let mut tags = SavedTags::default();
         let mut members = Vec::new();
+        let mut history_bytes_max = self.history_bytes_max;
         // A directory that has been used before holds the identity from the node's previous run.
         if let Some(bytes) = &contents.identity {
             let stored = Identity::decode(bytes);
@@ -42,6 +45,7 @@ impl Builder {
             stamp_clock = stored.clock;
             tags = stored.tags;
             members = stored.members;
+            history_bytes_max = history_bytes_max.or(stored.history_bytes_max);
 
             // Keep the stored number. A collision then means that the directory was copied, so the
             // node fails instead of drawing a new number.
@@ -63,6 +67,7 @@ impl Builder {
             tags,
             fingerprints: claim.fingerprints,
             members,
+            history_bytes_max,
         };
 
         let mut bound = self.bind_ports(&options, &cluster)?;
@@ -73,6 +78,12 @@ impl Builder {
         }
         runtime.poll_former_peers();
         runtime.node.restore_members(&identity.members);
+
+        let history_bytes_max = history_bytes_max.unwrap_or(HISTORY_BYTES_DEFAULT);
+        directory.limit_history(history_bytes_max);
+        if history_bytes_max > 0 {
+            runtime.node.keep_archive();
+        }
 
         // Load the messages, the retained values and the clock that stamps messages. `open_storage`
         // needs the indexes of the messages and values, to know what is on disk already.
@@ -86,7 +97,10 @@ impl Builder {
         runtime.node.restore_clock(now, &identity.clock);
 
         // The incarnation must be on disk before any message uses it.
-        directory.commit(&Batch { identity: Some(identity.encode()), ..Batch::default() })?;
+        let mut batch = Batch::default();
+        batch.checkpoint.identity = Some(identity.encode());
+        (batch.upkeep.now, batch.upkeep.age_max) = (now.wall, runtime.node.options().retention_age);
+        directory.commit(&batch)?;
         let opened = runtime.open_storage(
             directory,
             identity,

@@ -175,8 +175,20 @@ impl Client {
 
     /// Returns the node's long waits through a partition.
     pub fn partition_waits(&mut self) -> Result<Vec<PartitionWait>, Error> {
-        let waits: Vec<Fields> = self.ask_named(names::PARTITION_WAITS, &())?;
-        waits.iter().map(|wait| wait.decode().ok_or_else(|| self.connection.unexpected())).collect()
+        self.ask_list(names::PARTITION_WAITS)
+    }
+
+    /// Returns the followers that are connected to the node.
+    pub fn followers(&mut self) -> Result<Vec<super::FollowerStatus>, Error> {
+        self.ask_list(names::FOLLOWERS)
+    }
+
+    fn ask_list<T: Default + Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+    ) -> Result<Vec<T>, Error> {
+        let list: Vec<Fields> = self.ask_named(name, &())?;
+        list.iter().map(|it| it.decode().ok_or_else(|| self.connection.unexpected())).collect()
     }
 
     /// Returns the highest stamp of the stored messages, if there are any.

@@ -295,6 +295,17 @@ pub struct FollowOptions {
     pub reports_unknown: bool,
 }
 
+/// What a node offers its followers. Releases up to 0.2.0 offer none of it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct FollowSupport {
+    /// Whether it keeps messages on disk after their eviction.
+    pub has_history: bool,
+    /// Whether it understands [`Cursor::sent_from`](gossip_protocol::Cursor::sent_from).
+    pub reads_by_time: bool,
+    /// Whether it takes [`names::UNHANDLED`].
+    pub(super) measures_lag: bool,
+}
+
 /// A query about the cluster. A *survey* is one that the node puts to every member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum ClusterRequest {

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::runtime::activity::{Activity, ActivityCursor};
 use crate::runtime::command_queue::{ANSWER_TIMEOUT, Unanswered};
 use crate::runtime::members::PersistError;
-use crate::runtime::readers::StoreReader;
+use crate::runtime::readers::{FollowerStatus, StoreReader};
 use crate::runtime::{self, Events, Runtime, SURVEY_TIMEOUTS, replicas};
 
 impl Handle {
@@ -78,6 +78,12 @@ impl Handle {
     /// Subscribes to the node's events, with large payloads cut.
     pub(crate) fn excerpts(&self) -> Result<Events, Error> {
         Ok(self.shared.queue.call(Runtime::subscribe_to_excerpts)?)
+    }
+
+    pub(crate) fn followers(&self) -> Result<Vec<FollowerStatus>, Error> {
+        let list =
+            |runtime: &mut Runtime| runtime.readers.followers(runtime.clock.now(), &runtime.node);
+        Ok(self.shared.queue.call(list)?)
     }
 
     /// Returns a subscription that does not spool; see [`StoreReader::new`].

@@ -71,7 +71,7 @@ impl Handle {
             store.match_prefix();
         }
         if lifetime == Lifetime::Request {
-            store.spool = None;
+            store.make_brief();
         }
         Ok(queue.block(|caller| Reader::new(caller, store))?)
     }
@@ -89,7 +89,7 @@ impl Handle {
         self.inspect(move |node| {
             let mut shared = SharedPayloads::new();
             let page = retained::page_with(node, &prefix, after.as_ref(), |stamp, payload| {
-                pool.copy(node, stamp, payload, &mut shared)
+                pool.copy(|id| node.holds(id), stamp, payload, &mut shared)
             });
             (page, shared)
         })

@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::Limits;
 
-use super::Handle;
+use super::{Handle, LoopThread};
 use crate::runtime::command_queue::CommandQueue;
 use crate::runtime::shutdown::ShutdownError;
 use crate::runtime::{self, Runtime, Stopper};
@@ -39,6 +39,8 @@ pub(crate) struct Running {
     shared: Arc<Shared>,
     thread: Sender<JoinHandle<()>>,
     ended: Sender<Infallible>,
+    /// The thread for the loop, if that has been started.
+    pub(crate) loop_thread: Option<LoopThread>,
 }
 
 impl Running {
@@ -56,7 +58,7 @@ impl Running {
             ended,
             result: OnceLock::new(),
         });
-        Self { shared, thread: thread_sender, ended: ended_sender }
+        Self { shared, thread: thread_sender, ended: ended_sender, loop_thread: None }
     }
 
     /// Returns a handle that does not keep the node running.
@@ -64,21 +66,19 @@ impl Running {
         Handle { shared: Arc::clone(&self.shared), _owner: None }
     }
 
-    /// Calls `run` on a new thread. Its result becomes that of [`Handle::wait`].
+    /// Calls `run` on the loop's thread. Its result becomes that of [`Handle::wait`].
     pub(crate) fn spawn(
         self,
         run: impl FnOnce() -> Result<(), ShutdownError> + Send + 'static,
     ) -> Result<Handle, runtime::Error> {
         let handle = self.handle();
-        let Self { shared, thread: thread_sender, ended } = self;
+        let Self { shared, thread: thread_sender, ended, loop_thread } = self;
         let run = move || {
             let _dropped_at_the_end = ended;
             shared.result.get_or_init(run);
         };
 
-        let spawned = thread::Builder::new().name("gossip".into()).spawn(run);
-        let spawned =
-            spawned.map_err(|error| runtime::Error::Io("start the node's thread", error))?;
+        let spawned = loop_thread.map_or_else(LoopThread::spawn, Ok)?.end_with(run);
         // The channel is new, so it has room.
         let _ = thread_sender.try_send(spawned);
         Ok(handle)

@@ -236,8 +236,8 @@ impl CommandQueue {
     }
 
     /// Calls `read` with the node once the loop has stopped. Returns `None` if the loop panicked.
-    pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        lock(&self.stopped_node).as_deref().map(read)
+    pub(crate) fn with_stopped_node<T>(&self, read: impl FnOnce(&mut Node) -> T) -> Option<T> {
+        lock(&self.stopped_node).as_deref_mut().map(read)
     }
 }
 

@@ -12,9 +12,10 @@
 //! it returns.
 //!
 //! Messages are numbered by their *index*, which rises by one for each message that the node
-//! stores. The store and the disk each hold a contiguous range of indexes. *Pruning* deletes from
-//! the disk the messages that the store has evicted. A *read mark* records that a message has been
-//! shown to a user. A *sender* is a local client that waits for its messages to be saved.
+//! stores. The store and the disk each hold a contiguous range of indexes. *Pruning* records that the
+//! store has evicted the oldest, which the next start then leaves to the [history]. It costs two more
+//! syncs, so it is rare. A *read mark* records that a message has been shown to a user. A *sender* is a
+//! local client that waits for its messages to be saved.
 //!
 //! A transaction also moves the messages that stay after their turn for eviction to another table,
 //! so it can write more than a batch. Say a node with a full store fetches an old backlog. Eviction
@@ -26,36 +27,42 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{RecvTimeoutError, Sender};
 use gossip_protocol::members::{self, Tags};
-use gossip_protocol::{Monotonic, Node, PeerState};
+use gossip_protocol::{Monotonic, Node, Now, PeerState};
 
+use super::Runtime;
 use super::admission::{Admission, Admitted, Refusal, SAVE_TIMEOUT};
+use super::clock::{self, Clock};
 use super::command_queue::CommandQueue;
-use super::{Runtime, clock};
-use crate::storage::{Batch, DataDir, Identity, StorageError};
+use crate::storage::{Batch, Checkpoint, DataDir, Identity};
 
 mod backlog;
+mod history;
+mod pages;
 #[cfg(feature = "control")]
 mod tags;
 #[cfg(test)]
 mod tests;
 mod values;
+mod worker;
 
 use backlog::Backlog;
+use history::History;
+use pages::Pages;
 use values::SavedValues;
+use worker::{Worker, Written};
 
 /// How long changes that no sender waits for may accumulate without a commit interval. The delay is
 /// safe because peers have the messages too.
 const LAZY_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval for retrying a failed write, deleting a few evicted messages, and checking for
+/// The interval for retrying a failed write, pruning for another reason than eviction, and checking for
 /// changed neighbours.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Pruning does not wait for [`SLOW_INTERVAL`] once the disk holds more than one evicted message
-/// for this many stored ones.
+/// The disk is pruned once a start would load one evicted message for this many stored ones, or for half as
+/// many within [`LAZY_INTERVAL`] of the last time.
 const PRUNE_DIVISOR: u64 = 8;
 /// The maximum messages and bytes per transaction. They are limited because the loop relays nothing
 /// while it copies a batch.
@@ -74,10 +81,13 @@ const AT_ONCE: Monotonic = Monotonic(0);
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
-    batches: Sender<Batch>,
-    results: Receiver<Result<(), StorageError>>,
-    worker: JoinHandle<()>,
-    /// The indexes of the messages on disk.
+    worker: Worker,
+    /// For the messages of the next batch.
+    buffer: Vec<u8>,
+    history: History,
+    /// `None` if the node keeps no history.
+    pages: Option<Pages>,
+    /// The indexes of the messages that a start would load.
     saved: Range<u64>,
     /// The retained values that are saved separately from those messages.
     values: SavedValues,
@@ -89,14 +99,15 @@ pub(super) struct Journal {
     write_time: Duration,
     /// Whether the log has said that senders are held, since the disk last kept up.
     has_warned_of_hold: bool,
-    /// Whether the latest [`Journal::serve`] has ended a hold.
-    has_released_senders: bool,
+    /// Whether the latest [`Journal::serve`] has given the node something to send, or may have ended a wait.
+    needs_turn: bool,
     /// When the oldest unsaved change began waiting for a transaction.
     unsaved_since: Option<Monotonic>,
     backlog: Backlog,
     /// Whether the next transaction has a change that must not wait for the commit interval.
     is_urgent: bool,
-    /// When evicted messages were last deleted from the disk.
+    is_closing: bool,
+    /// When the disk was last pruned.
     pruned_at: Monotonic,
     /// [`Node::store_revision`] at that time.
     pruned_revision: u64,
@@ -125,6 +136,9 @@ struct Transaction {
     saved: Range<u64>,
     /// The read marks in the transaction, which must be written again if it fails.
     marks: Vec<u64>,
+    has_identity: bool,
+    /// Whether it was made for a node that has been replaced since.
+    is_outdated: bool,
     waiters: Vec<Sender<Result<(), String>>>,
 }
 
@@ -144,36 +158,29 @@ impl Runtime {
     /// retained values with the indexes `values`.
     pub(crate) fn open_storage(
         &mut self,
-        directory: DataDir,
+        mut directory: DataDir,
         identity: Identity,
         saved: Range<u64>,
         values: BTreeSet<u64>,
         configured_tags: Tags,
     ) -> io::Result<()> {
-        let mut journal = Journal::open(directory, identity, saved, Arc::downgrade(&self.queue))?;
+        let queue = Arc::downgrade(&self.queue);
+        let archive = self.node.has_archive().then(|| directory.reader());
+        let changes = directory.take_changes();
+
+        let mut journal =
+            Journal::open(directory, identity, saved, &self.node, Weak::clone(&queue))?;
         journal.values = SavedValues::new(values, journal.saved.start);
         journal.configured_tags = configured_tags;
-        journal.backlog = Backlog::new(&self.node);
+        journal.pages = archive.clone().map(|archive| Pages::spawn(archive, queue)).transpose()?;
+
+        journal.history.on_changes(self.clock.now(), &mut self.node, changes);
+
         self.journal = Some(Box::new(journal));
+        self.readers.archive = archive.map(|archive| Arc::new(archive) as _);
         self.admission.waits_for_disk = self.node.options().commit_interval.is_zero();
         self.node.report_storage(Ok(()));
         Ok(())
-    }
-}
-
-/// The worker thread: commits each batch, and wakes the loop to take the result.
-fn commit_batches(
-    mut directory: DataDir,
-    batches: &Receiver<Batch>,
-    results: &Sender<Result<(), StorageError>>,
-    queue: &Weak<CommandQueue>,
-) {
-    for batch in batches {
-        if results.send(directory.commit(&batch)).is_ok()
-            && let Some(queue) = queue.upgrade()
-        {
-            queue.wake();
-        }
     }
 }
 
@@ -182,28 +189,26 @@ impl Journal {
         directory: DataDir,
         identity: Identity,
         saved: Range<u64>,
+        node: &Node,
         queue: Weak<CommandQueue>,
     ) -> io::Result<Self> {
-        let (batches, to_write) = bounded(1);
-        let (written, results) = bounded(1);
-        let path = directory.path().to_owned();
-        let run = move || commit_batches(directory, &to_write, &written, &queue);
-
         Ok(Self {
-            path,
-            batches,
-            results,
-            worker: thread::Builder::new().name("storage".into()).spawn(run)?,
+            path: directory.path().to_owned(),
+            worker: Worker::spawn(directory, queue)?,
+            buffer: Vec::new(),
+            history: History::default(),
+            pages: None,
             saved,
             values: SavedValues::default(),
             writing: None,
             write_started_at: Monotonic(0),
             write_time: Duration::ZERO,
             has_warned_of_hold: false,
-            has_released_senders: false,
+            needs_turn: false,
             unsaved_since: None,
-            backlog: Backlog::default(),
+            backlog: Backlog::new(node),
             is_urgent: false,
+            is_closing: false,
             pruned_at: Monotonic(0),
             pruned_revision: 0,
             identity,
@@ -257,25 +262,29 @@ impl Journal {
         self.is_urgent = true;
     }
 
-    /// Fails the waiting senders, because the node's store was replaced.
+    /// Fails the waiting senders and discards the history, because the node's store was replaced.
     pub(super) fn on_node_replaced(&mut self, node: &mut Node) {
         let reason = "the node had to change its number before the message was saved";
         self.fail_replies(self.replies.len(), reason);
+        self.history.is_outdated = true;
+        self.writing.iter_mut().for_each(|writing| writing.is_outdated = true);
         node.report_storage(self.error.clone().map_or(Ok(()), Err));
     }
 
     /// Queues the replies of `admission` until their messages are saved, and starts the next
     /// transaction if it is due.
-    pub(super) fn serve(&mut self, now: Monotonic, node: &mut Node, admission: &mut Admission) {
+    pub(super) fn serve(&mut self, time: Now, node: &mut Node, admission: &mut Admission) {
+        let now = time.monotonic;
+        self.needs_turn = self.pages.as_ref().is_some_and(|pages| pages.serve(time, node));
         if admission.waits_for_disk {
             self.take_replies(now, node, admission);
         }
 
         if self.writing.is_some() {
-            match self.results.try_recv() {
-                Ok(result) => {
+            match self.worker.results.try_recv() {
+                Ok(written) => {
                     self.write_time = now.since(self.write_started_at);
-                    self.on_written(result.map_err(|error| describe(&error)));
+                    self.on_written(time, node, written);
                 }
                 Err(_) if self.error.is_none() && self.stalls_at() <= now => self.on_stalled(),
                 Err(_) => {}
@@ -301,13 +310,13 @@ impl Journal {
             self.unsaved_since.get_or_insert(now);
         }
         if self.next_write(node).is_some_and(|due| due <= now) {
-            self.start_write(now, node);
+            self.start_write(time, node);
         }
 
         // The senders are served before the journal, so their release needs another turn of the loop.
         let was_holding = node.holds_for_disk();
         self.check_lag(now, node);
-        self.has_released_senders = was_holding && !node.holds_for_disk();
+        self.needs_turn |= was_holding && !node.holds_for_disk();
     }
 
     /// Reports the age of the oldest unsaved message, and holds the senders if the disk is too far
@@ -354,7 +363,7 @@ impl Journal {
     /// Returns when to call [`Journal::serve`] at the latest.
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
         match self.writing {
-            _ if self.has_released_senders => Some(AT_ONCE),
+            _ if self.needs_turn => Some(AT_ONCE),
             Some(_) => self.error.is_none().then(|| self.cap_at_reply_timeout(self.stalls_at())),
             None => self.next_write(node),
         }
@@ -373,12 +382,21 @@ impl Journal {
     /// Returns when the next transaction is due, or `None` if one is in progress or there is
     /// nothing to write.
     fn next_write(&self, node: &Node) -> Option<Monotonic> {
-        let interval = node.options().commit_interval;
         if self.writing.is_some() {
             None
         } else if self.error.is_some() {
             Some(self.write_started_at + SLOW_INTERVAL)
-        } else if !self.replies.is_empty() {
+        } else if node.has_fetched() {
+            Some(AT_ONCE)
+        } else {
+            Monotonic::earliest([self.next_save(node), self.history.upkeep_at])
+        }
+    }
+
+    /// Returns when the node's own changes are due.
+    fn next_save(&self, node: &Node) -> Option<Monotonic> {
+        let interval = node.options().commit_interval;
+        if !self.replies.is_empty() || self.history.is_outdated {
             Some(AT_ONCE)
         } else if !self.has_unsaved(node) {
             self.needs_pruning(node).then(|| self.pruned_at + SLOW_INTERVAL.max(interval))
@@ -392,7 +410,10 @@ impl Journal {
     }
 
     fn needs_pruning(&self, node: &Node) -> bool {
-        node.stored().start > self.saved.start || node.store_revision() != self.pruned_revision
+        let has_evicted = node.stored().start > self.saved.start;
+        (self.is_closing && has_evicted)
+            || self.history.awaits_pruning(node)
+            || node.store_revision() != self.pruned_revision
     }
 
     fn has_unsaved(&self, node: &Node) -> bool {
@@ -402,79 +423,108 @@ impl Journal {
     }
 
     /// Passes the next transaction to the worker.
-    fn start_write(&mut self, now: Monotonic, node: &Node) {
-        let stored = node.stored();
+    fn start_write(&mut self, now: Now, node: &mut Node) {
         let mut saved = self.saved.clone();
-        let mut batch = Batch::default();
+        let checkpoint = self.make_checkpoint(now.monotonic, node, &mut saved);
 
+        let first = saved.end;
+        let mut messages = std::mem::take(&mut self.buffer);
+        saved.end = node.pack_messages(first, BATCH_MESSAGES, BATCH_BYTES, &mut messages);
+        let fetched = if self.error.is_none() { node.take_fetched(now) } else { Vec::new() };
+        self.needs_turn |= !fetched.is_empty();
+
+        // A backlog that did not fit is written next, without another wait.
+        if saved.end == node.stored().end {
+            self.unsaved_since = None;
+            self.is_urgent = false;
+        }
+        self.backlog.on_taken(node, first..saved.end);
+
+        let end = self.saved.end;
+        self.writing = Some(Transaction {
+            saved,
+            marks: checkpoint.read.clone(),
+            has_identity: checkpoint.identity.is_some(),
+            is_outdated: false,
+            waiters: std::mem::take(&mut self.waiters),
+        });
+        self.write_started_at = now.monotonic;
+
+        let upkeep = self.history.upkeep(now, node);
+        let batch = Batch { checkpoint, upkeep, first, messages, fetched: Vec::new() };
+        if self.worker.batches.try_send((batch, fetched)).is_err() {
+            let mut written = Written::default();
+            (written.error, written.changes.end) =
+                (Some("the storage thread has stopped".into()), end);
+            self.on_written(now, node, written);
+        }
+    }
+
+    /// Returns the changes that precede the next messages, and sets `saved` to the indexes after them.
+    fn make_checkpoint(
+        &mut self,
+        now: Monotonic,
+        node: &Node,
+        saved: &mut Range<u64>,
+    ) -> Checkpoint {
+        let mut checkpoint = Checkpoint::default();
         if self.should_prune(now, node) {
-            batch.prune = Some((stored.start, node.save_evicted()));
-            self.pruned_revision = node.store_revision();
-            saved = stored.start..saved.end.max(stored.start);
-            self.pruned_at = now;
-        }
-
-        batch.first = saved.end;
-        let mut bytes = 0;
-        while batch.messages.len() < BATCH_MESSAGES
-            && bytes < BATCH_BYTES
-            && let Some(message) = node.save_message(saved.end)
-        {
-            bytes += message.len();
-            saved.end += 1;
-            batch.messages.push(message);
-        }
-        if batch.prune.is_some() {
-            self.values.add_changes(node, &saved, &mut batch);
+            let first = node.stored().start;
+            checkpoint.prune = Some((first, node.save_evicted()));
+            *saved = first..saved.end.max(first);
+            self.values.add_changes(node, saved, &mut checkpoint);
+            (self.pruned_at, self.pruned_revision) = (now, node.store_revision());
         }
 
         // The marks of messages that are not saved yet wait for a later transaction.
         let later = self.unsaved_marks.split_off(&saved.end);
-        batch.read = std::mem::replace(&mut self.unsaved_marks, later).into_iter().collect();
+        checkpoint.read = std::mem::replace(&mut self.unsaved_marks, later).into_iter().collect();
         if !std::mem::replace(&mut self.is_identity_saved, true) {
-            batch.identity = Some(self.identity.encode());
+            checkpoint.identity = Some(self.identity.encode());
         }
-
-        // A backlog that did not fit is written next, without another wait.
-        if saved.end == stored.end {
-            self.unsaved_since = None;
-            self.is_urgent = false;
-        }
-        self.backlog.on_taken(node, batch.first..saved.end);
-
-        let waiters = std::mem::take(&mut self.waiters);
-        self.writing = Some(Transaction { saved, marks: batch.read.clone(), waiters });
-        self.write_started_at = now;
-        if self.batches.try_send(batch).is_err() {
-            self.on_written(Err("the storage thread has stopped".into()));
-        }
+        checkpoint
     }
 
-    /// Whether the next transaction deletes the messages that the node has evicted.
     fn should_prune(&self, now: Monotonic, node: &Node) -> bool {
         let stored = node.stored();
-        let evicted = stored.start - self.saved.start;
-        // Without pruning, messages that were evicted unsaved would leave a hole in the log.
-        let has_evicted_unsaved = stored.start > self.saved.end;
-        let has_many_evicted = evicted > (stored.end - stored.start) / PRUNE_DIVISOR;
-        let is_due = || self.needs_pruning(node) && self.pruned_at + SLOW_INTERVAL <= now;
+        let divisor = PRUNE_DIVISOR / if now.since(self.pruned_at) < LAZY_INTERVAL { 2 } else { 1 };
+        let has_many_evicted =
+            stored.start - self.saved.start > (stored.end - stored.start) / divisor;
+        let is_due =
+            self.needs_pruning(node) && (self.is_closing || self.pruned_at + SLOW_INTERVAL <= now);
+        // What a start loads must have no hole and no repeat.
+        let breaks_sequence = stored.start > self.saved.end || node.repeats_from(self.saved.end);
 
-        // Prune after an error too, because the failed transaction may have deleted messages.
-        self.error.is_some() || has_evicted_unsaved || has_many_evicted || is_due()
+        // A failed transaction may have pruned.
+        self.error.is_some()
+            || self.history.is_outdated
+            || breaks_sequence
+            || has_many_evicted
+            || is_due
     }
 
-    /// Ends the transaction in progress. If it failed, its changes count as unsaved again.
-    fn on_written(&mut self, result: Result<(), String>) {
-        let Some(Transaction { saved, marks, waiters }) = self.writing.take() else { return };
-        waiters.iter().for_each(|waiter| drop(waiter.try_send(result.clone())));
-        self.values.on_written(result.is_err());
-        self.set_error(result.err());
+    /// Ends the transaction in progress. If it failed, its checkpoint counts as unsaved again.
+    fn on_written(&mut self, now: Now, node: &mut Node, written: Written) {
+        let Some(transaction) = self.writing.take() else { return };
+        let Written { error, changes, buffer } = written;
+        let result = error.clone().map_or(Ok(()), Err);
+        transaction.waiters.iter().for_each(|waiter| drop(waiter.try_send(result.clone())));
+        self.values.on_written(error.is_some());
+        self.set_error(error);
+        self.buffer = buffer;
+
+        self.saved.end = changes.end;
         if self.error.is_none() {
-            self.saved = saved;
+            self.saved.start = transaction.saved.start;
+            self.history.is_outdated &= transaction.is_outdated;
         } else {
-            self.unsaved_marks.extend(marks.into_iter().filter(|index| *index >= saved.start));
-            self.is_identity_saved = false;
+            self.unsaved_marks.extend(transaction.marks);
+            self.is_identity_saved &= !transaction.has_identity;
         }
+        if !transaction.is_outdated {
+            self.history.on_changes(now, node, changes);
+        }
+        self.needs_turn |= node.has_archive();
     }
 
     fn on_stalled(&mut self) {
@@ -518,29 +568,29 @@ impl Journal {
 
     /// Saves everything and releases the directory. After a stall, the worker keeps the directory
     /// until its write returns.
-    pub(super) fn close(self, node: &Node) -> Result<(), String> {
-        self.close_by(node, clock::monotonic() + CLOSE_TIMEOUT)
+    pub(super) fn close(self, node: &mut Node, clock: Clock) -> Result<(), String> {
+        self.close_by(node, clock, clock::monotonic() + CLOSE_TIMEOUT)
     }
 
-    fn close_by(mut self, node: &Node, until: Monotonic) -> Result<(), String> {
+    fn close_by(mut self, node: &mut Node, clock: Clock, until: Monotonic) -> Result<(), String> {
+        self.is_closing = true;
         // If the transaction in progress fails, the loop below still makes one more attempt.
-        let mut is_stalled = !self.await_write(until);
-        while !is_stalled && self.next_write(node).is_some() {
-            // Passing the latest possible time makes all periodic work due.
-            self.start_write(Monotonic(u64::MAX), node);
-            self.write_started_at = clock::monotonic();
-            is_stalled = !self.await_write(until);
+        let mut is_stalled = !self.await_write(node, clock, until);
+        while !is_stalled && (self.error.is_some() || self.next_save(node).is_some()) {
+            self.start_write(clock.now(), node);
+            is_stalled = !self.await_write(node, clock, until);
             if self.error.is_some() {
                 break;
             }
         }
 
-        drop(self.batches);
+        let Worker { batches, results, thread } = self.worker;
+        drop(batches);
         if !is_stalled {
             // Closing the database syncs too, so it can hang like a commit.
-            match self.results.recv_timeout(until.since(clock::monotonic()).min(WRITE_TIMEOUT)) {
+            match results.recv_timeout(until.since(clock::monotonic()).min(WRITE_TIMEOUT)) {
                 // The panic hook has already reported any panic.
-                Err(RecvTimeoutError::Disconnected) => drop(self.worker.join()),
+                Err(RecvTimeoutError::Disconnected) => drop(thread.join()),
                 _ => tracing::warn!("timed out closing data directory {}", self.path.display()),
             }
         }
@@ -549,12 +599,12 @@ impl Journal {
 
     /// Waits for the transaction in progress, if there is one. Returns `false` if it has not
     /// finished by `until` or within [`WRITE_TIMEOUT`].
-    fn await_write(&mut self, until: Monotonic) -> bool {
+    fn await_write(&mut self, node: &mut Node, clock: Clock, until: Monotonic) -> bool {
         let until = until.min(self.stalls_at());
         while self.writing.is_some() {
             let due = self.cap_at_reply_timeout(until);
-            match self.results.recv_timeout(due.since(clock::monotonic())) {
-                Ok(result) => self.on_written(result.map_err(|error| describe(&error))),
+            match self.worker.results.recv_timeout(due.since(clock::monotonic())) {
+                Ok(written) => self.on_written(clock.now(), node, written),
                 // Only a sender has timed out. Fail its reply, and keep waiting for the write.
                 Err(_) if due < until => self.send_replies(due),
                 Err(_) => {
@@ -566,13 +616,5 @@ impl Journal {
 
         self.send_replies(clock::monotonic());
         self.writing.is_none()
-    }
-}
-
-/// Formats an error together with its cause.
-fn describe(error: &StorageError) -> String {
-    match std::error::Error::source(error) {
-        Some(source) => format!("{error} ({source})"),
-        None => error.to_string(),
     }
 }

@@ -6,6 +6,8 @@
 //!
 //! A reader that would only forward the items to a channel lends that too, as an *outlet*. The loop puts
 //! a lone item straight into an empty outlet and keeps the loan, so the reader's thread sleeps on.
+//!
+//! Messages that are only on disk do not pass the loop: the reader [replays](replay) them itself.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,11 +23,21 @@ use gossip_protocol::{Batch, Item, Monotonic, Node, Now, StartAt, Subscription, 
 use super::caller::Caller;
 use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue, Unanswered};
+use crate::backlog::{Backlog, Unhandled};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::raw_batch::RawBatch;
 use crate::retained::SeenValues;
 use crate::spool;
 use crate::sync::lock;
+
+mod lag;
+mod replay;
+
+pub use lag::FollowerStatus;
+use lag::Progress;
+#[cfg(feature = "storage")]
+pub(super) use replay::pause_for_disk;
+use replay::{Archive, Disk};
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
@@ -35,6 +47,8 @@ pub(super) const END_OF_TIME: Now = Now { monotonic: Monotonic(u64::MAX), wall: 
 /// of the store is new.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const CHECKS_PER_RETENTION: u64 = 16;
+/// A subscription that replays visits the loop this often, which then knows its lag, and tells it of a cut-off.
+const VISIT_INTERVAL: Duration = Duration::from_millis(20);
 /// One turn of the loop can store many batches, and a reader may miss several turns. To keep pace, it
 /// gets up to this many times what was stored since its last batch, in a bounded number of batches.
 const PACE_FACTOR: usize = 2;
@@ -60,7 +74,14 @@ pub(crate) struct StoreReader {
     start: Option<Batch>,
     /// For [`StartAt::Retained`], the values returned so far, used to filter out stale ones.
     seen: Option<SeenValues>,
-    /// `None` if it should not spool. Of retained values, a slow consumer wants only the latest.
+    /// `None` if the node keeps no history.
+    disk: Option<Disk>,
+    /// When the subscription was last lent to the loop.
+    visited_at: Monotonic,
+    #[cfg(feature = "async")]
+    replayer: Option<replay::Replayer>,
+    /// `None` if it should not spool. The history makes that needless, and of retained values, a slow consumer
+    /// wants only the latest.
     pub(crate) spool: Option<spool::Options>,
     /// Whether batches say which retained values are unknown.
     pub(crate) reports_unknown: bool,
@@ -79,6 +100,11 @@ struct Signals {
     reports_connectivity: AtomicBool,
     /// The task that waits for the loan's return.
     waker: Mutex<Option<Waker>>,
+    progress: Mutex<Progress>,
+    /// The items that [`StoreReader::read`] has returned.
+    backlog: Backlog,
+    /// Whether it serves only one request, and so is no follower.
+    is_brief: AtomicBool,
 }
 
 /// Changes the settings of a [`StoreReader`] that another thread may be using.
@@ -93,6 +119,17 @@ impl Remote {
     pub(crate) fn report_connectivity(&self) {
         self.signals.reports_connectivity.store(true, Ordering::Release);
         self.queue.wake();
+    }
+
+    /// See [`Backlog::set_handled`].
+    pub(crate) fn set_handled(&self, total: u64) {
+        self.signals.backlog.set_handled(total);
+    }
+
+    /// Records the backlog of a follower in another process.
+    #[cfg_attr(not(feature = "control"), expect(dead_code, reason = "only clients report"))]
+    pub(crate) fn set_unhandled(&self, unhandled: Unhandled) {
+        lock(&self.signals.progress).reported = unhandled;
     }
 }
 
@@ -143,6 +180,12 @@ impl Loan {
         RawBatch { encoded_items, ..batch.into() }
     }
 
+    fn note_progress(&self, node: &Node) {
+        if let Some(reader) = self.reader.upgrade() {
+            lock(&reader.progress).on_read(node, &self.subscription);
+        }
+    }
+
     /// Moves a lone item to the outlet, and reads what follows it.
     fn pass_lone_item(&mut self, now: Now, node: &Node) {
         let items = &mut self.raw.batch.items;
@@ -177,7 +220,7 @@ impl Loan {
             let next = self.read(now, node);
             last = messages(&next);
             read += last;
-            bytes += next.bytes() + next.shared.values().map(|it| it.bytes()).sum::<usize>();
+            bytes += next.bytes_with_shared();
             self.further.extend(Some(next).filter(|next| !next.is_empty()));
         }
     }
@@ -210,7 +253,12 @@ impl StoreReader {
         since: Option<Duration>,
     ) -> Result<Self, Unanswered> {
         let seen = (start == StartAt::Retained).then(SeenValues::default);
+        let signals = Arc::<Signals>::default();
+        lock(&signals.progress).topic.clone_from(&topic);
+        let follower = Arc::downgrade(&signals);
+
         let subscribed = caller.call(move |runtime| {
+            runtime.readers.followers.push(follower);
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
 
@@ -224,10 +272,15 @@ impl StoreReader {
 
             let read = || runtime.node.read(now, &mut subscription);
             let first_batch = is_from_now.then(read);
-            (Some(subscription), first_batch, runtime.readers.spool.clone())
+            let disk = runtime
+                .readers
+                .archive
+                .clone()
+                .map(|archive| Disk { archive, clock: runtime.clock });
+            (Some(subscription), first_batch, disk, runtime.readers.spool.clone())
         });
-        let (subscription, first_batch, spool) = subscribed.await?;
-        let spool = Some(spool).filter(|spool| spool.bytes_max > 0 && seen.is_none());
+        let (subscription, first_batch, disk, spool) = subscribed.await?;
+        let spool = Some(spool).filter(|it| it.bytes_max > 0 && seen.is_none() && disk.is_none());
 
         let (return_to, returned) = bounded(1);
         Ok(Self {
@@ -237,18 +290,29 @@ impl StoreReader {
             served_end: None,
             start: first_batch,
             seen,
+            disk,
+            visited_at: Monotonic(0),
+            #[cfg(feature = "async")]
+            replayer: None,
             spool,
             reports_unknown: false,
             pool: None,
             return_to,
             returned,
-            signals: Arc::default(),
+            signals,
         })
     }
 
     /// Makes the topic a prefix. Call it before the first read.
     pub(crate) fn match_prefix(&mut self) {
         self.subscription.iter_mut().for_each(Subscription::match_prefix);
+        lock(&self.signals.progress).is_prefix = true;
+    }
+
+    /// Says that it serves only one request, and so neither spools nor counts as a follower.
+    pub(crate) fn make_brief(&mut self) {
+        self.spool = None;
+        self.signals.is_brief.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn remote(&self) -> Remote {
@@ -292,17 +356,49 @@ impl StoreReader {
             return Poll::Ready(Some(self.filtered(raw.batch)));
         }
 
-        *lock(&self.signals.waker) = Some(waker.clone());
-        if let Some(loan) = self.lend(ItemFormat::Plain, None) {
-            self.queue.submit_call(Box::new(|runtime| runtime.readers.loans.push(loan)));
+        loop {
+            *lock(&self.signals.waker) = Some(waker.clone());
+            if let Some(loan) = self.lend(ItemFormat::Plain, None) {
+                self.lend_without_blocking(loan);
+            }
+
+            let Ok(returned) = self.returned.try_recv() else { return Poll::Pending };
+            match self.on_returned(returned) {
+                Some(raw) if raw.is_empty() => {}
+                raw => return Poll::Ready(raw.map(|raw| self.filtered(raw.batch))),
+            }
         }
-        let Ok(returned) = self.returned.try_recv() else { return Poll::Pending };
-        Poll::Ready(self.on_returned(returned).map(|raw| self.filtered(raw.batch)))
+    }
+
+    #[cfg(feature = "async")]
+    fn lend_without_blocking(&mut self, loan: Loan) {
+        let Some(disk) = self.disk_for(&loan) else {
+            return self.queue.submit_call(Box::new(|runtime| runtime.readers.loans.push(loan)));
+        };
+
+        let replayer = self.replayer.take().or_else(|| replay::Replayer::spawn(disk.clone()).ok());
+        match &replayer {
+            Some(replayer) => replayer.replay(loan),
+            None => loan.replay(&disk),
+        }
+        self.replayer = replayer;
     }
 
     fn filtered(&mut self, mut batch: Batch) -> Batch {
         self.seen.iter_mut().for_each(|seen| seen.filter(&mut batch.items));
+        self.signals.backlog.on_read(&batch.items);
         batch
+    }
+
+    /// Returns the disk if the next batch comes from there, and `None` if the loan goes to the loop.
+    fn disk_for(&mut self, loan: &Loan) -> Option<Disk> {
+        let disk = self.disk.as_ref().filter(|_| loan.subscription.is_replaying())?;
+        let now = clock::monotonic();
+        if now.since(self.visited_at) >= VISIT_INTERVAL && !self.is_stopped() {
+            self.visited_at = now;
+            return None;
+        }
+        Some(disk.clone())
     }
 
     /// Takes the subscription, unless it is lent already.
@@ -342,18 +438,33 @@ impl StoreReader {
         if let Some(raw) = self.further.pop_front() {
             return Some(raw);
         }
-        if let Some(loan) = self.lend(format, outlet) {
-            // If this fails, the loan is dropped, which returns the subscription at once.
-            let _ = self.queue.submit(|runtime| runtime.readers.loans.push(loan));
+
+        let began = clock::monotonic();
+        let mut left = timeout;
+        loop {
+            if let Some(loan) = self.lend(format, outlet) {
+                match self.disk_for(&loan) {
+                    Some(disk) => loan.replay(&disk),
+                    // If this fails, the loan is dropped, which returns the subscription at once.
+                    None => _ = self.queue.submit(|runtime| runtime.readers.loans.push(loan)),
+                }
+            }
+
+            let returned = match self.queue.wait(&self.returned, left) {
+                Ok(returned) => returned,
+                // The timeout has passed. The subscription stays lent for the next call.
+                Err(Unanswered::Busy) => return Some(RawBatch::default()),
+                // The loop has stopped, and returns the subscription when it drops its loans.
+                Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
+            };
+
+            // It comes back without a batch on its way to and from the disk.
+            let raw = self.on_returned(returned)?;
+            if !raw.is_empty() || left.is_zero() {
+                return Some(raw);
+            }
+            left = timeout.saturating_sub(clock::monotonic().since(began));
         }
-        let returned = match self.queue.wait(&self.returned, timeout) {
-            Ok(returned) => returned,
-            // The timeout has passed. The subscription stays lent for the next call.
-            Err(Unanswered::Busy) => return Some(RawBatch::default()),
-            // The loop has stopped, and returns the subscription when it drops its loans.
-            Err(Unanswered::Closed) => self.returned.recv_timeout(ANSWER_TIMEOUT).ok()?,
-        };
-        self.on_returned(returned)
     }
 
     fn on_returned(&mut self, returned: Returned) -> Option<RawBatch> {
@@ -361,13 +472,17 @@ impl StoreReader {
         self.further = further;
         self.served_end = served_end;
         let subscription = self.subscription.insert(subscription);
-        if !raw.is_empty() || !self.queue.is_stopped() {
+        if !raw.is_empty() || subscription.is_replaying() || !self.queue.is_stopped() {
             return Some(raw);
         }
         // The loop has stopped, so read what is left directly from its node.
-        let read =
-            |node: &Node| RawBatch::read(END_OF_TIME, node, subscription, self.pool.as_deref());
-        self.queue.with_stopped_node(read).filter(|raw| !raw.is_empty())
+        let read = |node: &mut Node| {
+            node.on_replayed(subscription);
+            RawBatch::read(END_OF_TIME, node, subscription, self.pool.as_deref())
+        };
+        self.queue
+            .with_stopped_node(read)
+            .filter(|raw| !raw.is_empty() || subscription.is_replaying())
     }
 }
 
@@ -377,6 +492,10 @@ pub(crate) struct Readers {
     /// The lent subscriptions, whose readers are waiting for a batch.
     loans: Vec<Loan>,
     pub(crate) spool: spool::Options,
+    pub(super) archive: Option<Archive>,
+    followers: Vec<Weak<Signals>>,
+    /// When their lag is next reported to the node.
+    report_at: Monotonic,
     watched: Vec<Weak<dyn Watched>>,
     /// The time and the end of the store at their last check.
     checked_at: Monotonic,
@@ -419,6 +538,7 @@ impl Readers {
                 loan.subscription.report_connectivity();
             }
 
+            node.on_replayed(&mut loan.subscription);
             loan.raw = loan.read(now, node);
             loan.pass_lone_item(now, node);
 
@@ -432,9 +552,15 @@ impl Readers {
             if loan.reports_unknown {
                 loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);
             }
+
             // Keep the loan while its reader still waits. Dropping it delivers the batch.
-            loan.raw.is_empty()
+            let is_waiting = loan.raw.is_empty() && !loan.subscription.is_replaying();
+            if !is_waiting {
+                loan.note_progress(node);
+            }
+            is_waiting
         });
+        self.report_lag(now, node);
     }
 }
 

@@ -13,23 +13,30 @@ use std::path::{Path, PathBuf};
 
 use super::error::ErrorCause;
 use super::header;
+use super::volume::{Folder, Volume};
 
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// The name of the format marker, up to the version. The marker is an empty file, so it cannot be
 /// half written, and a flipped bit in a file cannot pass for a newer format.
 const MARKER_PREFIX: &str = "gossip-format-";
 pub(super) const DATABASE: &str = "gossip.redb";
 pub(super) const DRAFT_DATABASE: &str = "gossip.redb.new";
+/// The directory of the [archive](super::archive).
+pub(super) const ARCHIVE: &str = "log";
 
 const DIRECTORY_MODE: u32 = 0o700;
-const FILE_MODE: u32 = 0o600;
+pub(super) const FILE_MODE: u32 = 0o600;
 
 /// What an acceptable directory holds.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     /// Nothing, or the remains of an interrupted creation.
     Vacant,
-    /// A marker and a database.
+    /// Format 1, which needs a [migration](super::migration).
+    Old,
+    /// Format 2, and the remains of format 1.
+    Migrated,
+    /// A marker, a database and an archive.
     Complete,
 }
 
@@ -68,6 +75,7 @@ impl Directory {
     /// problem.
     pub(super) fn inspect(&self) -> Result<State, ErrorCause> {
         let mut version = None;
+        let mut has_old_marker = false;
         let mut has_database = false;
         let mut has_draft = false;
         let mut has_others = false;
@@ -81,7 +89,10 @@ impl Directory {
                 // link's target.
                 Some(DRAFT_DATABASE) if entry.file_type()?.is_file() => has_draft = true,
                 name => match name.and_then(marker_version) {
-                    Some(found) => version = version.max(Some(found)),
+                    Some(found) => {
+                        version = version.max(Some(found));
+                        has_old_marker |= found < VERSION;
+                    }
                     None => has_others = true,
                 },
             }
@@ -89,6 +100,8 @@ impl Directory {
 
         match version {
             Some(version) if version > VERSION => Err(ErrorCause::Newer(version)),
+            Some(..VERSION) if has_database => Ok(State::Old),
+            Some(_) if has_database && has_old_marker => Ok(State::Migrated),
             Some(_) if has_database => Ok(State::Complete),
             Some(_) if has_draft => Ok(State::Vacant),
             Some(_) => Err(ErrorCause::corrupt(format!("{DATABASE} is missing"))),
@@ -113,9 +126,7 @@ impl Directory {
     pub(super) fn open_database(&self, state: State) -> io::Result<File> {
         match state {
             State::Vacant => self.create_file(DRAFT_DATABASE),
-            State::Complete => {
-                File::options().read(true).write(true).open(self.path.join(DATABASE))
-            }
+            _ => File::options().read(true).write(true).open(self.path.join(DATABASE)),
         }
     }
 
@@ -127,11 +138,45 @@ impl Directory {
             tracing::debug!(%error, "cannot make the data directory private");
         }
         self.sync_ancestors()?;
-        self.sync()?;
-        self.create_file(&format!("{MARKER_PREFIX}{VERSION}"))?.sync_all()?;
-        self.sync()?;
+        self.add_marker()?;
+        self.create_archive()?;
         fs::rename(self.path.join(DRAFT_DATABASE), self.path.join(DATABASE))?;
         self.sync()
+    }
+
+    /// Marks the directory as having this format, after all its entries so far.
+    pub(super) fn add_marker(&self) -> io::Result<()> {
+        self.sync()?;
+        self.create_file(&format!("{MARKER_PREFIX}{VERSION}"))?.sync_all()?;
+        self.sync()
+    }
+
+    pub(super) fn remove_old_marker(&self) -> io::Result<()> {
+        ignoring(ErrorKind::NotFound, fs::remove_file(self.path.join(format!("{MARKER_PREFIX}1"))))
+    }
+
+    pub(super) fn archive(&self) -> Folder {
+        Folder(self.path.join(ARCHIVE))
+    }
+
+    pub(super) fn create_archive(&self) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(self.archive().0)?;
+        self.sync()
+    }
+
+    /// Removes the archive's files, and nothing else that someone keeps in its directory.
+    pub(super) fn clear_archive(&self) -> io::Result<()> {
+        let archive = self.archive();
+        let remove = |(name, _): (String, u64)| match super::archive::is_own_file(&name) {
+            true => archive.remove(&name),
+            false => Ok(()),
+        };
+        let removed = archive.list().and_then(|files| files.into_iter().try_for_each(remove));
+        ignoring(ErrorKind::NotFound, removed.and_then(|()| archive.sync()))
+    }
+
+    pub(super) fn free_bytes(&self) -> io::Result<u64> {
+        Ok(Folder(self.path.clone()).space()?.free)
     }
 
     /// Makes the directory's entries durable.
@@ -170,6 +215,10 @@ impl Drop for Directory {
         // to exec shares the descriptor.
         let _ = self.handle.unlock();
     }
+}
+
+pub(super) fn ignoring(kind: ErrorKind, result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == kind { Ok(()) } else { Err(error) })
 }
 
 fn marker_version(name: &str) -> Option<u32> {

@@ -57,15 +57,13 @@ pub enum StorageError {
         /// directory is this cluster's after all.
         fingerprint: String,
     },
-    /// The disk is full, or a quota or file size limit is reached. Earlier commits are intact, and
-    /// the failed one is stored completely or not at all.
+    /// The disk is full, or a quota or file size limit is reached. Earlier commits are intact.
     #[error("no space left for data directory {path}; data stored earlier is unchanged")]
     Full {
         /// The data directory.
         path: PathBuf,
     },
-    /// Any other I/O error. Earlier commits are intact, and the failed one is stored completely or
-    /// not at all.
+    /// Any other I/O error. Earlier commits are intact.
     #[error("cannot access data directory {path}; data stored earlier is unchanged")]
     Io {
         /// The data directory.
@@ -90,10 +88,6 @@ pub(super) enum ErrorCause {
 impl ErrorCause {
     pub(super) fn corrupt(detail: impl Into<String>) -> Self {
         Self::Corrupt(detail.into())
-    }
-
-    pub(super) fn invalid(reason: &str) -> Self {
-        Self::Io(io::Error::new(ErrorKind::InvalidInput, reason))
     }
 
     pub(super) fn at(self, path: &Path) -> StorageError {
@@ -155,4 +149,12 @@ macro_rules! from_redb {
     )*};
 }
 
-from_redb!(BackendError, CommitError, DatabaseError, StorageError, TableError, TransactionError);
+from_redb!(
+    BackendError,
+    CommitError,
+    CompactionError,
+    DatabaseError,
+    StorageError,
+    TableError,
+    TransactionError
+);

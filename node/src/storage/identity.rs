@@ -33,12 +33,12 @@ pub(crate) struct Identity {
     pub(crate) clock: Vec<u8>,
     /// Releases up to 0.1.2 ignore them and write none.
     pub(crate) tags: SavedTags,
-    /// See [`claim`](super::claim). Releases up to 0.2.0 ignore them and write none, so keys may
-    /// rotate during a rollback.
+    /// See [`claim`](super::claim). Releases up to 0.2.0 wrote none of the fields from here on.
     pub(crate) fingerprints: Vec<String>,
-    /// The members that the node knew, from `Node::save_members`. Releases up to 0.2.0 ignore them and
-    /// write none.
+    /// The members that the node knew, from `Node::save_members`.
     pub(crate) members: Vec<u8>,
+    /// The limit on the history, if the node was ever given one.
+    pub(crate) history_bytes_max: Option<u64>,
 }
 
 impl Identity {
@@ -47,7 +47,8 @@ impl Identity {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let tags = (TAGS_VERSION, &self.tags.0);
         let Self { node, incarnation, peers, clock, fingerprints, members, .. } = self;
-        codec::encode(&(node, incarnation, peers, clock, tags, fingerprints, members))
+        let history = self.history_bytes_max;
+        codec::encode(&(node, incarnation, peers, clock, tags, fingerprints, members, history))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
@@ -61,11 +62,20 @@ impl Identity {
                 _ => return None,
             },
         };
-        let (fingerprints, members) = match rest {
+        let (fingerprints, members, history_bytes_max) = match rest {
             [] => Default::default(),
             rest => codec::decode_prefix(rest).ok()?.0,
         };
-        Some(Self { node, incarnation, peers, clock, tags, fingerprints, members })
+        Some(Self {
+            node,
+            incarnation,
+            peers,
+            clock,
+            tags,
+            fingerprints,
+            members,
+            history_bytes_max,
+        })
     }
 
     /// Returns a new identity whose peers begin with `neighbours`. Former peers are kept while
@@ -109,10 +119,11 @@ mod tests {
     #[test]
     fn fingerprints_and_members_follow_what_earlier_releases_read() {
         assert_eq!(Identity::decode(GOLDEN).unwrap().fingerprints, [""; 0]);
-        let bytes = [GOLDEN, b"\x02\x02ab\x02cd\x01m"].concat();
+        let bytes = [GOLDEN, b"\x02\x02ab\x02cd\x01m\x01\x07"].concat();
         let identity = Identity::decode(&bytes).unwrap();
         assert_eq!(identity.fingerprints, ["ab", "cd"]);
         assert_eq!(identity.members, b"m");
+        assert_eq!(identity.history_bytes_max, Some(7));
         assert_eq!(identity.encode(), bytes);
         assert_eq!(Identity::decode(&bytes[..bytes.len() - 1]), None);
     }

@@ -1,29 +1,25 @@
-//! The tables of format 1, and how a [`Batch`] changes them. Integers are little-endian.
+//! The tables of the database, and how a [`Checkpoint`] changes them. Integers are little-endian.
 //!
 //! | Table | Key | Body |
 //! |---|---|---|
 //! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
-//! | `messages` | the index after the row's last message | messages, each after its `u32` length |
 //! | `marks` | index / 1024 | a bitmap of read marks |
 //! | `retained` | index | a retained value, or another message that has left the log |
 //! | `passed-over` | index | the same, from releases 0.1.5 to 0.2.0. Its rows are only read and deleted |
+//! | `messages` | the index after the row's last message | Only in format 1: packed messages |
 //!
-//! The last two are created when they are first needed.
-//!
-//! An *index* numbers the messages in the order in which they were stored. A *read mark* records
-//! that a message has been shown to a user.
-//!
-//! *Pruning* deletes the messages below an index, but only in whole rows. A partly pruned row
-//! stays, and its messages below the first index in `meta` are ignored when loading.
+//! `retained` and `passed-over` are created when they are first needed. The archive may go on after the end
+//! index.
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::ops::{Bound, Range};
+use std::ops::Range;
 
+use gossip_protocol::archive::unpack;
 use redb::{ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
 use super::error::ErrorCause;
 use super::row::{self, Rows};
-use super::{Batch, Contents};
+use super::{Checkpoint, Contents};
 
 const META: TableDefinition<u64, &[u8]> = TableDefinition::new("meta");
 const MESSAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("messages");
@@ -41,37 +37,54 @@ type Bitmap = [u8; MARKS_PER_ROW as usize / 8];
 
 /// Creates the empty tables.
 pub(super) fn create(transaction: &WriteTransaction) -> Result<(), ErrorCause> {
-    transaction.open_table(MESSAGES)?;
     transaction.open_table(MARKS)?;
     put_bounds(&mut transaction.open_table(META)?, &(0..0))
 }
 
-/// Reads everything, and checks that the messages are contiguous.
-pub(super) fn load(transaction: &ReadTransaction) -> Result<Contents, ErrorCause> {
-    let meta = transaction.open_table(META)?;
-    let bounds = get_bounds(&meta)?;
+/// Returns the indexes of the messages that the node had stored and saved at the last checkpoint.
+pub(super) fn bounds(transaction: &ReadTransaction) -> Result<Range<u64>, ErrorCause> {
+    get_bounds(&transaction.open_table(META)?)
+}
 
+/// Reads the messages of format 1, and checks that they are contiguous.
+pub(super) fn load_messages(transaction: &ReadTransaction) -> Result<Vec<Vec<u8>>, ErrorCause> {
+    let bounds = bounds(transaction)?;
     let mut messages = Vec::new();
     let mut next = bounds.start;
+
     for entry in transaction.open_table(MESSAGES)?.iter()? {
         let (end, stored) = entry?;
         let end = end.value();
-        let packed = row::unpack(row::body(end, stored.value())?)?;
+        let body = row::body(end, stored.value())?;
+        let packed = Vec::from_iter(unpack(body).map(|message| &body[message]));
+
         // The row should supply the indexes `next..end`. Any further messages at its start have
         // been pruned, which is valid only in the first row.
         let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
         let pruned =
             pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(not_contiguous)?;
-        // Each message starts as unread. The read marks are filled in below.
-        messages.extend(packed[pruned as usize..].iter().map(|bytes| (bytes.to_vec(), false)));
+        messages.extend(packed[pruned as usize..].iter().map(|bytes| bytes.to_vec()));
         next = end;
     }
-    if next != bounds.end {
-        return Err(not_contiguous());
-    }
+    if next == bounds.end { Ok(messages) } else { Err(not_contiguous()) }
+}
+
+pub(super) fn remove_messages(transaction: &WriteTransaction) -> Result<(), ErrorCause> {
+    transaction.delete_table(MESSAGES)?;
+    Ok(())
+}
+
+/// Reads everything that goes with the `messages` from the first index on.
+pub(super) fn load(
+    transaction: &ReadTransaction,
+    messages: Vec<Vec<u8>>,
+) -> Result<Contents, ErrorCause> {
+    let meta = transaction.open_table(META)?;
+    let bounds = get_bounds(&meta)?;
 
     let marks = transaction.open_table(MARKS)?;
     let mut bitmap = get_bitmap(&marks, bounds.start / MARKS_PER_ROW)?;
+    let mut messages = Vec::from_iter(messages.into_iter().map(|message| (message, false)));
     for (index, (_, read)) in bounds.clone().zip(&mut messages) {
         if index % MARKS_PER_ROW == 0 {
             bitmap = get_bitmap(&marks, index / MARKS_PER_ROW)?;
@@ -102,29 +115,31 @@ fn load_rows(
     rows.collect()
 }
 
-/// Makes the changes of `batch` in the transaction.
-pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(), ErrorCause> {
+/// Makes the changes of `checkpoint` in the transaction. `end` is the index after the archive's messages.
+pub(super) fn apply(
+    transaction: &WriteTransaction,
+    checkpoint: &Checkpoint,
+    end: u64,
+) -> Result<(), ErrorCause> {
     let mut meta = transaction.open_table(META)?;
-    let mut log = Log {
-        messages: transaction.open_table(MESSAGES)?,
-        marks: transaction.open_table(MARKS)?,
-        bounds: get_bounds(&meta)?,
-    };
+    let mut marks = transaction.open_table(MARKS)?;
+    let mut first = get_bounds(&meta)?.start;
 
-    if let Some(identity) = &batch.identity {
+    if let Some(identity) = &checkpoint.identity {
         row::put(&mut meta, IDENTITY_KEY, identity.clone())?;
     }
-    if let Some((below, evicted)) = &batch.prune {
-        log.prune(*below)?;
+    if let Some((below, evicted)) = &checkpoint.prune {
+        first = first.max(*below);
+        marks.retain_in(..first / MARKS_PER_ROW, |_, _| false)?;
         row::put(&mut meta, EVICTED_KEY, evicted.clone())?;
     }
-    log.write(batch.first, &batch.messages)?;
-    log.mark(&batch.read)?;
+    let bounds = first..end.max(first);
+    mark(&mut marks, checkpoint.read.iter().copied().filter(|index| bounds.contains(index)))?;
 
-    if !batch.retained.is_empty() {
+    if !checkpoint.retained.is_empty() {
         let mut retained = transaction.open_table(RETAINED)?;
         let mut passed_over = transaction.open_table(PASSED_OVER)?;
-        for (index, value) in &batch.retained {
+        for (index, value) in &checkpoint.retained {
             passed_over.remove(index)?;
             match value {
                 Some(value) => row::put(&mut retained, *index, value.clone())?,
@@ -133,93 +148,22 @@ pub(super) fn apply(transaction: &WriteTransaction, batch: &Batch) -> Result<(),
         }
     }
 
-    put_bounds(&mut meta, &log.bounds)
+    put_bounds(&mut meta, &bounds)
 }
 
-/// The messages and their marks during a transaction.
-struct Log<'txn> {
-    messages: Rows<'txn>,
-    marks: Rows<'txn>,
-    /// The stored indexes.
-    bounds: Range<u64>,
-}
-
-impl Log<'_> {
-    /// Deletes the rows that hold only messages or marks below the index `below`.
-    fn prune(&mut self, below: u64) -> Result<(), ErrorCause> {
-        let first = self.bounds.start.max(below);
-        self.bounds = first..self.bounds.end.max(first);
-        // The range is inclusive, because a row's key is the index after its last message.
-        self.messages.retain_in(..=first, |_, _| false)?;
-        Ok(self.marks.retain_in(..first / MARKS_PER_ROW, |_, _| false)?)
+/// Marks these messages as read.
+fn mark(marks: &mut Rows<'_>, indexes: impl Iterator<Item = u64>) -> Result<(), ErrorCause> {
+    let mut changed = BTreeMap::new();
+    for index in indexes {
+        let key = index / MARKS_PER_ROW;
+        let bitmap = match changed.entry(key) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(get_bitmap(marks, key)?),
+        };
+        let (byte, mask) = mark_position(index);
+        bitmap[byte] |= mask;
     }
-
-    /// Stores `messages` from the index `first` on, replacing any that are stored from there.
-    fn write(&mut self, first: u64, messages: &[Vec<u8>]) -> Result<(), ErrorCause> {
-        if messages.is_empty() {
-            return Ok(());
-        }
-        if first > self.bounds.end || first.checked_add(messages.len() as u64).is_none() {
-            return Err(ErrorCause::invalid("the batch does not continue the stored messages"));
-        }
-        if first < self.bounds.end {
-            self.truncate(first.max(self.bounds.start))?;
-        }
-        // A retried batch may begin with messages that have been pruned since.
-        let pruned = (self.bounds.end - first).min(messages.len() as u64);
-        self.append(&messages[pruned as usize..])
-    }
-
-    fn append(&mut self, mut messages: &[impl AsRef<[u8]>]) -> Result<(), ErrorCause> {
-        while !messages.is_empty() {
-            let before = messages.len();
-            let body = row::pack(&mut messages)?;
-            self.bounds.end += (before - messages.len()) as u64;
-            row::put(&mut self.messages, self.bounds.end, body)?;
-        }
-        Ok(())
-    }
-
-    /// Deletes messages and marks from `end` on, which must be within the bounds.
-    fn truncate(&mut self, end: u64) -> Result<(), ErrorCause> {
-        // Find the row that holds message `end`. It is keyed by the index after its last message.
-        let after = (Bound::Excluded(end), Bound::Unbounded);
-        let split = self.messages.range(after)?.next().transpose()?.map(|row| row.0.value());
-        let Some(split_end) = split else { return Ok(()) };
-        let body = row::get(&self.messages, split_end)?.ok_or_else(not_contiguous)?;
-        let packed = row::unpack(&body)?;
-        let start = split_end.checked_sub(packed.len() as u64).filter(|&start| start <= end);
-        let start = start.ok_or_else(not_contiguous)?;
-
-        // Delete that row and all later ones, then put back its messages before `end`.
-        self.messages.retain_in(after, |_, _| false)?;
-        self.bounds.end = start.max(self.bounds.start);
-        self.append(&packed[(self.bounds.end - start) as usize..(end - start) as usize])?;
-
-        // Likewise for the marks.
-        let key = end / MARKS_PER_ROW;
-        let mut bitmap = get_bitmap(&self.marks, key)?;
-        for (byte, mask) in (end % MARKS_PER_ROW..MARKS_PER_ROW).map(mark_position) {
-            bitmap[byte] &= !mask;
-        }
-        self.marks.retain_in(key.., |_, _| false)?;
-        row::put(&mut self.marks, key, bitmap.to_vec())
-    }
-
-    /// Marks these messages as read. Indexes that are not stored are ignored.
-    fn mark(&mut self, indexes: &[u64]) -> Result<(), ErrorCause> {
-        let mut changed = BTreeMap::new();
-        for &index in indexes.iter().filter(|index| self.bounds.contains(index)) {
-            let key = index / MARKS_PER_ROW;
-            let bitmap = match changed.entry(key) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(get_bitmap(&self.marks, key)?),
-            };
-            let (byte, mask) = mark_position(index);
-            bitmap[byte] |= mask;
-        }
-        changed.into_iter().try_for_each(|(key, map)| row::put(&mut self.marks, key, map.to_vec()))
-    }
+    changed.into_iter().try_for_each(|(key, map)| row::put(marks, key, map.to_vec()))
 }
 
 fn get_bounds(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Range<u64>, ErrorCause> {
@@ -268,10 +212,10 @@ mod tests {
         }
 
         let retained = vec![(2, Some(b"new".to_vec())), (3, None)];
-        apply(&transaction, &Batch { retained, ..Batch::default() }).unwrap();
+        apply(&transaction, &Checkpoint { retained, ..Checkpoint::default() }, 0).unwrap();
         transaction.commit().unwrap();
 
-        let contents = load(&database.begin_read().unwrap()).unwrap();
+        let contents = load(&database.begin_read().unwrap(), Vec::new()).unwrap();
         assert_eq!(contents.retained, [(1, b"old".to_vec()), (2, b"new".to_vec())].into());
     }
 }

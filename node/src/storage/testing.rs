@@ -1,7 +1,6 @@
 //! Test fixtures: temporary directories, a disk that injects faults, and a model of the contents.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,18 +9,20 @@ use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
 use std::{env, fs, io, process};
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use gossip_protocol::archive::{pack, unpack};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt};
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 use rustix::io::Errno;
 
-use super::{Batch, Contents, DataDir, StorageError};
+use super::volume::{Folder, Mode, Space, Volume, VolumeFile};
+use super::{Batch, Checkpoint, Claim, Contents, DataDir, StorageError};
 
 const SECTOR_BYTES: usize = 512;
 
-/// The name and content of each file in a directory.
-pub(super) type Files = BTreeMap<OsString, Vec<u8>>;
+/// The path and content of each file below a directory. The path of a directory ends with a slash.
+pub(super) type Files = BTreeMap<String, Vec<u8>>;
 
 /// An empty directory that is removed when dropped.
 pub(crate) struct TempDir(pub(crate) PathBuf);
@@ -39,15 +40,29 @@ impl TempDir {
     pub(super) fn with(files: &Files) -> Self {
         let dir = Self::new();
         for (name, bytes) in files {
-            fs::write(dir.0.join(name), bytes).unwrap();
+            let path = dir.0.join(name);
+            if name.ends_with('/') { fs::create_dir(path) } else { fs::write(path, bytes) }
+                .unwrap();
         }
         dir
     }
 
     /// Copies the files. While the directory is open, they are what `kill -9` would leave.
     pub(super) fn files(&self) -> Files {
-        let entries = fs::read_dir(&self.0).unwrap().map(Result::unwrap);
-        entries.map(|entry| (entry.file_name(), fs::read(entry.path()).unwrap())).collect()
+        let mut files = Files::new();
+        let mut directories = vec![String::new()];
+        while let Some(parent) = directories.pop() {
+            for entry in fs::read_dir(self.0.join(&parent)).unwrap().map(Result::unwrap) {
+                let name = format!("{parent}{}", entry.file_name().display());
+                if entry.path().is_dir() {
+                    files.insert(format!("{name}/"), Vec::new());
+                    directories.push(format!("{name}/"));
+                } else {
+                    files.insert(name, fs::read(entry.path()).unwrap());
+                }
+            }
+        }
+        files
     }
 
     pub(super) fn open(&self) -> Result<(DataDir, Contents), StorageError> {
@@ -61,7 +76,7 @@ impl Drop for TempDir {
     }
 }
 
-/// Controls the faults of a database file. Syncs are counted, and skipped for speed.
+/// Controls the faults of a data directory. Syncs are counted, and skipped for speed.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Disk(Arc<DiskState>);
 
@@ -91,7 +106,10 @@ impl Default for Hangs {
 
 impl Disk {
     pub(crate) fn open(&self, path: &Path) -> Result<(DataDir, Contents), StorageError> {
-        DataDir::open_with(path, |file| Arc::new(FaultyFile { file, disk: self.clone() }))
+        let database = |file| Arc::new(Faulty { file, disk: self.clone() }) as _;
+        let archive = |file| Arc::new(Faulty { file, disk: self.clone() }) as _;
+        DataDir::open_with(path, &Claim::default(), database, archive)
+            .map_err(|cause| cause.at(path))
     }
 
     /// Lets this many more operations (writes, resizes and syncs) succeed. All later ones fail with
@@ -125,23 +143,81 @@ impl Disk {
     }
 
     /// Counts one write, resize or sync, and returns the injected error if it is due.
-    fn on_operation(&self) -> Result<(), BackendError> {
+    fn on_operation(&self) -> io::Result<()> {
         match (self.0.errno.load(Relaxed), self.operations_left()) {
             (0, _) => {}
-            (errno, 0) => return Err(io::Error::from_raw_os_error(errno).into()),
+            (errno, 0) => return Err(io::Error::from_raw_os_error(errno)),
             (_, left) => self.0.operations_left.store(left - 1, Relaxed),
         }
         Ok(())
     }
+
+    fn on_sync(&self) -> io::Result<()> {
+        for hang in self.0.hangs.receiver.try_iter() {
+            // Nothing is ever sent, so this blocks until the sender is dropped.
+            let _ = hang.recv();
+        }
+        self.0.syncs.fetch_add(1, Relaxed);
+        self.on_operation()
+    }
+
+    /// Returns the part of `data` that a write stores. A failed one is torn: it stores its first half,
+    /// rounded down to whole sectors.
+    fn on_write<'a>(&self, data: &'a [u8]) -> (&'a [u8], io::Result<()>) {
+        let result = self.on_operation();
+        let torn = &data[..data.len() / 2 / SECTOR_BYTES * SECTOR_BYTES];
+        (if result.is_ok() { data } else { torn }, result)
+    }
 }
 
 #[derive(Debug)]
-struct FaultyFile {
-    file: FileBackend,
+struct Faulty<T> {
+    file: T,
     disk: Disk,
 }
 
-impl StorageBackend for FaultyFile {
+impl Volume for Faulty<Folder> {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        self.file.list()
+    }
+
+    fn open(&self, name: &str, mode: Mode) -> io::Result<Box<dyn VolumeFile>> {
+        Ok(Box::new(Faulty { file: self.file.open(name, mode)?, disk: self.disk.clone() }))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.file.remove(name)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disk.on_operation()
+    }
+
+    fn space(&self) -> io::Result<Space> {
+        Ok(Space { total: u64::MAX, free: u64::MAX })
+    }
+}
+
+impl VolumeFile for Faulty<Box<dyn VolumeFile>> {
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.file.read(offset, len)
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let (stored, result) = self.disk.on_write(bytes);
+        self.file.write(offset, stored).and(result)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.disk.on_operation().and_then(|()| self.file.set_len(len))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disk.on_sync()
+    }
+}
+
+impl StorageBackend for Faulty<FileBackend> {
     fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
@@ -157,21 +233,13 @@ impl StorageBackend for FaultyFile {
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        for hang in self.disk.0.hangs.receiver.try_iter() {
-            // Nothing is ever sent, so this blocks until the sender is dropped.
-            let _ = hang.recv();
-        }
-        self.disk.0.syncs.fetch_add(1, Relaxed);
-        self.disk.on_operation()
+        Ok(self.disk.on_sync()?)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        let result = self.disk.on_operation();
-        // A failed write is torn: it stores its first half, rounded down to whole sectors.
-        let len =
-            if result.is_ok() { data.len() } else { data.len() / 2 / SECTOR_BYTES * SECTOR_BYTES };
-        self.file.write(offset, &data[..len])?;
-        result
+        let (stored, result) = self.disk.on_write(data);
+        self.file.write(offset, stored)?;
+        Ok(result?)
     }
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
@@ -191,30 +259,35 @@ impl Contents {
 
     /// Applies a batch in memory. This is the model against which [`DataDir::commit`] is tested.
     pub(super) fn apply(&mut self, batch: &Batch) {
-        self.identity = batch.identity.clone().or(self.identity.take());
-        if let Some((below, evicted)) = &batch.prune {
+        self.apply_checkpoint(&batch.checkpoint);
+        let new = unpack(&batch.messages).skip(self.end().saturating_sub(batch.first) as usize);
+        self.messages.extend(new.map(|message| (batch.messages[message].to_vec(), false)));
+    }
+
+    pub(super) fn apply_checkpoint(&mut self, checkpoint: &Checkpoint) {
+        self.identity = checkpoint.identity.clone().or(self.identity.take());
+        if let Some((below, evicted)) = &checkpoint.prune {
             self.messages.drain(..((*below).clamp(self.first, self.end()) - self.first) as usize);
             self.first = self.first.max(*below);
             self.evicted = Some(evicted.clone());
         }
-        if !batch.messages.is_empty() {
-            // The batch replaces everything from its first index on. Those of its messages whose
-            // indexes have been pruned are skipped.
-            self.messages.truncate(batch.first.saturating_sub(self.first) as usize);
-            let pruned = self.first.saturating_sub(batch.first) as usize;
-            self.messages.extend(batch.messages.iter().skip(pruned).map(|m| (m.clone(), false)));
-        }
-        for (index, value) in batch.retained.iter().cloned() {
+        for (index, value) in checkpoint.retained.iter().cloned() {
             self.retained.remove(&index);
             self.retained.extend(value.map(|value| (index, value)));
         }
-        for &index in &batch.read {
+        for &index in &checkpoint.read {
             if (self.first..self.end()).contains(&index) {
                 let (_, is_read) = &mut self.messages[(index - self.first) as usize];
                 *is_read = true;
             }
         }
     }
+}
+
+pub(super) fn packed(messages: impl IntoIterator<Item = Vec<u8>>) -> Vec<u8> {
+    let mut packed = Vec::new();
+    messages.into_iter().for_each(|message| pack(&mut packed, |to| to.extend(message)));
+    packed
 }
 
 /// Returns up to `len_max` random bytes.
@@ -228,14 +301,14 @@ pub(super) fn bytes(rng: &mut Xoshiro256PlusPlus, len_max: usize) -> Vec<u8> {
 /// or deletes some retained values, and may replace the identity.
 pub(super) fn appending(rng: &mut Xoshiro256PlusPlus, contents: &Contents, count: u64) -> Batch {
     let first = contents.end();
-    Batch {
+    let checkpoint = Checkpoint {
         identity: rng.random_ratio(1, 2).then(|| bytes(rng, 60)),
         prune: None,
-        first,
-        messages: (0..count).map(|_| bytes(rng, 300)).collect(),
         read: (0..count / 2).map(|_| rng.random_range(contents.first..first + count)).collect(),
         retained: (0..count / 4)
             .map(|n| (n, rng.random_bool(0.7).then(|| bytes(rng, 60))))
             .collect(),
-    }
+    };
+    let messages = packed((0..count).map(|_| bytes(rng, 300)));
+    Batch { checkpoint, first, messages, ..Batch::default() }
 }

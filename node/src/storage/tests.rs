@@ -11,10 +11,11 @@ use rustix::io::Errno;
 
 use super::directory::{DATABASE, DRAFT_DATABASE};
 use super::header::SEALED_BYTES;
-use super::testing::{Disk, Files, TempDir, appending, bytes};
-use super::{Batch, Contents, DataDir, StorageError};
+use super::testing::{Disk, Files, TempDir, appending, bytes, packed};
+use super::{Batch, Checkpoint, Contents, DataDir, StorageError};
 
-const MARKER: &str = "gossip-format-1";
+const MARKER: &str = "gossip-format-2";
+const OLD_MARKER: &str = "gossip-format-1";
 const PAGE_BYTES: usize = super::header::PAGE_BYTES as usize;
 
 fn rng(seed: u64) -> Xoshiro256PlusPlus {
@@ -42,7 +43,7 @@ impl Sample {
         let (mut data, mut contents) = dir.open().unwrap();
         for count in [150, 1, 40, 3, 120, 2] {
             let mut batch = appending(&mut rng, &contents, count);
-            batch.prune = Some((contents.end() / 4, bytes(&mut rng, 99)));
+            batch.checkpoint.prune = Some((contents.end() / 4, bytes(&mut rng, 99)));
             data.commit(&batch).unwrap();
             contents.apply(&batch);
         }
@@ -72,12 +73,15 @@ fn creates_a_private_directory_with_its_parents() {
     let (mut data, contents) = DataDir::open(&path).unwrap();
     assert_send(&data);
     assert_eq!(contents, Contents::default());
-    assert_eq!(fs::read_dir(&path).unwrap().count(), 2);
-    assert_eq!(mode(&path), 0o700);
+    assert_eq!(fs::read_dir(&path).unwrap().count(), 3);
+    assert_eq!([mode(&path), mode(&path.join("log"))], [0o700; 2]);
     assert_eq!([MARKER, DATABASE].map(|name| mode(&path.join(name))), [0o600; 2]);
 
-    data.commit(&Batch { identity: Some(b"me".to_vec()), ..Batch::default() }).unwrap();
+    let checkpoint = Checkpoint { identity: Some(b"me".to_vec()), ..Checkpoint::default() };
+    data.commit(&Batch { checkpoint, messages: packed([vec![1]]), ..Batch::default() }).unwrap();
     drop(data);
+    let log = fs::read_dir(path.join("log")).unwrap();
+    assert_eq!(Vec::from_iter(log.map(|entry| mode(&entry.unwrap().path()))), [0o600; 2]);
     assert_eq!(DataDir::open(&path).unwrap().1.identity.unwrap(), b"me");
 }
 
@@ -102,19 +106,19 @@ fn random_batches_match_the_model() {
                 let end = model.end();
                 let below = [rng.random_range(0..=end), end.saturating_sub(9), end, end + 1500];
                 let below = below[rng.random_range(0..4)];
-                batch.prune = Some((below, bytes(&mut rng, 9000)));
+                batch.checkpoint.prune = Some((below, bytes(&mut rng, 9000)));
                 batch.first = batch.first.max(below);
             }
-            // Overwrite stored messages, as the retry of a failed commit does.
+            // Repeat stored messages, as the retry of a failed commit does.
             if rng.random_ratio(1, 3) {
                 batch.first = batch.first.saturating_sub(rng.random_range(0..count + 300));
             }
-            // Add a message that needs a row of its own.
+            // Add a message that may end a frame.
             if rng.random_ratio(1, 8) {
-                batch.messages.push(bytes(&mut rng, 70_000));
+                batch.messages.extend(packed([bytes(&mut rng, 400_000)]));
             }
             // Marks for indexes that are not stored must be ignored.
-            batch.read.extend([0, batch.first + batch.messages.len() as u64, u64::MAX]);
+            batch.checkpoint.read.extend([0, model.end(), u64::MAX]);
             data.commit(&batch).unwrap();
             model.apply(&batch);
             if step % 2 == 1 {
@@ -132,7 +136,8 @@ fn random_batches_match_the_model() {
 fn stores_the_largest_message() {
     let dir = TempDir::new();
     let (mut data, mut model) = dir.open().unwrap();
-    let batch = Batch { messages: vec![vec![1], vec![2; 16 << 20], vec![3]], ..Batch::default() };
+    let batch =
+        Batch { messages: packed([vec![1], vec![2; 16 << 20], vec![3]]), ..Batch::default() };
     data.commit(&batch).unwrap();
     model.apply(&batch);
     drop(data);
@@ -140,11 +145,10 @@ fn stores_the_largest_message() {
 }
 
 #[test]
-fn rejects_whole_batch_if_it_skips_an_index() {
+fn rejects_messages_that_skip_an_index() {
     let dir = TempDir::new();
     let (mut data, _) = dir.open().unwrap();
-    let batch =
-        Batch { identity: Some(vec![1]), first: 1, messages: vec![vec![2]], ..Batch::default() };
+    let batch = Batch { first: 1, messages: packed([vec![2]]), ..Batch::default() };
     assert_matches!(data.commit(&batch), Err(StorageError::Io { .. }));
     data.commit(&Batch::default()).unwrap();
     drop(data);
@@ -167,7 +171,7 @@ fn refuses_a_locked_directory() {
 fn refuses_a_locked_database_in_an_unlocked_directory() {
     let (dir, other) = (TempDir::new(), TempDir::new());
     let holder = dir.open().unwrap();
-    for name in [MARKER, DATABASE] {
+    for name in [MARKER, DATABASE, "log"] {
         symlink(dir.0.join(name), other.0.join(name)).unwrap();
     }
     assert_matches!(other.open(), Err(StorageError::Locked { .. }));
@@ -204,9 +208,11 @@ fn refuses_foreign_files() {
 
 #[test]
 fn missing_or_empty_file_is_reported_as_corruption() {
-    let mut unmarked = Sample::new().closed;
-    unmarked.retain(|name, _| name != MARKER);
-    for damaged in [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")]), unmarked] {
+    let whole = Sample::new().closed;
+    let without =
+        |part: &str| whole.clone().extract_if(.., |name, _| !name.contains(part)).collect();
+    let bare = [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")])];
+    for damaged in [MARKER, "log/", ".log"].map(without).into_iter().chain(bare) {
         assert_matches!(open_copy(&damaged), Err(StorageError::Corrupt { .. }));
     }
 }
@@ -219,7 +225,7 @@ fn is_refused(
     damage: impl FnOnce(&mut Vec<u8>),
 ) -> bool {
     let mut files = files.clone();
-    damage(files.get_mut(Path::new(DATABASE).as_os_str()).unwrap());
+    damage(files.get_mut(DATABASE).unwrap());
     let dir = TempDir::with(&files);
     match dir.open() {
         Ok((mut data, found)) => {
@@ -304,12 +310,56 @@ fn creation_survives_a_kill_at_any_step() {
             Err(error) => assert_matches!(error, StorageError::Full { .. }, "{error:?}"),
         }
         assert_eq!(dir.open().unwrap().1, Contents::default());
-        assert!(dir.files().keys().eq([MARKER, DATABASE]));
+        assert!(dir.files().keys().eq([MARKER, DATABASE, "log/"]));
     }
     // A kill after the marker was added, but before the draft database was renamed.
-    let before_rename = TempDir::with(&files(&[(MARKER, b""), (DRAFT_DATABASE, b"partial")]));
-    assert_eq!(before_rename.open().unwrap().1, Contents::default());
-    assert!(before_rename.files().keys().eq([MARKER, DATABASE]));
+    for marker in [MARKER, OLD_MARKER] {
+        let before_rename = TempDir::with(&files(&[(marker, b""), (DRAFT_DATABASE, b"partial")]));
+        assert_eq!(before_rename.open().unwrap().1, Contents::default());
+        assert!(before_rename.files().keys().eq([MARKER, DATABASE, "log/"]));
+    }
+}
+
+impl Sample {
+    /// Returns the files that release 0.2.0 would have left.
+    fn in_format_1(&self) -> Files {
+        let dir = TempDir::with(&self.closed);
+        let (data, _) = dir.open().unwrap();
+        let messages = self.contents.messages.iter().map(|(message, _)| message.clone());
+        let fill = |transaction: &redb::WriteTransaction| {
+            let mut table = transaction.open_table(redb::TableDefinition::new("messages"))?;
+            super::row::put(&mut table, self.contents.end(), packed(messages))
+        };
+        super::transact(data.database.as_ref().unwrap(), fill).unwrap();
+        drop(data);
+        files(&[(OLD_MARKER, b""), (DATABASE, &dir.files()[DATABASE])])
+    }
+}
+
+#[test]
+fn migration_survives_a_kill_at_any_step() {
+    let sample = Sample::new();
+    let old = sample.in_format_1();
+    for operations in 0.. {
+        let (dir, disk) = (TempDir::with(&old), Disk::default());
+        let (mut data, contents) = disk.open(&dir.0).unwrap();
+        assert!(contents == sample.contents && dir.files().keys().eq(old.keys()));
+
+        disk.fail_after(operations, Errno::IO);
+        let has_finished = data.commit(&Batch::default()).is_ok();
+        let killed = TempDir::with(&dir.files());
+        for _ in 0..2 {
+            let (mut data, contents) = killed.open().unwrap();
+            assert!(contents == sample.contents, "after {operations} operations");
+            data.commit(&Batch::default()).unwrap();
+        }
+
+        let names = Vec::from_iter(killed.files().into_keys());
+        assert!(names.len() == 5 && names[..3] == [MARKER, DATABASE, "log/"], "{names:?}");
+        if has_finished {
+            break;
+        }
+    }
 }
 
 #[test]
@@ -320,7 +370,7 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
         for operations in 0.. {
             let (dir, disk) = (TempDir::with(&files), Disk::default());
             disk.fail_after(operations, Errno::IO);
-            drop(disk.open(&dir.0));
+            drop(disk.open(&dir.0).map(|(mut data, _)| data.commit(&Batch::default())));
             assert!(dir.open().unwrap().1 == contents, "after {operations} operations");
             // Stop once opening and closing finish before the fault, so every step is covered.
             if disk.operations_left() > 0 {
@@ -331,14 +381,15 @@ fn recovery_and_closing_survive_a_kill_at_any_step() {
 }
 
 /// Makes a commit fail at each of its disk operations in turn. The directory must then hold the
-/// contents from before or after the batch, and a retry on a healthy disk must succeed.
+/// checkpoint from before or after the batch, and a retry on a healthy disk must succeed.
 #[test]
-fn failed_commit_is_atomic_and_retryable() {
+fn failed_commit_is_consistent_and_retryable() {
     let Sample { contents: before, closed, .. } = Sample::new();
     let mut batch = appending(&mut rng(2), &before, 400);
-    batch.prune = Some((before.end() - 10, vec![1]));
-    batch.messages.push(vec![7; 200_000]); // The file has to grow.
-    let mut after = before.clone();
+    batch.checkpoint.prune = Some((before.end() - 10, vec![1]));
+    batch.checkpoint.retained.push((0, Some(vec![7; 200_000]))); // The database has to grow.
+    let (mut between, mut after) = (before.clone(), before.clone());
+    between.apply_checkpoint(&batch.checkpoint);
     after.apply(&batch);
 
     let mut stored_despite_failure = false;
@@ -351,7 +402,7 @@ fn failed_commit_is_atomic_and_retryable() {
             break;
         }
         let recovered = open_copy(&dir.files()).unwrap();
-        assert!(recovered == before || recovered == after, "after {operations} operations");
+        assert!([&before, &between, &after].contains(&&recovered), "after {operations} operations");
         stored_despite_failure |= recovered == after;
 
         // Retry twice on a disk that still fails: first at once, and then partway through the
@@ -377,13 +428,14 @@ fn failed_commit_is_atomic_and_retryable() {
 
 #[test]
 fn a_retry_on_a_full_disk_does_not_scan_the_file() {
-    let Sample { contents, crashed, .. } = Sample::new();
-    // The first batch fails in a write, the second in growing the file.
+    let Sample { crashed, .. } = Sample::new();
+    // The first checkpoint fails in a write, the second in growing the file.
     for bytes in [10, 4 << 20] {
         let (dir, disk) = (TempDir::with(&crashed), Disk::default());
         let (mut data, _) = disk.open(&dir.0).unwrap();
-        let batch =
-            Batch { first: contents.end(), messages: vec![vec![1; bytes]], ..Batch::default() };
+        let mut batch = Batch::default();
+        data.commit(&batch).unwrap();
+        batch.checkpoint.retained = vec![(0, Some(vec![1; bytes]))];
         disk.fail_after(0, Errno::NOSPC);
         assert_matches!(data.commit(&batch), Err(StorageError::Full { .. }));
         disk.take_bytes_read();
@@ -393,29 +445,41 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
     }
 }
 
-/// Each of ten rounds replaces all stored messages, and records the largest file size.
 #[test]
-#[ignore = "slow"]
-fn steady_load_keeps_file_size_bounded_and_syncs_twice_per_commit() {
-    const RETAINED: u64 = 5000;
-    const BATCH: u64 = 250;
+fn a_commit_of_messages_syncs_once() {
     let (dir, disk) = (TempDir::new(), Disk::default());
     let (mut data, _) = disk.open(&dir.0).unwrap();
-    let mut batch = Batch { messages: vec![vec![1; 150]; BATCH as usize], ..Batch::default() };
+    disk.take_syncs();
+    for first in 0..100 {
+        data.commit(&Batch { first, messages: packed([vec![1; 1_200]]), ..Batch::default() })
+            .unwrap();
+    }
+    assert_eq!(disk.take_syncs(), 100);
+}
+
+/// Each of ten rounds replaces all stored messages, and records the largest size of the directory.
+#[test]
+#[ignore = "slow"]
+fn without_history_a_steady_load_keeps_the_size_bounded() {
+    const RETAINED: u64 = 5000;
+    const BATCH: u64 = 250;
+    let dir = TempDir::new();
+    let (mut data, _) = dir.open().unwrap();
+    data.limit_history(0);
+    let mut batch =
+        Batch { messages: packed(vec![vec![1; 150]; BATCH as usize]), ..Batch::default() };
     let mut peaks = Vec::new();
     for _ in 0..10 {
         let mut peak = 0;
-        disk.take_syncs();
         for _ in 0..RETAINED / BATCH {
-            batch.prune = Some((batch.first.saturating_sub(RETAINED), vec![0; 40]));
-            batch.read = (batch.first..batch.first + BATCH).collect();
+            batch.checkpoint.prune = Some((batch.first.saturating_sub(RETAINED), vec![0; 40]));
+            batch.checkpoint.read = (batch.first.saturating_sub(BATCH)..batch.first).collect();
             data.commit(&batch).unwrap();
             batch.first += BATCH;
-            peak = peak.max(fs::metadata(dir.0.join(DATABASE)).unwrap().len());
+            peak = peak.max(dir.files().values().map(Vec::len).sum());
         }
         peaks.push(peak);
     }
-    // The store is full from the second round on, and the file then stops growing.
+    // The store is full from the second round on, and the directory then stops growing.
     assert!(peaks[9] <= peaks[1].max(peaks[2]), "{peaks:?}");
-    assert_eq!(u64::from(disk.take_syncs()), 2 * RETAINED / BATCH);
 }

@@ -133,3 +133,18 @@ async fn subscription_reports_a_partition() -> Result<(), Error> {
     assert_eq!(updates.next().await, Some(caught_up));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_stream_replays_the_history() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut limits = gossip_node::Limits::default();
+    limits.messages_max = 32;
+    let node = builder().limits(limits).data_dir(directory.path()).spawn_async().unwrap();
+    let sent = Vec::from_iter((0..2_000).map(|number| number.to_string()));
+    node.blocking().send_all("t", &sent, &mut Vec::new()).unwrap();
+
+    let updates =
+        node.subscribe_from(None, StartAt::Time(gossip_node::protocol::Wall(0))).await.unwrap();
+    let payloads = updates.filter_map(async |update| payload(update)).take(sent.len());
+    assert_eq!(timeout(TIMEOUT, payloads.collect::<Vec<_>>()).await.unwrap(), sent);
+}

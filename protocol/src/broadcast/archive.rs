@@ -82,6 +82,11 @@ impl Archive {
         self.archived.senders() > ranges_max / 2 || self.runs.len() > ranges_max * RUNS_PER_RANGE
     }
 
+    /// Returns how many messages were abandoned that it would still take.
+    pub(crate) fn unobtainable(&self) -> u64 {
+        self.abandoned.count().saturating_sub(self.declined.count())
+    }
+
     /// Iterates over the parts of `range` that are neither archived nor abandoned.
     pub(crate) fn unsettled(&self, range: IdRange) -> impl Iterator<Item = IdRange> {
         let unarchived = self.archived.ids().missing_in(range);

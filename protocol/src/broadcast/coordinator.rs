@@ -127,7 +127,7 @@ impl Broadcast {
                 }
 
                 if link.state == LinkState::Alive && before != Some(LinkState::Alive) {
-                    self.on_new_neighbour(fx, link.node);
+                    self.on_new_neighbour(fx);
                 }
 
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);

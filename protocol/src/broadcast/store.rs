@@ -69,6 +69,8 @@ pub(crate) struct Store {
     pub(crate) spares: bool,
     /// Counts the changes that a disk needs beside those of the log.
     pub(crate) revision: u64,
+    /// The index after the last value that was stored for a second time.
+    pub(crate) repeated_end: u64,
     /// The count and fingerprint of the stored messages.
     stored_checksum: Checksum,
     /// The messages before this index have expired.
@@ -344,6 +346,9 @@ impl Store {
             let slot = self.messages.push(record);
             self.track_large(slot, &arrival.rumor);
             self.track_value(slot, &arrival.rumor);
+            if arrival.rumor.retained().is_some() && self.knows(id) {
+                self.repeated_end = self.messages.end;
+            }
 
             // A run has one annotation.
             if first.is_none() {

@@ -68,7 +68,7 @@ impl Subscription {
     pub fn replay_encoded(
         &mut self,
         now: Wall,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
     ) -> Result<(Vec<u8>, Batch), LoadError> {
         let mut bytes = Vec::with_capacity(FILL_BYTES / 4);
         put_u16(0, &mut bytes);

@@ -117,6 +117,14 @@ impl Node {
         self.broadcast.store.revision
     }
 
+    /// Returns whether a message from `index` on was stored before. [`Node::restore`] must not get both copies.
+    /// Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repeats_from(&self, index: u64) -> bool {
+        self.broadcast.store.repeated_end > index
+    }
+
     /// Adds the saved messages of [`Node::retained_indexes`], each with its index. Call it right
     /// after [`Node::restore`].
     ///

@@ -17,6 +17,8 @@ with_statistics! {
         pub history_age_us: u64 as Gauge,
         /// Messages that the history lacks, and that the node is fetching or asking other members for.
         pub history_missing_messages: u64 as Gauge,
+        /// Messages that the history lacks, because no member that the node could reach had them.
+        pub history_unobtainable_messages: u64 as Gauge,
         /// 1 if the node keeps a history, and has fetched all that the other members have.
         pub is_history_whole: u64 as Gauge,
         /// Messages that were fetched from the history of other members.

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::losses::is_value;
 use super::{
     BATCH_BYTES, Batch, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX, Subscription, Wait,
     content,
@@ -26,6 +27,8 @@ use crate::time::{Now, Wall};
 
 /// A batch ends after this much of other topics, so that its consumer's cursor keeps moving.
 const SCANNED_BYTES_MAX: usize = 4 << 20;
+/// How many earlier starts are examined for one message.
+const STARTS_MAX: usize = 16;
 
 /// What only the subscriptions of a node with an archive have.
 #[derive(Debug, Default)]
@@ -62,16 +65,6 @@ impl History {
 
     pub(super) fn on_cursor_moved(&mut self) {
         self.examined_at = None;
-    }
-
-    /// Returns the last of the messages from `id` on that a subscription without a cursor leaves to
-    /// history.
-    fn last_left_out(&self, now: Now, store: &Store, id: MessageId) -> Option<u64> {
-        let (began, held) = self.first_read.as_ref()?;
-        match held.ids().common_with(IdRange::starting_at(id)).next() {
-            Some(next) => (next.first > id.sequence).then(|| next.first - 1),
-            None => store.last_sent_before(*began, now, id),
-        }
     }
 }
 
@@ -124,15 +117,15 @@ impl Subscription {
         let gap_up_to = |end: u64| {
             gap.map(|last| Next::Gap { first: id, last: last.min(end) }).ok_or(Wait::Message)
         };
-        let (Some(history), Some(archive)) = (&self.history, &store.ledger.archive) else {
+        let (Some(_), Some(archive)) = (&self.history, &store.ledger.archive) else {
             return gap_up_to(u64::MAX);
         };
-        if let Some(last) = history.last_left_out(now, store, id) {
+        if let Some(last) = self.last_left_out(now, store, id) {
             return gap_up_to(last);
         }
 
         if archive.archived.ids().contains(id) {
-            let has_to_wait = history.successors.get(&id).is_some_and(Option::is_some);
+            let has_to_wait = self.follows_archived(id);
             return if has_to_wait { Err(Wait::History) } else { Ok(Next::Archived { first: id }) };
         }
         match archive.abandoned.ids().common_with(IdRange::starting_at(id)).next() {
@@ -141,14 +134,48 @@ impl Subscription {
         }
     }
 
-    /// Whether a stored message follows one of an earlier start that another archive may have.
+    /// Returns the last of the messages from `id` on that a subscription without a cursor leaves to history.
+    pub(super) fn last_left_out(&self, now: Now, store: &Store, id: MessageId) -> Option<u64> {
+        let (began, held) = self.history.as_ref()?.first_read.as_ref()?;
+        if let Some(next) = held.ids().common_with(IdRange::starting_at(id)).next() {
+            return (next.first > id.sequence).then(|| next.first - 1);
+        }
+
+        // Once it has read a sender's message, it reads on. But a retained value outlives those after it.
+        let is_reading = self.cursor.get(id.origin).is_some_and(|last| {
+            last.stamp_time.is_some() && !store.get(last.id).is_some_and(is_value)
+        });
+        store.last_sent_before(*began, now, id).filter(|_| !is_reading)
+    }
+
+    /// Whether a replay has stopped at this message, for a predecessor that is still unread.
+    #[inline]
+    pub(super) fn follows_archived(&self, id: MessageId) -> bool {
+        self.history.as_ref().is_some_and(|it| it.successors.get(&id).is_some_and(Option::is_some))
+    }
+
+    /// Whether a stored message follows one of an earlier start that waits for the history.
+    #[inline]
     pub(super) fn follows_sought(&self, store: &Store, record: &Record) -> bool {
-        let Some(last) = self.history.as_ref().and_then(|_| record.predecessor()) else {
-            return false;
+        let Some(history) = &self.history else { return false };
+        let next_of = |origin| {
+            let read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
+            MessageId { origin, sequence: read.saturating_add(1) }
         };
-        let read = self.cursor.get(last.origin).map_or(0, |position| position.id.sequence);
-        let unread = IdRange::between(read, MessageId { sequence: last.sequence + 1, ..last });
-        store.ledger.sought(last.origin).any(|ids| unread.is_some_and(|it| it.overlaps(ids)))
+        let waits = |last: MessageId| {
+            let next = next_of(last.origin);
+            let unread = IdRange::spanning(last.origin, next.sequence, last.sequence);
+            history.waiting.contains(&last.origin)
+                || self.follows_archived(next)
+                || store
+                    .ledger
+                    .sought(last.origin)
+                    .any(|ids| unread.is_some_and(|it| it.overlaps(ids)))
+        };
+
+        let earlier = |last: &MessageId| store.get(next_of(last.origin))?.predecessor();
+        let starts = std::iter::successors(record.predecessor(), earlier).take(STARTS_MAX);
+        starts.take_while(|last| !self.cursor.has_passed(*last)).any(waits)
     }
 
     /// Begins a replay of the pending senders.
@@ -171,7 +198,7 @@ impl Subscription {
     pub(crate) fn replay_with(
         &mut self,
         now: Wall,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
         fill_bytes: usize,
         on_message: impl FnMut(&Saved<'_>, bool),
     ) -> Result<Batch, LoadError> {

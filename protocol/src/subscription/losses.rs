@@ -128,6 +128,6 @@ fn moment_of(read_time: u64, now: Now) -> Moment {
     Moment::before(now.monotonic, Duration::from_nanos(now.wall.0.saturating_sub(read_time)))
 }
 
-fn is_value(record: &Record) -> bool {
+pub(super) fn is_value(record: &Record) -> bool {
     record.first_copy().retained().is_some()
 }

@@ -17,6 +17,7 @@ use crate::datagram::extension::{
     Response, SIGNAL_DATA_BYTES_MAX, SearchStep, StoreSummary, Unsent, Verdict,
 };
 use crate::datagram::frame::{About, Component, Frame};
+use crate::datagram::history::{WantHistory, Wanted};
 use crate::datagram::members::{Ack, Fingerprint, Part, TableFrame};
 use crate::ids::{MessageId, NodeId, Origin, PeerAddr};
 use crate::members::Tags;
@@ -111,7 +112,18 @@ impl Input<'_> {
     /// Appends an extension frame from `sender`. `surveys` are the ids of the surveys that the node
     /// under test is running.
     pub(super) fn put_extension(&mut self, sender: NodeId, surveys: &[u64], to: &mut Vec<u8>) {
-        let extension = match self.below(21) {
+        let extension = match self.below(22) {
+            21 => {
+                let wanted = match self.flag() {
+                    true => Wanted::Messages(self.several(3, Self::range)),
+                    false => {
+                        let age_max_ms = self.flag().then(|| self.skewed_u64());
+                        Wanted::Catalogue { bytes_max: self.skewed_u64(), age_max_ms }
+                    }
+                };
+                let (token, next_page) = (self.skewed_u64(), self.skewed_u32());
+                Extension::WantHistory(WantHistory { token, next_page, wanted })
+            }
             20 => Extension::Fetching(self.several(3, |input| {
                 let item = match input.flag() {
                     true => Lacked::Messages(input.range()),

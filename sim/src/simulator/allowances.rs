@@ -40,7 +40,7 @@ allowances! {
     /// reading.md, of evicted messages: "The follower was stopped or too slow".
     /// [`evictions`](super::evictions) checks that they were the oldest.
     EvictedUnread,
-    /// sending.md: "A single burst can evict its own first messages before a follower reads them;
+    /// sending.md: "Without a history, a single burst can evict its own first messages before a follower reads them;
     /// with the default retention, that takes over 25,000 messages or 16 MiB at once."
     EvictedOnArrival,
     /// reading.md: "The wait ends early if a peer has evicted the message, or if the messages behind it
@@ -48,6 +48,10 @@ allowances! {
     EarlyGap,
     /// reading.md: "A gap waits while a member that may hold the message is unreachable".
     PartitionWait,
+    /// storage.md: "It fetches no further back than its own limit allows."
+    OlderThanHistory,
+    /// reading.md: "Without a cursor, a follower begins with what the node has in memory".
+    LeftToHistory,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// values-and-members.md: "A node that cannot have the current value of a topic marks the topic

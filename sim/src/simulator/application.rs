@@ -16,6 +16,7 @@ use std::time::Duration;
 use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic};
 
 use super::allowances::Allowance;
+use super::archive::{Archive, History};
 use super::disk::Disk;
 use super::drain::Drain;
 use super::holders::Holders;
@@ -54,6 +55,9 @@ pub struct Application {
     /// The minimum time between two saves of the node's store; setting it makes the node durable. A
     /// crash loses what arrived since the last save, and a graceful leave loses nothing.
     pub save_interval: Option<Duration>,
+    /// Makes the node durable from its next start on, with a history. Not a stable API.
+    #[doc(hidden)]
+    pub history: Option<History>,
     /// The virtual time during which its disk is restored from a backup at every start. The backup
     /// is taken just before the first of these starts.
     pub restores_backup: Range<Duration>,
@@ -84,7 +88,7 @@ pub(super) struct Running {
     subscriber: Subscriber,
     /// A second subscriber, which reads and checks the retained values.
     pub(super) values: Values,
-    disk: Disk,
+    pub(super) disk: Disk,
     /// The copy of `disk` that [`Application::restores_backup`] restores, once it has been taken.
     backup: Option<Disk>,
     /// The messages that lack replicas, each with the deadline for getting them.
@@ -168,6 +172,15 @@ impl Simulation {
         running.subscriber.unsubscribe();
         // Run one step of the node, so that the new application takes effect at once.
         self.ask(node, |_, _| ());
+    }
+
+    /// Gives a stopped node an empty disk. Its subscriber keeps its cursor.
+    #[doc(hidden)]
+    pub fn replace_disk(&mut self, node: u32) {
+        let index = node as usize - 1;
+        assert!(!self.members[index].is_alive(), "node {node} is running");
+        self.members[index].archive = None;
+        self.applications.iter_mut().for_each(|all| all.of(index).disk = Disk::default());
     }
 
     /// Returns what a node's subscriber has read since the last call, if its application
@@ -290,11 +303,18 @@ impl Simulation {
         if has_own_number {
             node.restore_members(&running.disk.members);
         }
+        if let Some(history) = running.behaviour.history {
+            member.archive.get_or_insert_with(|| Box::new(Archive::new(history)));
+            node.keep_archive();
+        }
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
                 self.checker.violated(self.at, member.id, format!("was not restored: {error}"));
             }
             running.subscriber.latest_seen = self.checker.restored(self.at, member);
+        }
+        if let Some((archive, node)) = member.archive.as_mut().zip(member.node.as_mut()) {
+            archive.on_start(node, now);
         }
     }
 
@@ -373,11 +393,16 @@ impl Simulation {
     fn observe_step(&mut self, index: usize) -> Result<(), String> {
         let Self { members, checker, out, .. } = self;
         let member = &members[index];
-        let gaps = checker.observed.take_gaps(self.at, member, &checker.sent);
         let storable = checker.sent.iter().filter(|(_, sent)| !sent.is_too_large_for(member));
         let has_unobserved =
             checker.observed.on_step(self.at, member, &out.events, storable.map(|(id, _)| *id))?;
         self.allowances.grant(Allowance::EvictedUnobserved, has_unobserved);
+        self.observe_gaps(index)
+    }
+
+    fn observe_gaps(&mut self, index: usize) -> Result<(), String> {
+        let checker = &mut self.checker;
+        let gaps = checker.observed.take_gaps(self.at, &self.members[index], &checker.sent);
         if self.checker.checks != Checks::All {
             return Ok(());
         }
@@ -413,7 +438,8 @@ impl Simulation {
         {
             disk.save(node, time);
         }
-        if is_audit && behaviour.save_interval.is_some() && member.number == member.id {
+        let is_durable = behaviour.save_interval.is_some() || member.archive.is_some();
+        if is_audit && is_durable && member.number == member.id {
             disk.members = node.save_members();
         }
         let timeout_max = self.gap_timeout_max(node.options());
@@ -426,6 +452,11 @@ impl Simulation {
         let has_subscribed = behaviour.subscribes_at.is_none_or(|at| at <= elapsed);
         if has_subscribed && !behaviour.stalled.contains(&elapsed) {
             self.read_subscription(subscriber, behaviour, index)?;
+            while self.members[index].node.as_mut().is_some_and(|it| subscriber.end_replay(it)) {
+                // What the node has learnt may be a gap, which it must report first.
+                self.observe_gaps(index)?;
+                self.read_subscription(subscriber, behaviour, index)?;
+            }
             if is_audit {
                 subscriber.check_delay(self, &self.members[index])?;
             }
@@ -487,11 +518,12 @@ impl Simulation {
             sent: &self.checker.sent,
             tally: &self.allowances,
             may_forget,
+            archive: member.archive.as_deref(),
         };
         subscriber.read(node, time, member.now(time), reading, on_item)?;
 
-        gaps.iter().try_for_each(|gap| self.check_read(member, subscriber.reading_since, gap))?;
-        subscriber.gaps = gaps;
+        gaps.iter().try_for_each(|gap| self.check_read(member, subscriber, gap))?;
+        subscriber.gaps.extend(gaps);
         if subscriber.unnamed_gap_at == Some(time) && !self.may_be_unnamed() {
             return Err("read an unnamed gap, although every sender can be named".into());
         }
@@ -517,6 +549,7 @@ impl Simulation {
         for (id, peer) in evicted.iter().flat_map(|id| neighbours.iter().map(move |it| (*id, *it)))
         {
             if !observed.has_ever_stored(peer, id)
+                && !peer.archive.as_ref().is_some_and(|archive| archive.ever.contains(&id))
                 && !self.may_refuse(peer, id)
                 && !self.may_evict_only_copy(member, id)
             {
@@ -546,6 +579,10 @@ impl Simulation {
         if is_graceful && running.behaviour.save_interval.is_some() && member.number == member.id {
             running.disk.save(node, self.at);
             running.disk.members = node.save_members();
+        }
+        let member = &mut self.members[index];
+        if let Some((archive, node)) = member.archive.as_mut().zip(member.node.as_mut()) {
+            archive.on_stop(self.at, node, &mut running.disk, is_graceful);
         }
         running.unconfirmed.clear();
         running.peers_seen.clear();

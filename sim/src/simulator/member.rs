@@ -10,6 +10,8 @@ use gossip_protocol::{
 use rand::Rng;
 use rand::rngs::Xoshiro256PlusPlus;
 
+use super::archive::Archive;
+
 /// The wall-clock time at which a simulation starts, 2026-01-01, in nanoseconds since the Unix
 /// epoch.
 const WALL_START: u64 = 1_767_225_600_000_000_000;
@@ -46,6 +48,8 @@ pub(super) struct Member {
     pub(super) node: Option<Box<Node>>,
     /// The last node that died here, as it was then.
     pub(super) dead: Option<Box<Node>>,
+    /// Its history on disk, if it keeps one.
+    pub(super) archive: Option<Box<Archive>>,
     /// The fault injector for its outgoing datagrams; `None` if it has never had a rule.
     pub(super) faults: Option<Box<Faults>>,
     /// The node number that it runs under. This is `id`, unless the scenario simulates a duplicate
@@ -96,6 +100,7 @@ impl Member {
             life: Life::Waiting,
             node: None,
             dead: None,
+            archive: None,
             faults: None,
             number: id,
             incarnation: 0,
@@ -134,11 +139,12 @@ impl Member {
         Now { monotonic: Monotonic(at + self.clock_offset_ns), wall: Wall(wall) }
     }
 
-    /// When its node or its fault injector must next run, in the simulation's time.
+    /// When its node, its disk or its fault injector must next run, in the simulation's time.
     pub(super) fn due(&self) -> Option<u64> {
         let delayed_datagram_due = self.faults.as_ref().and_then(|faults| faults.deadline());
-        let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), delayed_datagram_due])?;
-        Some(deadline.0.saturating_sub(self.clock_offset_ns))
+        let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), delayed_datagram_due]);
+        let deadline = deadline.map(|deadline| deadline.0.saturating_sub(self.clock_offset_ns));
+        deadline.into_iter().chain(self.archive.as_ref().and_then(|archive| archive.due())).min()
     }
 
     /// Sets the fault rules for its outgoing datagrams.

@@ -23,6 +23,8 @@ pub(super) struct Observed {
     pub(super) restored_after_jump_at: Option<u64>,
     /// The members whose wall clocks have jumped forward.
     pub(super) jumped: BTreeSet<NodeId>,
+    /// Since when the path between two members with archives has worked.
+    pub(super) reachable_since: BTreeMap<(NodeId, NodeId), u64>,
     /// When the latest message was sent.
     last_sent_at: u64,
     /// The longest time from a node's flush until a peer read the datagram.
@@ -275,7 +277,8 @@ impl Observed {
     pub(super) fn could_know_at(&self, member: &Member, sent_at: u64) -> Option<u64> {
         let Storage { received_at, started_at, .. } = self.members.get(&member.id)?;
         let first = received_at.get(received_at.partition_point(|at| *at < sent_at))?;
-        Some(*first.max(started_at))
+        // With an archive, a node reports only later what it has given up, perhaps after a restart.
+        Some(if member.archive.is_some() { *first } else { *first.max(started_at) })
     }
 
     /// Skips the messages that a member has restored from its disk.

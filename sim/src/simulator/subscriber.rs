@@ -16,6 +16,7 @@ use gossip_protocol::{
 };
 
 use super::allowances::{self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, STALL_MIN, Tally};
+use super::archive::Archive;
 use super::bounds::{Bound, Miss};
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
@@ -39,6 +40,7 @@ pub(super) struct Reading<'a> {
     pub(super) tally: &'a Tally,
     /// Whether the node may have forgotten senders.
     pub(super) may_forget: bool,
+    pub(super) archive: Option<&'a Archive>,
 }
 
 /// The consumer of one subscription. It outlives the node.
@@ -53,6 +55,9 @@ pub(super) struct Subscriber {
     succeeded: BTreeMap<Origin, MessageId>,
     /// Whether the subscription began without a cursor, and with the first messages.
     pub(super) is_from_beginning: bool,
+    pub(super) subscribed_at: u64,
+    /// Whether a replay has ended, of which the node has yet to learn.
+    has_replayed: bool,
     /// The gaps that it has read in this step.
     pub(super) gaps: Vec<Gap>,
     /// Since when it has read after every step.
@@ -294,6 +299,7 @@ impl Subscriber {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
                 self.is_from_beginning = self.positions.is_empty() && self.late.is_none();
+                self.subscribed_at = at;
                 let is_new = self.late.is_some_and(|late| !late.has_subscribed);
                 let start = if is_new { StartAt::Now } else { StartAt::Cursor(cursor) };
                 let mut subscription = node.subscribe(filter.cloned(), start);
@@ -303,8 +309,20 @@ impl Subscriber {
                 subscription
             });
 
-            let batch = node.read(now, subscription);
-            if batch.is_empty() {
+            let batch = match reading.archive {
+                Some(archive) if subscription.is_replaying() => {
+                    archive.wake();
+                    let copy = |_, payload: &[u8]| payload.to_vec();
+                    let Ok(batch) = subscription.replay(now.wall, archive, copy) else {
+                        return Ok(());
+                    };
+                    self.has_replayed = !subscription.is_replaying();
+                    batch
+                }
+                _ if self.has_replayed => return Ok(()),
+                _ => node.read(now, subscription),
+            };
+            if batch.is_empty() && !subscription.is_replaying() {
                 return Ok(());
             }
 
@@ -347,6 +365,12 @@ impl Subscriber {
                 self.items.extend(batch.items);
             }
         }
+    }
+
+    /// Tells the node of a replay that has ended. Returns false if there was none.
+    pub(super) fn end_replay(&mut self, node: &mut Node) -> bool {
+        self.subscription.iter_mut().for_each(|subscription| node.on_replayed(subscription));
+        std::mem::take(&mut self.has_replayed)
     }
 
     /// Checks that no message comes after one that has named it, or a later one, as its predecessor.
@@ -464,7 +488,7 @@ impl Subscriber {
             let last = self.positions.get(&origin).map_or(0, |position| position.id.sequence);
             let id = MessageId { origin, sequence: last + 1 };
             let waited = since(delay.since);
-            if simulation.may_arrive(member, id) {
+            if simulation.may_arrive(member, id) || simulation.may_await_history(member, id) {
                 delay.extended_at = at;
             } else if simulation.may_wait_for_partition(member, id, self.timeout) {
                 simulation.allowances.grant(Allowance::PartitionWait, waited > usual + GRACE);

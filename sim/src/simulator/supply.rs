@@ -44,6 +44,8 @@ impl Simulation {
 
         let error = if waited < gap_timeout(member) && !is_costly() {
             format!("gave up {id} after at most {waited:?}")
+        } else if let Some(holder) = self.archived_at(member, id) {
+            format!("gave up {id}, which the history of node {holder} has")
         } else if let Some(holder) = self.separated_holder(member, id).filter(|_| !is_costly()) {
             format!("gave up {id}, although its holder, node {holder}, was unreachable")
         } else {
@@ -69,12 +71,16 @@ impl Simulation {
     pub(super) fn check_read(
         &self,
         member: &Member,
-        reading_since: Option<u64>,
+        subscriber: &Subscriber,
         gap: &Gap,
     ) -> Result<(), String> {
+        if let Some(archive) = &member.archive {
+            return self.check_read_with_history(member, archive, subscriber, gap);
+        }
+
         for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {
             if self.checker.observed.given_up_at(member, id).is_none()
-                && !self.may_evict_unread(member, reading_since, id)
+                && !self.may_evict_unread(member, subscriber.reading_since, id)
                 && !self.may_refuse(member, id)
             {
                 return Err(format!("read a gap of {gap}, but has not given up {id}"));

@@ -16,6 +16,7 @@ Examples:
   gossip check-node
   gossip check-node 3 --live
   gossip check-node --caught-up --timeout 5min
+  gossip check-node --history --timeout 1h
 
 Exits with 0 if the node is ready, and otherwise with 1. A node is ready if it has a live
 neighbour, or if it is meant to be alone: it has no --peer, and no seed node other than itself.
@@ -25,7 +26,10 @@ cluster. In a rolling restart, wait for that before you stop the next node. A no
 while a neighbour holds a retained value that exceeds the node's limits. In a systemd unit, the
 command stops waiting if the service's main process ($MAINPID) exits.
 
-These are the health checks /ready, /health (--live) and /caught-up that --metrics serves, for
+With --history, it must also have fetched the history of the other members into its data directory.
+When you replace hosts, wait for that before you remove the next.
+
+The others are the health checks /ready, /health (--live) and /caught-up that --metrics serves, for
 container images without a shell or an HTTP client.";
 
 /// Stands for the only node on this host.
@@ -42,6 +46,9 @@ pub(crate) struct Args {
     /// Check that the node has caught up with its cluster
     #[arg(long, conflicts_with = "live")]
     caught_up: bool,
+    /// Check that the node has caught up, and that its history on disk is whole
+    #[arg(long, conflicts_with = "live")]
+    history: bool,
     /// Repeat the check for this long until it succeeds [default: check once]
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
@@ -57,6 +64,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         })??;
 
     let state = match checked.ready {
+        _ if args.history => "has its whole history",
         _ if args.caught_up => "has caught up",
         true => "is ready",
         false => "responds, but is not ready",
@@ -70,7 +78,10 @@ fn probe(global: &Global, args: &Args) -> Result<api::NodeChecked, Error> {
     let record = StateDir::from_env()?.load(&global.network)?;
     let checked = select(&record, &args.node)?;
     let node = checked.node;
-    if args.caught_up {
+    if args.history {
+        check_caught_up(&record, node)?;
+        check_history(&record, node)?;
+    } else if args.caught_up {
         check_caught_up(&record, node)?;
     } else if !checked.ready && !args.live {
         let wait = record.client(node)?.catch_up_wait().ok().flatten();
@@ -93,6 +104,29 @@ fn check_caught_up(record: &Record, node: NodeId) -> Result<(), Error> {
             "wait for it with --timeout; `gossip status` shows its neighbours",
         )),
     }
+}
+
+fn check_history(record: &Record, node: NodeId) -> Result<(), Error> {
+    let statistics =
+        record.client(node)?.statistics().map_err(|error| Error::no_answer(node, &error))?;
+    let gauge = |name| statistics.get(name).unwrap_or(0);
+    let wait = "wait for it with --timeout; `gossip status` shows its progress";
+
+    let (why, next) = match gauge("history_missing_messages") {
+        _ if gauge("is_history_whole") > 0 => {
+            if let lost @ 1.. = gauge("history_unobtainable_messages") {
+                let lost = count(lost, "message");
+                output::warn(&format!("its history lacks {lost}, which no running member has"));
+            }
+            return Ok(());
+        }
+        _ if gauge("history_limit_bytes") == 0 => {
+            ("it keeps none".into(), "start it with --data-dir, on a disk that has room")
+        }
+        0 => ("it has yet to compare its history with that of another member".into(), wait),
+        missing => (format!("it has yet to fetch {}", count(missing, "message")), wait),
+    };
+    Err(Error::failed(format!("the history of node {node} is not whole"), why, next))
 }
 
 /// Checks the node that `text` stands for.

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_node::SeenValues;
 use gossip_node::runtime::clock;
-use gossip_protocol::{Batch, Connectivity, Cursor, Item, Origin, Position, StartAt, Topic};
+use gossip_node::{Backlog, SeenValues};
+use gossip_protocol::{
+    Batch, Connectivity, Cursor, Item, MessageId, Origin, Position, StartAt, Topic,
+};
 use memchr::memchr_iter;
 
+use crate::cli::args::beginning::Beginning;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::spool::SpoolChoice;
 use crate::cli::args::topics::Topics;
@@ -23,6 +27,7 @@ use crate::platform;
 
 mod connection;
 mod cursor_file;
+mod discarded;
 pub(crate) mod job;
 mod pipe;
 mod source;
@@ -35,17 +40,21 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   gossip follow-messages 4
   gossip follow-messages local --topic cache --from now --json
+  gossip follow-messages local --topic orders --from 2h
   gossip follow-messages local --topic config --from retained --exec ./apply.sh
   gossip follow-messages local --topic-prefix config/ --from retained --connectivity
   gossip follow-messages 4 --count 10 --timeout 5s
 
-Prints one line per message, with its time, id, topic and text: first those that the node has
-stored, in the order of their stamps, then new ones. Each sender's messages come in order, and a
+Prints one line per message, with its time, id, topic and text: first those that the node has in
+memory, in the order of their stamps, then new ones. Each sender's messages come in order, and a
 gap takes the place of any that can no longer be fetched. If your reader is slow, the messages
-wait on disk, up to --spool-bytes-max. With --json, a payload that is not UTF-8 is in
-`payload_base64`.
+wait in the node's history, or without one in a spool of up to --spool-bytes-max. With --json, a
+payload that is not UTF-8 is in `payload_base64`.
 
---from start begins with each sender's first message, so evicted ones appear as a gap. --from now
+--from TIME replays the history from then: 2h, '2027-01-08 14:30' (local) or RFC 3339. It begins
+with a gap if the history does not reach back that far.
+
+--from start reports the messages that have left memory as a gap, and begins after them. --from now
 prints only messages that are sent from now on. --from retained prints only retained values: the
 current ones and the cleared topics, then their changes, and never an older value after a newer
 one. If the node lacks a value, the command warns. If a restart of the whole cluster has lost a
@@ -60,8 +69,8 @@ continues where it was. With --cursor, the command also continues after its own 
 repeats the messages that may not have been handled, so a message can come twice, with the same
 id. The cursor never passes a line that the reader of stdout has not taken, so at --count or
 --timeout the command waits for that reader, until it has read nothing for 5 s. Ctrl-C, SIGTERM
-and a closed stdout end the command with exit code 0. Give each follower a pipe of its own, or
-their lines may mix.
+and a closed stdout end the command with exit code 0, unless a signal or --timeout discards spooled
+messages that the node no longer has. Give each follower a pipe of its own, or their lines may mix.
 
 --exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
 A run that fails or exceeds --exec-timeout is repeated until it succeeds, after a pause that grows
@@ -93,7 +102,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     topics: Topics,
     /// Where to begin, unless the cursor file exists
-    #[arg(long, value_name = "start|now|retained", default_value = "start")]
+    #[arg(long, value_name = "start|now|retained|TIME", default_value = "start", value_parser = Beginning::parse)]
     from: Beginning,
     /// Also report when the node is cut off, and when it has caught up
     #[arg(long, value_parser = clap::builder::BoolishValueParser::new())]
@@ -115,13 +124,6 @@ pub(crate) struct Args {
     timeout: Option<Duration>,
     #[command(flatten)]
     spool: SpoolChoice,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Beginning {
-    Start,
-    Now,
-    Retained,
 }
 
 /// Only the options that a service would set have a variable.
@@ -169,11 +171,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         stop: &stop,
         handler: handler.as_ref(),
         lines: Lines::new(global.json, TimeZone::system()),
-        cursor: saved.or((args.from == Beginning::Start).then(Cursor::default)),
+        cursor: saved.or(args.from.cursor()),
         since,
         pipe,
         file,
         delivered: 0,
+        backlog: Arc::default(),
+        handled: 0,
+        first_unhandled: None,
         seen: SeenValues::default(),
         unknown: BTreeSet::new(),
         connectivity: None,
@@ -215,6 +220,11 @@ struct Consumer<'a> {
     pipe: Option<Pipe>,
     /// The number of messages delivered.
     delivered: u64,
+    /// The items that have been read from the node, how many of them are handled, and the first message of
+    /// the last batch that is not.
+    backlog: Arc<Backlog>,
+    handled: u64,
+    first_unhandled: Option<MessageId>,
     /// For `--from retained`, the values delivered. They replace the cursor.
     seen: SeenValues,
     /// The topics whose value the node lacks, and which have had their warning.
@@ -225,7 +235,8 @@ struct Consumer<'a> {
 
 impl Consumer<'_> {
     fn follow(&mut self) -> Result<(), Error> {
-        let mut source = Source::connect(self.global, self.args, self.start(), self.since)?;
+        let mut source =
+            Source::connect(self.global, self.args, self.start(), self.since, &self.backlog)?;
         // A file that cannot be written fails before anything is delivered.
         self.save()?;
 
@@ -264,7 +275,15 @@ impl Consumer<'_> {
 
             self.on_batch(batch)?;
         }
-        Ok(())
+
+        // With --count or a closed stdout, the user wants no more.
+        let is_satisfied = self.args.count == Some(self.delivered) || self.stop.has_reader_left();
+        if is_satisfied || source.has_history() {
+            return Ok(());
+        }
+        let first = self.first_unhandled.or_else(|| source.first_spooled());
+        let count = self.backlog.unhandled().items;
+        first.map_or(Ok(()), |first| discarded::check(self.global, self.args, first, count))
     }
 
     fn on_batch(&mut self, mut batch: Batch) -> Result<(), Error> {
@@ -288,11 +307,14 @@ impl Consumer<'_> {
         }
 
         let items = self.wanted(&batch.items);
+        let handled_before = self.handled;
         let is_delivered = match self.handler {
             Some(handler) => self.execute(handler, items)?,
             None => self.print(items)?,
         };
         if !is_delivered || items.len() < batch.items.len() {
+            self.first_unhandled =
+                first_message(&items[(self.handled - handled_before) as usize..]);
             return Ok(());
         }
 
@@ -394,6 +416,8 @@ impl Consumer<'_> {
         } else if self.args.from != Beginning::Retained {
             advance(self.cursor.get_or_insert_default(), items);
         }
+        self.handled += items.len() as u64;
+        self.backlog.set_handled(self.handled);
         self.delivered += items.iter().filter(|item| is_message(item)).count() as u64;
         Ok(unwritten.is_empty())
     }
@@ -450,6 +474,10 @@ fn advance(cursor: &mut Cursor, items: &[Item]) {
     // Only the last of a sender's consecutive items sets its position.
     let runs = items.chunk_by(|item, next| sender(item) == sender(next));
     runs.filter_map(<[Item]>::last).for_each(|item| cursor.advance(item));
+}
+
+fn first_message(items: &[Item]) -> Option<MessageId> {
+    items.iter().find_map(|item| if let Item::Message(it) = item { Some(it.id) } else { None })
 }
 
 fn sender(item: &Item) -> Origin {

@@ -96,9 +96,13 @@ pub(crate) struct Args {
     /// one more across sites [default: 4, or none if N is given without --join]
     #[arg(long, value_name = "K", value_parser = args::integer(ClusterOptions::LINKS))]
     links: Option<usize>,
-    /// Keep the node's number, peers and messages across restarts
+    /// Keep the node's number, peers and history of messages on disk
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Disk space for the history; 0 keeps only what memory holds. The data directory remembers it
+    /// [default: 10GiB]
+    #[arg(long, value_name = "SIZE", value_parser = value::bytes, requires = "data_dir")]
+    history_bytes_max: Option<u64>,
     /// Accept a data directory that has missed a key rotation; the refusal names its fingerprint
     #[arg(long, value_name = "FINGERPRINT", requires = "data_dir")]
     adopt_data_dir: Option<String>,
@@ -343,6 +347,7 @@ fn configure(args: &Args, node: NodeId) -> Result<(Builder, Keys, Duration), Err
         builder = builder.further_series(http_api::responses::series);
     }
     builder = args.data_dir.iter().fold(builder, Builder::data_dir);
+    builder = args.history_bytes_max.into_iter().fold(builder, Builder::history_bytes_max);
     builder = args.adopt_data_dir.iter().fold(builder, Builder::adopt_data_dir);
     let spool = args.spool.options();
     builder =

@@ -1,20 +1,28 @@
 //! `gossip status`.
 
+use gossip_protocol::NodeId;
 use gossip_sim::analysis::trace::NodeState;
 
 use crate::api;
 use crate::cli::cluster_view::SurveyOptions;
 use crate::cli::network_text::{ports_text, states_text};
 use crate::cli::render::trace::covered;
-use crate::cli::render::{clocks, cluster, count, delivery, faults, links_text, slow_peers};
+use crate::cli::render::{
+    clocks, cluster, count, delivery, escape, faults, links_text, slow_peers,
+};
 use crate::cli::{Error, Global, output};
 use crate::network::cluster::Cluster;
 use crate::network::trace::{self, Gathered};
 use crate::network::{self, Record, StateDir};
 
 mod catch_up;
+mod followers;
+mod history;
 mod missing_members;
 mod partition_waits;
+
+/// The most lines of text on one subject.
+const LISTED_MAX: usize = 8;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -26,6 +34,7 @@ the network has split, the active faults, and how far the newest message has spr
 have to wait, it says why, and names any slow peer. It also names the nodes that have had gaps,
 those that keep their messages on disk, and those whose disk is failing or clock is wrong. If a
 node has not caught up, or is waiting out a partition, it says what the node is waiting for.
+It shows how far back each history on disk reaches, and how far each follower is behind.
 
 In a cluster, it covers the nodes on all hosts and names those that did not answer.";
 
@@ -77,6 +86,8 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let not_caught_up = catch_up::survey(record, &cluster, &statistics, options.timeout);
     let waiting = partition_waits::survey(record, &cluster, &statistics);
     let missing = missing_members::survey(record, &statistics);
+    let histories = history::json(&cluster, &statistics);
+    let followed = followers::survey(record, &cluster, &statistics);
     let clocks = clocks::json(&statistics, &cluster.names());
     let delivery = delivery::json(&deliveries, &statistics, &cluster.names());
 
@@ -89,7 +100,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
     let last = trace::last(record, options.timeout).ok().flatten();
 
     let text = format!(
-        "{}  {}, {}, ports {}\n{}{}{}{}{}{}{}  faults        {}\n  last message  {}\n",
+        "{}  {}, {}, ports {}\n{}{}{}{}{}{}{}{}{}  faults        {}\n  last message  {}\n",
         record.name,
         links_text(record),
         states_text(states.clone()) + &pieces,
@@ -100,6 +111,8 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         partition_waits::text(&waiting),
         slow_peers::text(&slow, &transports),
         delivery::text(&delivery, &deliveries),
+        history::text(&histories),
+        followers::text(&followed),
         clocks::text(&clocks),
         faults_text(record),
         last.as_ref().map_or("none".into(), last_text),
@@ -120,9 +133,24 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         not_caught_up: not_caught_up.into(),
         waiting_nodes: partition_waits::json(&waiting),
         awaited_members: missing,
+        histories,
+        followed_nodes: followed,
         cluster: cluster::json(&cluster),
     };
     (text, document)
+}
+
+/// Formats the first few lines on a subject, each after its label.
+fn listed(label: &str, mut lines: Vec<String>) -> String {
+    if let more @ 1.. = lines.len().saturating_sub(LISTED_MAX) {
+        lines.truncate(LISTED_MAX);
+        lines.push(format!("and {more} more, which --json lists"));
+    }
+    lines.iter().map(|line| format!("  {label:<14}{}\n", escape::text(line))).collect()
+}
+
+fn node_text(node: NodeId, name: Option<&str>) -> String {
+    name.map_or(format!("node {node}"), |name| format!("node {node} ({name})"))
 }
 
 /// A line about the nodes on other hosts, and one if the view is partial.

@@ -13,6 +13,7 @@
 //! | `positions[].id` | The last message of one sender that was delivered, skipped or in a gap |
 //! | `positions[].stamp_time` | The first 16 digits of its stamp, which show whether a recreated network has reused the id. After a gap it is null |
 //! | `read_time` | The time of the last read that gave the cursor no stamp, in the same form. It stands in for a null `stamp_time`, and tells the losses of a cursor without positions from history |
+//! | `sent_from` | With `--from TIME`: that time, in the same form. Earlier messages are skipped |
 //! | `since` | With `--from now`: the host's `boot_id`, and its `uptime_us` when the follower first began. On another host or after a reboot, only the positions count |
 //! | `caught_up` | From reads with `connectivity`: the state that was reported last |
 //!
@@ -20,7 +21,7 @@
 
 use std::collections::BTreeSet;
 
-use gossip_protocol::{Cursor, MessageId, Position, Topic};
+use gossip_protocol::{Cursor, MessageId, Position, Topic, Wall};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +79,9 @@ pub(crate) struct Contents {
     /// When the cursor last passed a gap, or began without a position: 16 hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     read_time: Option<String>,
+    /// The time from which it reads, if it began at one: 16 hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent_from: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
     /// Only from reads with `connectivity`: whether the state reported last was `caught_up`.
@@ -128,6 +132,7 @@ pub(crate) fn encode_with(
         is_prefix: topics.topic_prefix.is_some(),
         positions,
         read_time: cursor.read_time().map(format_time),
+        sent_from: cursor.sent_from().map(|time| format_time(time.0)),
         since: since.cloned(),
         caught_up,
     };
@@ -162,7 +167,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Err(_) => return Err(FormatError::Foreign),
     }
 
-    let Contents { topic, is_prefix, positions, read_time, since, caught_up, .. } =
+    let Contents { topic, is_prefix, positions, read_time, sent_from, since, caught_up, .. } =
         serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
@@ -179,6 +184,10 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
     if let Some(text) = read_time {
         let invalid = || FormatError::Corrupt("the read_time is invalid".into());
         cursor.extend([Position::of_read_time(parse_time(&text).ok_or_else(invalid)?)]);
+    }
+    if let Some(text) = sent_from {
+        let invalid = || FormatError::Corrupt("sent_from is invalid".into());
+        cursor.extend([Position::of_sent_from(Wall(parse_time(&text).ok_or_else(invalid)?))]);
     }
 
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };

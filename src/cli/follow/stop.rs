@@ -40,6 +40,10 @@ impl Stop {
         self.interrupt.seen() || self.has_reader_left.get() || self.has_timed_out()
     }
 
+    pub(crate) fn has_reader_left(&self) -> bool {
+        self.has_reader_left.get()
+    }
+
     pub(crate) fn has_timed_out(&self) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= clock::monotonic())
     }

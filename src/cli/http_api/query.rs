@@ -7,11 +7,12 @@ use std::time::Duration;
 use gossip_node::http::{Body, Budget, Request};
 use gossip_node::send::SendRequest;
 use gossip_protocol::members::MEMBERS_MAX;
-use gossip_protocol::{StartAt, Topic, parse_duration};
+use gossip_protocol::{Topic, parse_duration};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::reply::{Refusal, Status};
+use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
 use crate::cli::args::{integer, timeout};
 
@@ -21,7 +22,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(super) struct Query {
     pub(super) topics: Topics,
-    pub(super) from: Option<StartAt>,
+    pub(super) from: Beginning,
     pub(super) replicas: Option<usize>,
     pub(super) timeout: Option<Duration>,
     pub(super) retain: bool,
@@ -47,16 +48,11 @@ pub(super) const TOPIC_PREFIX: Parameter = Parameter {
 };
 pub(super) const FROM: Parameter = Parameter {
     name: "from",
-    schema: || json!({ "type": "string", "enum": ["start", "now", "retained"], "default": "start" }),
-    set: |query, text| {
-        query.from = Some(match text {
-            "start" => StartAt::Beginning,
-            "now" => StartAt::Now,
-            "retained" => StartAt::Retained,
-            _ => return Err("expected start, now or retained".into()),
-        });
-        Ok(())
+    schema: || {
+        let description = "start, now, retained, or a time: 2h, or 2027-01-08T13:30:00Z.";
+        json!({ "type": "string", "default": "start", "description": description })
     },
+    set: |query, text| Ok(Beginning::parse(text).map(|it| query.from = it)?),
 };
 pub(super) const REPLICAS: Parameter = Parameter {
     name: "replicas",

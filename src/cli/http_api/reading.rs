@@ -20,6 +20,7 @@ use super::query::{DEFAULT_TIMEOUT, Query, body};
 use super::reply::{self, Refusal, Reply, Status};
 use super::{Api, pieces};
 use crate::api;
+use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
 use crate::cli::follow::cursor_format::{self, Contents, Since};
 use crate::cli::render::escape;
@@ -40,7 +41,7 @@ pub(super) struct Read {
 }
 
 /// What a subscription selects, and where it begins.
-struct Beginning {
+struct Selection {
     topics: Topics,
     start: StartAt,
     since: Option<Since>,
@@ -76,7 +77,12 @@ fn connectivity_line(is_caught_up: bool) -> String {
 }
 
 pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
-    let start = query.from.clone().unwrap_or(StartAt::Beginning);
+    let start = match query.from {
+        Beginning::Start => StartAt::Beginning,
+        Beginning::Now => StartAt::Now,
+        Beginning::Retained => StartAt::Retained,
+        Beginning::Time(time) => StartAt::Time(time),
+    };
     let mut reader = reader(api, query, &query.topics, start, None, Lifetime::Stream)?;
     Reply::stream(request, query.timeout, |to, wait| {
         let (batch, shared) = reader.read_shared(wait).ok_or(Error::Stopped)?;
@@ -91,7 +97,7 @@ pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<
 }
 
 pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
-    let Beginning { topics, start, since, caught_up } = beginning(api, query, request)?;
+    let Selection { topics, start, since, caught_up } = selection(api, query, request)?;
     // Until it has a cursor for "now", a client would lose messages with its connection.
     let timeout = if start == StartAt::Now {
         Duration::ZERO
@@ -139,11 +145,10 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     })
 }
 
-fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginning, Refusal> {
+fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selection, Refusal> {
     let body = body(request, &api.documents, cursor_format::BYTES_MAX)?;
     let body = body.as_ref();
-    let from = query.from.clone().unwrap_or(StartAt::Beginning);
-    if from == StartAt::Retained {
+    if query.from == Beginning::Retained {
         return Err(Status::UNPROCESSABLE.refuse(
             "retained values have no cursor",
             "only GET /v1/messages takes from=retained",
@@ -152,11 +157,11 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
 
     if matches!(body.trim_ascii(), b"" | b"null") {
         let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
-        let boot_id = api.boot_id.clone().filter(|_| from == StartAt::Now);
+        let boot_id = api.boot_id.clone().filter(|_| query.from == Beginning::Now);
         let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
         // Only a subscription with a cursor dates it.
-        let start = if from == StartAt::Now { from } else { StartAt::Cursor(Cursor::default()) };
-        return Ok(Beginning { topics: query.topics.clone(), start, since, caught_up: None });
+        let start = query.from.cursor().map_or(StartAt::Now, StartAt::Cursor);
+        return Ok(Selection { topics: query.topics.clone(), start, since, caught_up: None });
     }
 
     let why = match cursor_format::decode_with(body) {
@@ -165,7 +170,7 @@ fn beginning(api: &Api, query: &Query, request: &mut Request) -> Result<Beginnin
         }
         Ok(((topics, cursor, since), caught_up)) => {
             let caught_up = caught_up.filter(|_| query.connectivity);
-            return Ok(Beginning { topics, start: StartAt::Cursor(cursor), since, caught_up });
+            return Ok(Selection { topics, start: StartAt::Cursor(cursor), since, caught_up });
         }
         Err(error) => error.to_string(),
     };

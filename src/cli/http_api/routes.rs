@@ -93,7 +93,7 @@ pub(super) const ROUTES: &[Route] = &[
             ONLY_PREFIX,
             (
                 FROM,
-                "Where to begin without a cursor: start, or now, which returns a cursor at once.",
+                "Where to begin without a cursor: start, a time, or now, which returns a cursor at once.",
             ),
             (TIMEOUT, "Answer without items after this time: 10s by default."),
             WITH_CONNECTIVITY,

@@ -15,10 +15,14 @@ use gossip_protocol::{Item, NodeId, StartAt};
 use super::{addr, command_line, connector, lab, start, texts};
 use crate::harness::wait_for;
 
-/// The contents of each file in a directory.
+/// The contents of each file below a directory.
 pub(super) fn snapshot(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let files = |path: PathBuf| match path.is_dir() {
+        true => snapshot(&path),
+        false => [(path.clone(), fs::read(path).unwrap())].into(),
+    };
+    paths.flat_map(files).collect()
 }
 
 #[test]
@@ -98,7 +102,7 @@ fn copied_directory_is_named_when_its_number_is_taken() {
     let lab = lab();
     assert_eq!(start(&lab, 1, "--data-dir data").stop().0, Some(0));
     let copy = lab.directory().join("from-image");
-    fs::create_dir(&copy).unwrap();
+    fs::create_dir_all(copy.join("log")).unwrap();
     for (path, contents) in snapshot(&lab.directory().join("data")) {
         fs::write(copy.join(path.file_name().unwrap()), contents).unwrap();
     }
@@ -242,21 +246,19 @@ fn rejects_unusable_directory() {
     // The directory belongs to another node number.
     assert_refused(2, EXIT_USAGE);
 
-    let [marker, newer, database] =
-        ["gossip-format-1", "gossip-format-2", "gossip.redb"].map(|name| directory.join(name));
+    let [marker, newer] = ["gossip-format-2", "gossip-format-3"].map(|name| directory.join(name));
     // The format is from a newer release.
     fs::rename(&marker, &newer).unwrap();
     assert_refused(1, EXIT_USAGE);
     fs::rename(&newer, &marker).unwrap();
 
     // A stored message is corrupt.
-    let mut bytes = fs::read(&database).unwrap();
-    for index in 0..bytes.len() - 5 {
-        if &bytes[index..index + 5] == b"apple" {
+    for (path, mut bytes) in snapshot(&directory) {
+        if let Some(index) = memchr::memmem::find(&bytes, b"apple") {
             bytes[index] = b'A';
+            fs::write(path, bytes).unwrap();
         }
     }
-    fs::write(&database, bytes).unwrap();
     assert_refused(1, EXIT_USAGE);
 
     // The directory holds unrelated files.

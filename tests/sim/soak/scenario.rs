@@ -1,4 +1,4 @@
-//! The four scenarios of a seed, run so that they continue after a miss.
+//! The five scenarios of a seed, run so that they continue after a miss.
 
 use std::panic::{UnwindSafe, catch_unwind};
 
@@ -7,7 +7,7 @@ use gossip_sim::simulator::bounds::MissPolicy;
 
 use crate::findings::Findings;
 use crate::plan::{self, Plan};
-use crate::{caught_up, churn, hazards};
+use crate::{caught_up, churn, hazards, history};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scenario {
@@ -19,10 +19,13 @@ pub(super) enum Scenario {
     CaughtUp,
     /// A start under traffic.
     Busy,
+    /// Outages of nodes that keep a history on disk.
+    History,
 }
 
 impl Scenario {
-    pub(super) const ALL: [Self; 4] = [Self::Faults, Self::Churn, Self::CaughtUp, Self::Busy];
+    pub(super) const ALL: [Self; 5] =
+        [Self::Faults, Self::Churn, Self::CaughtUp, Self::Busy, Self::History];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -30,6 +33,7 @@ impl Scenario {
             Self::Churn => "churn",
             Self::CaughtUp => "caught_up",
             Self::Busy => "busy",
+            Self::History => "history",
         }
     }
 
@@ -45,6 +49,7 @@ impl Scenario {
             Self::Churn => churn::run_with(seed, MissPolicy::Continue),
             Self::CaughtUp => caught_up::run_with(seed, MissPolicy::Continue),
             Self::Busy => caught_up::busy::run_with(seed, MissPolicy::Continue),
+            Self::History => history::run_with(seed, MissPolicy::Continue),
         })
     }
 

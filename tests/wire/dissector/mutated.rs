@@ -244,6 +244,7 @@ fn skips_same_extensions_as_node() {
         "gossip.fetching",
         "gossip.fetch_run",
         "gossip.run_reply",
+        "gossip.want_history",
     ];
     let rows = Pcap::of(&corpus).into_tshark(lab.directory()).fields("gossip", &fields);
     assert_eq!(rows.len(), corpus.len());

@@ -10,8 +10,12 @@ use gossip_protocol::{Batch, Position, StartAt, Topic, codec};
 use super::connection::Connection;
 use super::error::{Error, classify};
 use super::{Client, STEP_TIMEOUT_MIN};
+use crate::backlog::Unhandled;
 use crate::control::channel::Channel;
-use crate::control::wire::{BATCH, Call, Excerpt, FollowOptions, Reply, Request, Response, names};
+use crate::control::fields::Fields;
+use crate::control::wire::{
+    BATCH, Call, Excerpt, FollowOptions, FollowSupport, Reply, Request, Response, names,
+};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 
 /// The most positions of a cursor in one request.
@@ -21,13 +25,16 @@ const ASKED_MAX: usize = 2;
 
 /// A subscription at a node; see [`Client::follow`].
 ///
-/// The node closes the connection after an hour without a read. Resume with a
+/// The node closes the connection after 30 days without a read. Resume with a
 /// [`Cursor`](gossip_protocol::Cursor) then, as after a restart of the node.
 #[derive(Debug)]
 pub struct Follower {
     connection: Connection,
     /// The batches that have been asked for, and not read.
     asked: usize,
+    support: FollowSupport,
+    /// What the node was last told.
+    unhandled: Unhandled,
     /// For the frames, so that a fast stream allocates and zeroes no memory for them.
     buffer: Vec<u8>,
 }
@@ -51,11 +58,12 @@ impl Client {
 
         let is_retained = *start == StartAt::Retained;
         let options = FollowOptions { is_retained, ..options };
-        self.ask_named::<()>(names::FOLLOW_OPTIONS, &options)?;
+        let support = self.ask_named(names::FOLLOW_OPTIONS, &options)?;
 
         self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {
             StartAt::Cursor(cursor) => cursor.clone().into(),
+            StartAt::Time(time) => vec![Position::of_sent_from(*time)],
             _ => Vec::new(),
         };
         let seeks = positions.chunks(POSITIONS_MAX).map(|part| Call::Seek(part.to_vec()));
@@ -65,7 +73,14 @@ impl Client {
                 return Err(self.connection.unexpected());
             }
         }
-        Ok(Follower { connection: self.connection, asked: 0, buffer: Vec::new() })
+        let unhandled = Unhandled::default();
+        Ok(Follower {
+            connection: self.connection,
+            asked: 0,
+            support,
+            unhandled,
+            buffer: Vec::new(),
+        })
     }
 
     /// Subscribes to the node's future events.
@@ -82,6 +97,24 @@ impl Client {
 }
 
 impl Follower {
+    /// Returns what the node offers.
+    #[must_use]
+    pub fn support(&self) -> FollowSupport {
+        self.support
+    }
+
+    /// Tells the node how many of the items that were read are waiting, if that has changed.
+    pub fn report(&mut self, unhandled: Unhandled) {
+        if self.support.measures_lag
+            && std::mem::replace(&mut self.unhandled, unhandled) != unhandled
+        {
+            let call =
+                Call::Named { name: names::UNHANDLED.into(), fields: Fields::of(&unhandled) };
+            // `read` reports the error.
+            let _ = self.connection.write(&call);
+        }
+    }
+
     /// Asks for the next batches, which must then be read within seconds. Returns the socket to wait
     /// for, or `None` if [`Follower::read`] can go on at once.
     pub fn ask_ahead(&mut self) -> Option<BorrowedFd<'_>> {

@@ -21,7 +21,7 @@ use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::wire::{
-    Call, Excerpt, FollowOptions, MemberWait, Reply, Request, Response, names,
+    Call, Excerpt, FollowOptions, FollowSupport, MemberWait, Reply, Request, Response, names,
 };
 use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
@@ -224,7 +224,11 @@ impl Session<'_> {
             names::HIGHEST_STAMP => Fields::of(&node.inspect(Node::highest_stamp)?),
             names::FOLLOW_OPTIONS => {
                 self.follow_options = arguments(fields)?;
-                Fields::of(&())
+                let has_history = node.inspect(Node::has_archive)?;
+                Fields::of(&FollowSupport { has_history, reads_by_time: true, measures_lag: true })
+            }
+            names::FOLLOWERS => {
+                Fields::of(&Vec::from_iter(node.followers()?.iter().map(Fields::of)))
             }
             names::CONTINUE_AFTER => {
                 let id = arguments::<Option<_>>(fields)?.ok_or(Exit::Close)?;

@@ -9,14 +9,14 @@ use gossip_protocol::codec;
 use super::SUBSCRIBER_TIMEOUT;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
-use crate::control::wire::{BATCH, Call, Excerpt, FollowOptions, Reply, Response};
+use crate::control::wire::{BATCH, Call, Excerpt, FollowOptions, Reply, Response, names};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 use crate::raw_batch::RawBatch;
 use crate::runtime::readers::{ItemFormat, StoreReader};
 use crate::runtime::{Events, Notification};
 
 /// How long the consumer of a subscription may stall before it is disconnected.
-const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3_600);
+const FOLLOWER_TIMEOUT: Duration = Duration::from_hours(30 * 24);
 /// How long a read waits for a subscription's next items before it answers with none.
 const READ_WAIT: Duration = Duration::from_millis(500);
 
@@ -51,13 +51,19 @@ pub(super) fn follow(
 
     // The first batch does not wait, because the client needs it to save its position.
     let mut start = reader.take_start().map(RawBatch::from);
-    while frame::read::<Call>(stream)? == Call::Read
-        && let Some(batch) =
-            start.take().or_else(|| reader.read_raw(READ_WAIT, ItemFormat::Encoded, None))
-    {
-        write_batch(stream, batch)?;
+    loop {
+        match frame::read(stream)? {
+            Call::Read => {
+                let read = || reader.read_raw(READ_WAIT, ItemFormat::Encoded, None);
+                let Some(batch) = start.take().or_else(read) else { return Ok(()) };
+                write_batch(stream, batch)?;
+            }
+            Call::Named { name, fields } if name == names::UNHANDLED => {
+                reader.remote().set_unhandled(fields.decode().unwrap_or_default());
+            }
+            _ => return Ok(()),
+        }
     }
-    Ok(())
 }
 
 fn write_batch(stream: &mut Channel, raw: RawBatch) -> io::Result<()> {

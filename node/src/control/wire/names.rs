@@ -19,8 +19,13 @@ pub(crate) const UNIX_SOCKET: &str = "unix-socket";
 
 /// Returns the highest stamp of the stored messages.
 pub(crate) const HIGHEST_STAMP: &str = "highest-stamp";
-/// Sets the [options](super::FollowOptions) of the subscription that this connection will begin.
+/// Sets the [options](super::FollowOptions) of the subscription that this connection will begin, and
+/// returns a [`FollowSupport`](super::FollowSupport).
 pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
+/// Tells the node of a follower's backlog, between its reads. It has no response.
+pub(crate) const UNHANDLED: &str = "unhandled";
+/// Returns the connected followers.
+pub(crate) const FOLLOWERS: &str = "followers";
 /// Takes a [`MemberWait`](super::MemberWait), which applies to all later sends of this connection.
 pub(crate) const AWAIT_MEMBERS: &str = "await-members";
 /// Takes a number of replicas, and returns how many other nodes are alive, if that is too few.

@@ -6,8 +6,8 @@ use gossip_protocol::Node;
 
 use super::{BATCH_BYTES, BATCH_MESSAGES};
 
-/// The size of a full batch under a commit interval, and the bytes that transactions have taken.
-#[derive(Debug, Default)]
+/// The size of a full batch, and the bytes that transactions have taken.
+#[derive(Debug)]
 pub(super) struct Backlog {
     messages_max: u64,
     bytes_max: u64,
@@ -47,12 +47,6 @@ impl Backlog {
 
     /// Whether the messages from the index `saved_end` on fill a batch.
     pub(super) fn is_full(&self, node: &Node, saved_end: u64) -> bool {
-        let messages = node.stored().end - saved_end;
-        if node.options().commit_interval.is_zero() {
-            // They wait only briefly, so little can accumulate.
-            return messages >= BATCH_MESSAGES as u64;
-        }
-
-        messages >= self.messages_max || self.bytes(node) >= self.bytes_max
+        node.stored().end - saved_end >= self.messages_max || self.bytes(node) >= self.bytes_max
     }
 }

@@ -1,7 +1,8 @@
 //! Tests of a journal whose disk hangs, and of its commit interval. Time is simulated.
 
-use std::assert_matches;
+use std::{assert_matches, thread};
 
+use crossbeam_channel::{Receiver, bounded};
 use gossip_protocol::testing::start;
 use gossip_protocol::{Config, Key, MessageId, NodeId, NodeOptions, Now, Topic};
 
@@ -28,6 +29,7 @@ impl Fixture {
         let (data, _) = disk.open(&directory.0).unwrap();
         let identity = Identity {
             members: Vec::new(),
+            history_bytes_max: None,
             node: NodeId(1),
             incarnation: 1,
             peers: Vec::new(),
@@ -35,9 +37,9 @@ impl Fixture {
             tags: Default::default(),
             fingerprints: Vec::new(),
         };
-        let journal = Journal::open(data, identity, 0..0, Weak::new()).unwrap();
         let now = Now { monotonic: Monotonic(0), ..clock::now() };
         let node = Node::new(&Config::new(NodeId(1), start(1), Key([1; 32]), 1), now);
+        let journal = Journal::open(data, identity, 0..0, &node, Weak::new()).unwrap();
         let mut admission = Admission::new(&gossip_protocol::Limits::default());
         admission.waits_for_disk = true;
         let hang = disk.hang();
@@ -63,7 +65,7 @@ impl Fixture {
     fn serve(&mut self) {
         self.journal.check_lag(self.now.monotonic, &mut self.node);
         self.admission.admit_waiting(self.now, &mut self.node);
-        self.journal.serve(self.now.monotonic, &mut self.node, &mut self.admission);
+        self.journal.serve(self.now, &mut self.node, &mut self.admission);
         for (reply, admitted) in self.admission.done.drain(..) {
             reply.try_send(admitted).unwrap();
         }
@@ -77,7 +79,7 @@ impl Fixture {
     /// Blocks until the worker has finished a transaction, without taking its result.
     fn await_result(&self) {
         let mut select = crossbeam_channel::Select::new();
-        select.recv(&self.journal.results);
+        select.recv(&self.journal.worker.results);
         select.ready_timeout(Duration::from_secs(60)).unwrap();
     }
 
@@ -229,7 +231,7 @@ fn stall_is_reported_without_a_sender() {
 fn close_times_out_on_stalled_write() {
     let (mut fixture, _hang) = Fixture::hanging();
     let waiting = fixture.send(&["apple"]);
-    assert!(fixture.journal.close(&fixture.node).is_err());
+    assert!(fixture.journal.close(&mut fixture.node, Clock::default()).is_err());
     assert_eq!(unsaved(waiting.try_recv().unwrap()), [MessageId::new(1, 1, 1)]);
 }
 
@@ -248,7 +250,7 @@ fn close_continues_after_sender_times_out() {
             assert!(!unsaved(waiting.recv_timeout(timeout).unwrap()).is_empty());
             drop(hang);
         });
-        assert_eq!(fixture.journal.close_by(&fixture.node, until), Ok(()));
+        assert_eq!(fixture.journal.close_by(&mut fixture.node, Clock::default(), until), Ok(()));
     });
 }
 
@@ -261,7 +263,7 @@ fn close_times_out_if_database_hangs() {
     fixture.send(&["apple"]);
     fixture.serve_after_write();
     let _hang = fixture.disk.hang();
-    assert_eq!(fixture.journal.close_by(&fixture.node, Monotonic(0)), Ok(()));
+    assert_eq!(fixture.journal.close_by(&mut fixture.node, Clock::default(), Monotonic(0)), Ok(()));
 }
 
 /// The retained value "red" is evicted and replaced by "blue". The transaction that prunes the log
@@ -282,12 +284,12 @@ fn crash_with_a_backlog_keeps_a_value() {
         node.send_anyway(now, &vec![0; BATCH_BYTES / 8], 1).unwrap();
     }
     node.send_retained(now, &topic, b"blue", 1).unwrap();
-    journal.start_write(now.monotonic, node);
+    journal.start_write(now, node);
     fixture.await_result();
     // Simulate the crash: stop the worker without `close`, which would save the rest.
-    let Fixture { journal: Journal { batches, worker, .. }, node, _directory, .. } = fixture;
-    drop(batches);
-    worker.join().unwrap();
+    let Fixture { journal: Journal { worker, .. }, node, _directory, .. } = fixture;
+    drop(worker.batches);
+    worker.thread.join().unwrap();
 
     let (_, saved) = DataDir::open(&_directory.0).unwrap();
     // The log on disk has been pruned, and ends before "blue".

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use gossip_protocol::Node;
 
-use crate::storage::Batch;
+use crate::storage::Checkpoint;
 
 /// The indexes in the data directory's table of retained values.
 #[derive(Debug, Default)]
@@ -43,9 +43,14 @@ impl SavedValues {
         self.unknown.extend(self.rows.get(&index));
     }
 
-    /// Adds the rows to set or delete to a batch that prunes. `saved` is the range of the log after
-    /// that batch.
-    pub(super) fn add_changes(&mut self, node: &Node, saved: &Range<u64>, batch: &mut Batch) {
+    /// Adds the rows to set or delete to a checkpoint that prunes. `saved` is the range of the log after
+    /// that checkpoint.
+    pub(super) fn add_changes(
+        &mut self,
+        node: &Node,
+        saved: &Range<u64>,
+        checkpoint: &mut Checkpoint,
+    ) {
         let rows: BTreeSet<u64> =
             node.retained_indexes().filter(|it| !saved.contains(it)).collect();
         self.writing = std::mem::take(&mut self.unknown);
@@ -53,7 +58,7 @@ impl SavedValues {
         self.rows = rows;
         for &index in &self.writing {
             let message = self.rows.get(&index).and_then(|index| node.save_message(*index));
-            batch.retained.push((index, message));
+            checkpoint.retained.push((index, message));
         }
     }
 

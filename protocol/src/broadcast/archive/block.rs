@@ -59,7 +59,7 @@ impl Block {
     }
 
     /// Iterates over the saved messages from `id` on, in the order of their ids.
-    pub(super) fn messages_from(&self, id: MessageId) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn messages_from(&self, id: MessageId) -> impl Iterator<Item = &[u8]> {
         let later = &self.messages[self.messages.partition_point(|(other, _)| *other < id)..];
         later.iter().map(|(_, range)| &self.bytes[range.start as usize..range.end as usize])
     }

@@ -18,20 +18,20 @@ use crate::time::Wall;
 const CACHE_BYTES: usize = 4 << 20;
 
 /// A driver's access to its segments. It may block.
-pub trait Segments {
+pub trait Segments: std::fmt::Debug {
     /// Returns [`Runs::find`](super::Runs::find) for the index of a segment, whose places are blocks.
     ///
     /// # Errors
     ///
     /// See [`LoadError`].
-    fn find(&mut self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError>;
+    fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError>;
 
     /// Reads a block.
     ///
     /// # Errors
     ///
     /// See [`LoadError`].
-    fn load(&mut self, segment: u64, block: u64) -> Result<Block, LoadError>;
+    fn load(&self, segment: u64, block: u64) -> Result<Block, LoadError>;
 }
 
 /// Why a part of a segment was not read.
@@ -155,7 +155,7 @@ impl Replay {
     /// are losses.
     pub(crate) fn read(
         &mut self,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
         expiry: Wall,
         sink: &mut impl Sink,
     ) -> Result<(), LoadError> {
@@ -185,7 +185,7 @@ impl Replay {
         &mut self,
         index: usize,
         ids: IdRange,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
         expiry: Wall,
         sink: &mut impl Sink,
     ) -> Result<(), LoadError> {
@@ -226,7 +226,7 @@ impl Replay {
         &mut self,
         index: usize,
         ids: IdRange,
-        segments: &mut dyn Segments,
+        segments: &dyn Segments,
     ) -> Result<(), LoadError> {
         let lead = &mut self.leads[index];
         match segments.find(lead.segment, ids.first_id()) {

@@ -19,7 +19,8 @@ pub struct Run {
     pub place: u64,
     /// No message has a stamp outside these two.
     pub(crate) first_stamp: u64,
-    pub(crate) last_stamp: u64,
+    /// The higher one, by which archives decide what to drop first.
+    pub last_stamp: u64,
     /// When the oldest message was sent, by this node's clock.
     pub oldest: Wall,
     /// When the newest was.
@@ -45,6 +46,11 @@ impl Run {
             bytes: bytes as u64,
             is_cut: false,
         }
+    }
+
+    /// Iterates over its messages.
+    pub fn ids(&self) -> impl Iterator<Item = MessageId> + use<> {
+        self.ids.ids()
     }
 
     /// Appends `next`, and returns true, if it continues this run.

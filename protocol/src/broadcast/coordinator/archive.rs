@@ -167,6 +167,7 @@ impl Broadcast {
             history_messages: archive.archived.count(),
             history_age_us: age.as_micros() as u64,
             history_missing_messages: exchange.round.missing(archive),
+            history_unobtainable_messages: archive.unobtainable(),
             is_history_whole: self.is_history_whole().into(),
             history_messages_fetched: archive.fetched_messages,
             history_messages_damaged: archive.damaged_messages,
@@ -188,7 +189,7 @@ impl Broadcast {
 
     pub(crate) fn on_capabilities(&mut self, fx: &Effects, from: NodeId, features: u64) {
         if let Some(exchange) = &mut self.exchange {
-            exchange.round.on_answer(fx.now, from, features & KEEPS_ARCHIVE != 0);
+            exchange.round.on_answer(fx, from, features & KEEPS_ARCHIVE != 0);
         }
     }
 
@@ -206,19 +207,22 @@ impl Broadcast {
         }
     }
 
-    pub(super) fn on_new_neighbour(&mut self, fx: &Effects, node: NodeId) {
-        if let (Some(exchange), Some(archive)) = (&mut self.exchange, &self.store.ledger.archive) {
-            exchange.round.on_new_neighbour(fx.now, archive, node);
-        }
+    pub(super) fn on_new_neighbour(&mut self, fx: &Effects) {
+        self.exchange.iter_mut().for_each(|exchange| exchange.round.on_members_changed(fx.now));
     }
 
     /// Call this at each flush.
-    pub(crate) fn watch_archive(&mut self, fx: &Effects) {
+    pub(crate) fn watch_archive(&mut self, fx: &Effects, members_revision: u64) {
         if self.exchange.is_none() {
             return;
         }
         let can_fetch = self.can_fetch_history();
-        self.exchange.get_or_insert_default().round.watch(fx.now, &self.store.ledger, can_fetch);
+        self.exchange.get_or_insert_default().round.watch(
+            fx.now,
+            &self.store.ledger,
+            can_fetch,
+            members_revision,
+        );
     }
 
     pub(super) fn tick_archive(&mut self, fx: &mut Effects, members: Option<&dyn Reachability>) {

@@ -47,7 +47,7 @@ pub(crate) struct Entry {
     /// The date of the last message that this node or a peer has evicted or refused.
     pub(crate) date: Date,
     /// The number of the last message that this node or a peer has evicted, or refused as too old.
-    pub(super) evicted: u64,
+    pub(crate) evicted: u64,
     /// The ledger's version at the last change of this entry.
     pub(crate) version: u64,
     /// The version at which a message last left, which decides whether an idle sender is listed.

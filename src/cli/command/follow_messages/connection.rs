@@ -4,9 +4,11 @@
 //! file.
 
 use std::os::fd::BorrowedFd;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use gossip_node::Backlog;
 use gossip_node::control::FollowOptions;
 use gossip_node::control::client::{self, Follower};
 use gossip_protocol::{Batch, NodeId, StartAt};
@@ -21,6 +23,7 @@ pub(super) struct Connection {
     node: NodeId,
     /// The error is kept until the connection is replaced.
     follower: Result<Follower, client::Error>,
+    backlog: Arc<Backlog>,
 }
 
 /// What a new subscription would ask for.
@@ -39,16 +42,21 @@ impl Connection {
         args: &Args,
         start: StartAt,
         since: Option<Duration>,
+        backlog: Arc<Backlog>,
     ) -> Result<Self, Error> {
         let node = args.node.local(global)?;
         let record = StateDir::from_env()?.load(&global.network)?;
         let target = Target { global: global.clone(), args: args.clone(), since, start };
         let follower = Ok(target.subscribe(&record, node)?);
-        Ok(Self { target, node, follower })
+        Ok(Self { target, node, follower, backlog })
     }
 
     pub(super) fn node(&self) -> NodeId {
         self.node
+    }
+
+    pub(super) fn has_history(&self) -> bool {
+        self.follower.as_ref().is_ok_and(|follower| follower.support().has_history)
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -62,8 +70,13 @@ impl Connection {
 
     /// Waits for the next batch. Returns `None` if the connection is lost.
     pub(super) fn read(&mut self) -> Option<Batch> {
-        let read = self.follower.as_mut().ok()?.read();
-        let batch = read.map_err(|error| self.follower = Err(error)).ok()?;
+        let follower = self.follower.as_mut().ok()?;
+        follower.report(self.backlog.unhandled());
+        let batch = follower.read().map_err(|error| self.follower = Err(error)).ok()?;
+
+        if self.target.start != StartAt::Retained {
+            self.backlog.on_read(&batch.items);
+        }
         self.target.move_past(&batch);
         Some(batch)
     }
@@ -118,8 +131,18 @@ impl Target {
         options.reports_connectivity = self.args.connectivity;
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
-        client
-            .follow(self.args.topics.start().cloned(), &self.start, options)
-            .map_err(|error| Error::no_answer(node, &error))
+        let follower = client.follow(self.args.topics.start().cloned(), &self.start, options);
+        let follower = follower.map_err(|error| Error::no_answer(node, &error))?;
+
+        let has_time =
+            matches!(&self.start, StartAt::Cursor(cursor) if cursor.sent_from().is_some());
+        if has_time && !follower.support().reads_by_time {
+            return Err(Error::failed(
+                format!("cannot follow node {node} from a time"),
+                "it runs an earlier release",
+                "restart the node with this release",
+            ));
+        }
+        Ok(follower)
     }
 }

@@ -10,12 +10,13 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvError, Sender, bounded};
+use gossip_node::Backlog;
 use gossip_node::runtime::clock;
 use gossip_node::spool::{self, Closed, Log, Spool, Writer};
-use gossip_protocol::{Batch, Connectivity, Item, NodeId, StartAt};
+use gossip_protocol::{Batch, Connectivity, Item, MessageId, NodeId, StartAt};
 
-use super::Args;
 use super::connection::Connection;
+use super::{Args, first_message};
 use crate::cli::follow::{RECONNECT_MAX, Stop};
 use crate::cli::{Error, Global, output};
 
@@ -38,6 +39,7 @@ pub(super) enum Event {
 pub(super) struct Source {
     /// The node that was followed first.
     node: NodeId,
+    has_history: bool,
     inbox: Inbox,
 }
 
@@ -67,19 +69,34 @@ impl Source {
         args: &Args,
         start: StartAt,
         since: Option<Duration>,
+        backlog: &Arc<Backlog>,
     ) -> Result<Self, Error> {
         let is_retained = start == StartAt::Retained;
-        let connection = Connection::open(global, args, start, since)?;
-        let node = connection.node();
+        let connection = Connection::open(global, args, start, since, Arc::clone(backlog))?;
+        let (node, has_history) = (connection.node(), connection.has_history());
 
         let inbox = if is_retained {
             let (sender, events) = bounded(0);
             spawn(node, move || forward_values(connection, &sender))?;
             Inbox::Values(events)
         } else {
-            Inbox::Messages(Messages::new(connection, args.spool.options())?)
+            // The history does what the spool's files would.
+            let no_files = spool::Options { bytes_max: 0, dir: None };
+            let options = if has_history { no_files } else { args.spool.options() };
+            Inbox::Messages(Messages::new(connection, options)?)
         };
-        Ok(Self { node, inbox })
+        Ok(Self { node, has_history, inbox })
+    }
+
+    /// Whether the node kept a history when it was first followed.
+    pub(super) fn has_history(&self) -> bool {
+        self.has_history
+    }
+
+    /// Takes batches from the spool, up to the first message, and returns its id.
+    pub(super) fn first_spooled(&self) -> Option<MessageId> {
+        let Inbox::Messages(messages) = &self.inbox else { return None };
+        std::iter::from_fn(|| messages.spool.take()).find_map(|batch| first_message(&batch.items))
     }
 
     pub(super) fn node(&self) -> NodeId {

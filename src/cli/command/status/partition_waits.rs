@@ -2,13 +2,11 @@
 
 use gossip_protocol::{NodeId, PartitionWait, Statistics};
 
+use super::{listed, node_text};
 use crate::api;
-use crate::cli::render::{count, escape, time};
+use crate::cli::render::{count, time};
 use crate::network::Record;
 use crate::network::cluster::{Cluster, Observed};
-
-/// The most lines of text.
-const LISTED_MAX: usize = 8;
 
 /// A node that holds back the messages of some senders.
 pub(super) struct Waiting {
@@ -56,19 +54,15 @@ pub(super) fn json(nodes: &[Waiting]) -> Box<[api::WaitingNode]> {
 pub(super) fn text(nodes: &[Waiting]) -> String {
     let mut lines = Vec::new();
     for Waiting { node, name, senders, waits } in nodes {
-        let name = name.as_ref().map_or(String::new(), |name| format!(" ({name})"));
+        let node = node_text(*node, name.as_deref());
         match waits {
-            Some(waits) => lines.extend(waits.iter().map(|it| format!("node {node}{name} {it}"))),
+            Some(waits) => lines.extend(waits.iter().map(|it| format!("{node} {it}"))),
             None => lines.push(format!(
-                "node {node}{name} holds back the messages of {}; its log says whom it awaits",
+                "{node} holds back the messages of {}; its log says whom it awaits",
                 count(*senders, "sender")
             )),
         }
     }
 
-    if let more @ 1.. = lines.len().saturating_sub(LISTED_MAX) {
-        lines.truncate(LISTED_MAX);
-        lines.push(format!("and {more} more, which --json lists"));
-    }
-    lines.iter().map(|line| format!("  partition     {}\n", escape::text(line))).collect()
+    listed("partition", lines)
 }

@@ -245,9 +245,11 @@ impl Download {
         self.is_source_whole = catalogue.is_whole;
 
         for &(ids, is_held) in catalogue.ranges.iter().filter(|(ids, _)| ids.last().is_some()) {
-            // Repair fetches what the source holds, unless this node is done with it.
+            // Repair fetches what the source holds, unless this node is done with it or its neighbours lack it.
             let last = match is_held || ids.origin == fx.me() {
-                true => ledger.entry(ids.origin).map_or(0, |entry| entry.complete_up_to()),
+                true => {
+                    ledger.entry(ids.origin).map_or(0, |it| it.complete_up_to().max(it.evicted))
+                }
                 false => u64::MAX,
             };
             let ids = IdRange::spanning(ids.origin, 1, last).and_then(|it| it.common_with(ids));

@@ -22,7 +22,7 @@ use crate::datagram::frame::Frame;
 use crate::datagram::transfer::Chunk;
 use crate::effects::Effects;
 use crate::ids::set::IdSet;
-use crate::ids::{NodeId, PeerAddr};
+use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
@@ -35,6 +35,9 @@ const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// Subscriptions wait this long for a node that cannot fetch, and for an archive that answers but sends
 /// nothing.
 const STALL_MAX: Duration = Duration::from_secs(300);
+
+/// A round lasts at least this fraction of a gap timeout before it abandons anything.
+const NEWS_DIVISOR: u32 = 5;
 
 /// What a round depends on.
 pub(super) struct Conditions<'a> {
@@ -67,11 +70,19 @@ pub(super) struct Round {
     /// Whether the driver is writing what it has taken from the download.
     is_writing: bool,
     has_compared_whole: bool,
+    /// Whether the last download was cut short, so that a member has had more than this archive.
+    lacks_offered: bool,
     /// Whether a round has begun, and whether one has ended, since the node was last unable to fetch.
     has_begun: bool,
     has_ended: bool,
     /// Since when the node has been unable to fetch what it seeks.
     blocked_since: Option<Monotonic>,
+    /// The members that have answered since the round began, and which of their starts.
+    answered: BTreeMap<NodeId, Incarnation>,
+    has_new_members: bool,
+    members_revision: u64,
+    /// When ids last became sought.
+    sought_at: Monotonic,
     /// The members that have answered that they keep no archive.
     without_archive: BTreeSet<NodeId>,
     /// When the ledger was last scanned, and its version then.
@@ -99,6 +110,7 @@ impl Candidate {
 impl Round {
     pub(super) fn is_whole(&self) -> bool {
         self.has_ended
+            && !self.lacks_offered
             && self.sought.is_empty()
             && self.download.as_ref().is_none_or(|download| download.wanted().is_empty())
     }
@@ -137,15 +149,18 @@ impl Round {
         chunk: &Chunk<'_>,
     ) {
         if let Some(download) = self.download.as_mut().filter(|download| download.peer == from) {
+            let awaited_catalogue = download.wanted().is_empty();
             download.on_chunk(fx, store, chunk, &mut self.last_token);
-            if download.has_ended() {
+            if download.has_ended() || (awaited_catalogue && !download.wanted().is_empty()) {
                 self.timer.at(fx.now);
             }
         }
     }
 
-    pub(super) fn on_answer(&mut self, now: Monotonic, from: NodeId, has_archive: bool) {
+    pub(super) fn on_answer(&mut self, fx: &Effects, from: NodeId, has_archive: bool) {
         let Some(candidate) = self.candidates.get_mut(&from) else { return };
+        let now = fx.now;
+        self.answered.insert(from, fx.sessions.incarnation_of(from).unwrap_or(0));
         if has_archive {
             candidate.has_archive = true;
             candidate.answered_at.get_or_insert(now);
@@ -157,21 +172,29 @@ impl Round {
         self.timer.at(now);
     }
 
-    /// A new neighbour may have what was abandoned.
-    pub(super) fn on_new_neighbour(&mut self, now: Monotonic, archive: &Archive, node: NodeId) {
-        let is_wanted = |ids| archive.declined.ids().missing_in(ids).next().is_some();
-        let is_useful = !self.sought.is_empty() || archive.abandoned.ids().iter().any(is_wanted);
-        if self.has_begun && is_useful && self.candidates.len() < 2 * MEMBERS_MAX {
-            self.candidates.entry(node).or_insert(Candidate::new(now)).probe_at = now;
-            self.has_compared_whole = false;
-            self.timer.at(now);
+    /// A member that has joined or returned may have what is missing.
+    pub(super) fn on_members_changed(&mut self, now: Monotonic) {
+        if self.has_begun {
+            self.has_new_members = true;
+            self.timer.at((self.scanned_at + INTERVAL).max(now));
         }
     }
 
     /// Sets the timer if there is news.
-    pub(super) fn watch(&mut self, now: Monotonic, ledger: &Ledger, can_fetch: bool) {
+    pub(super) fn watch(
+        &mut self,
+        now: Monotonic,
+        ledger: &Ledger,
+        can_fetch: bool,
+        members_revision: u64,
+    ) {
+        if std::mem::replace(&mut self.members_revision, members_revision) != members_revision {
+            self.on_members_changed(now);
+        }
         if !can_fetch {
             (self.has_begun, self.has_ended) = (false, false);
+            // A write that has failed has lost pages, so the next round asks anew.
+            self.abort_download();
         }
 
         let has_new_holes = ledger.archive.as_ref().is_some_and(|archive| archive.has_new_holes);
@@ -192,6 +215,7 @@ impl Round {
         conditions: &Conditions<'_>,
     ) {
         self.check_download(fx, conditions);
+        self.seek_offered(&mut store.ledger);
         self.sought = self.still_sought(&store.ledger);
         let is_busy = self.download.is_some() || self.is_writing;
 
@@ -204,6 +228,9 @@ impl Round {
             self.blocked_since = None;
             if has_news || !self.has_begun {
                 self.begin(fx, conditions);
+            }
+            if std::mem::take(&mut self.has_new_members) && self.lacks_any(&store.ledger) {
+                self.add_newcomers(fx, conditions);
             }
             self.drop_candidates(fx.now, conditions);
             self.probe(fx, conditions);
@@ -249,6 +276,8 @@ impl Round {
     fn begin(&mut self, fx: &Effects, conditions: &Conditions<'_>) {
         self.has_begun = true;
         self.has_compared_whole = false;
+        self.answered.clear();
+        self.sought_at = fx.now;
         self.without_archive.retain(|node| conditions.presence(*node) != Presence::Ended);
         if !fx.config.spreading.repair {
             return;
@@ -263,6 +292,34 @@ impl Round {
         }
     }
 
+    /// Whether another archive could still have something to offer.
+    fn lacks_any(&self, ledger: &Ledger) -> bool {
+        let Some(archive) = &ledger.archive else { return false };
+        self.lacks_offered || !self.sought.is_empty() || archive.unobtainable() > 0
+    }
+
+    /// Makes the reachable members candidates whose current start has not answered.
+    fn add_newcomers(&mut self, fx: &Effects, conditions: &Conditions<'_>) {
+        self.answered.retain(|&node, &mut incarnation| {
+            let origin = Origin { node, incarnation };
+            conditions.presence(node) != Presence::Ended
+                && fx.sessions.incarnation_of(node).is_none_or(|it| it == incarnation)
+                && conditions.members.is_none_or(|members| members.is_current(origin))
+        });
+
+        let others = conditions.members.map(Reachability::others).unwrap_or_default();
+        for node in conditions.links.alive().map(|link| link.node).chain(others) {
+            if matches!(conditions.presence(node), Presence::Linked | Presence::Listed)
+                && !self.answered.contains_key(&node)
+                && self.candidates.len() + self.answered.len() < 3 * MEMBERS_MAX
+                && fx.config.spreading.repair
+            {
+                self.candidates.entry(node).or_insert(Candidate::new(fx.now)).probe_at = fx.now;
+                self.has_compared_whole = false;
+            }
+        }
+    }
+
     /// Ends the download if it is complete, or its source has failed.
     fn check_download(&mut self, fx: &mut Effects, conditions: &Conditions<'_>) {
         let Some(download) = &mut self.download else { return };
@@ -272,13 +329,32 @@ impl Round {
         if download.has_ended() {
             self.has_compared_whole |= download.is_source_whole;
             self.candidates.remove(&peer);
-        } else if is_reachable && download.keep_alive(fx, conditions.gap_timeout) {
-            return;
-        } else if let Some(candidate) = self.candidates.get_mut(&peer) {
+            self.lacks_offered = false;
+            self.download = None;
+        } else if !is_reachable || !download.keep_alive(fx, conditions.gap_timeout) {
+            self.abort_download();
+        }
+    }
+
+    fn abort_download(&mut self) {
+        let Some(download) = self.download.take() else { return };
+        self.lacks_offered |= !download.wanted().is_empty();
+        self.answered.remove(&download.peer);
+        if let Some(candidate) = self.candidates.get_mut(&download.peer) {
             candidate.answered_at = None;
             candidate.since = download.fetched_at.unwrap_or(candidate.since);
         }
-        self.download = None;
+    }
+
+    /// Makes subscriptions wait again for abandoned messages that the source has offered.
+    fn seek_offered(&mut self, ledger: &mut Ledger) {
+        let (Some(download), Some(archive)) = (&self.download, &mut ledger.archive) else { return };
+        let offered =
+            download.wanted().ids().iter().flat_map(|ids| archive.abandoned.ids().common_with(ids));
+        for ids in Vec::from_iter(offered.flat_map(|ids| archive.declined.ids().missing_in(ids))) {
+            archive.abandoned.subtract(ids);
+            self.sought.extend([ids]);
+        }
     }
 
     /// Stops asking the members whose time is up, and all of them if there is nothing left to find.
@@ -295,7 +371,9 @@ impl Round {
                 }
                 // By then, a member that has just failed has its verdict.
                 Presence::Linked | Presence::Listed => candidate.since + conditions.gap_timeout * 2,
-                Presence::Unreachable(lost_at) => lost_at.min(candidate.since) + absence,
+                // It may be this node that was away, so each is at least asked.
+                Presence::Unreachable(lost_at) => (lost_at.min(candidate.since) + absence)
+                    .max(candidate.since + absence.min(conditions.gap_timeout * 2)),
                 Presence::Unknown => candidate.since + absence,
                 Presence::Ended => now,
             };
@@ -332,11 +410,13 @@ impl Round {
     fn go_on(&mut self, fx: &mut Effects, store: &mut Store, conditions: &Conditions<'_>) {
         let answered =
             self.candidates.iter().filter_map(|(node, it)| Some((it.answered_at?, *node)));
+        // The ids may have come from a member that has just started, and got here before the news of that.
+        let is_overdue = fx.now.since(self.sought_at) >= conditions.gap_timeout / NEWS_DIVISOR;
         if let Some((_, peer)) = answered.min() {
             let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
             let token = &mut self.last_token;
             self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions.age_max));
-        } else if self.candidates.is_empty() {
+        } else if self.candidates.is_empty() && (self.sought.is_empty() || is_overdue) {
             self.abandon(fx, store);
             self.has_ended = true;
         }

@@ -47,7 +47,7 @@ impl PageJob {
     /// # Errors
     ///
     /// Fails with [`LoadError::Unavailable`] if `segments` does. The job may be handed back all the same.
-    pub fn run(&mut self, segments: &mut dyn Segments) -> Result<(), LoadError> {
+    pub fn run(&mut self, segments: &dyn Segments) -> Result<(), LoadError> {
         self.replay.read(segments, self.expiry, &mut self.page)
     }
 
@@ -221,10 +221,10 @@ pub(super) fn catalogue(
     let Some(archive) = &store.ledger.archive else { return Catalogue::default() };
     let expiry = age_max.map(|age| fx.wall - age).unwrap_or_default();
 
-    let mut segments = BTreeMap::<u64, (Wall, u64)>::new();
+    let mut segments = BTreeMap::<u64, (u64, u64)>::new();
     for run in archive.runs.iter() {
         let (newest, bytes) = segments.entry(run.place).or_default();
-        *newest = run.newest.max(*newest);
+        *newest = run.last_stamp.max(*newest);
         *bytes += run.bytes;
     }
     let mut segments = Vec::from_iter(segments);

@@ -1,0 +1,152 @@
+//! The index of a segment: which *block* has each message. A block is the frames that are read at once.
+//!
+//! A sealed segment has its index in a file of two frames. The first is a summary, which is all that a start
+//! reads. The file is never synced, because [`Index::scan`] rebuilds it.
+
+use std::io;
+use std::ops::Range;
+
+use gossip_protocol::archive::{Runs, unpack};
+use gossip_protocol::codec;
+
+use super::SegmentId;
+use super::frame::{self, Frame, HEADER_BYTES, Header};
+use crate::storage::volume::{Mode, Volume};
+
+/// A block, and a frame, ends with the message that reaches this size.
+pub(super) const BLOCK_BYTES: usize = 256 << 10;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Index {
+    /// The offset of each block.
+    blocks: Vec<u32>,
+    /// Their places are blocks.
+    pub(super) runs: Runs,
+    /// The offset after the last frame.
+    pub(super) len: u32,
+    /// The index after that of the last message.
+    pub(super) end: u64,
+}
+
+/// What a segment has, without where.
+#[derive(Debug)]
+pub(super) struct Summary {
+    pub(super) end: u64,
+    /// Their place is the segment.
+    pub(super) runs: Runs,
+}
+
+/// The result of reading a whole segment.
+#[derive(Debug)]
+pub(super) struct Scan {
+    pub(super) frames: Vec<Frame>,
+    /// The offset and the index after all that is known to have been written, even if it is damaged.
+    len: u32,
+    pub(super) end: u64,
+    pub(super) is_damaged: bool,
+    /// Whether the remains of an unfinished commit follow.
+    pub(super) is_torn: bool,
+}
+
+impl Scan {
+    /// Bad bytes are damage if a later frame says that they had been synced. Otherwise the segment ends there.
+    pub(super) fn of(segment: SegmentId, bytes: &[u8]) -> Self {
+        let intact = Vec::from_iter(frame::intact(segment, 0, bytes));
+        let synced = intact.iter().map(|frame| frame.header.synced).max().unwrap_or(0);
+        let mut scan =
+            Self { frames: Vec::new(), len: 0, end: 0, is_damaged: false, is_torn: false };
+        let mut used = 0;
+
+        for frame in intact {
+            if frame.header.offset != scan.len {
+                if scan.len >= synced {
+                    break;
+                }
+                scan.is_damaged = true;
+            }
+
+            used = frame.body.end;
+            scan.end = frame.header.first + unpack(&bytes[frame.body.clone()]).count() as u64;
+            if frame.body.is_empty() {
+                scan.len = frame.header.offset;
+            } else {
+                scan.len = used as u32;
+                scan.frames.push(frame);
+            }
+        }
+
+        scan.is_torn = bytes[used..].iter().any(|byte| *byte != 0);
+        scan
+    }
+
+    pub(super) fn index(&self, bytes: &[u8]) -> Index {
+        let mut index = Index::default();
+        for Frame { header, body } in &self.frames {
+            index.add(header.offset, &Runs::of(&bytes[body.clone()]));
+        }
+        Index { len: self.len, end: self.end, ..index }
+    }
+}
+
+impl Index {
+    /// Rebuilds the index of a segment.
+    pub(super) fn scan(volume: &dyn Volume, segment: SegmentId) -> io::Result<Self> {
+        let bytes = segment.read(volume)?;
+        Ok(Scan::of(segment, &bytes).index(&bytes))
+    }
+
+    /// Adds the runs of the frame at `offset`.
+    pub(super) fn add(&mut self, offset: u32, runs: &Runs) {
+        if self.blocks.last().is_none_or(|start| (offset - start) as usize >= BLOCK_BYTES) {
+            self.blocks.push(offset);
+        }
+        self.runs.extend(runs.moved_to(self.blocks.len() as u64 - 1));
+    }
+
+    pub(super) fn block(&self, number: u64) -> Option<Range<u32>> {
+        let mut offsets = self.blocks.get(usize::try_from(number).ok()?..)?.iter().copied();
+        Some(offsets.next()?..offsets.next().unwrap_or(self.len))
+    }
+
+    pub(super) fn summary(&self, segment: SegmentId) -> Summary {
+        let mut runs = Runs::default();
+        runs.extend(self.runs.moved_to(segment.0));
+        Summary { end: self.end, runs }
+    }
+
+    /// Writes the index file, and returns its length.
+    pub(super) fn save(&self, volume: &dyn Volume, segment: SegmentId) -> io::Result<u64> {
+        let details = [codec::encode(&self.blocks), self.runs.encode()].concat();
+        let mut bytes = Vec::new();
+        for body in [self.summary(segment).runs.encode(), details] {
+            let header = Header { offset: bytes.len() as u32, synced: self.len, first: self.end };
+            bytes.extend(header.encode(segment, &body));
+            bytes.extend(body);
+        }
+
+        let file = volume.open(&segment.index_name(), Mode::Write)?;
+        file.set_len(0)?;
+        file.write(0, &bytes)?;
+        Ok(bytes.len() as u64)
+    }
+
+    /// Returns `None` unless the index file is readable and intact.
+    pub(super) fn load(volume: &dyn Volume, segment: SegmentId) -> Option<Self> {
+        let bytes =
+            volume.open(&segment.index_name(), Mode::Read).ok()?.read(0, usize::MAX).ok()?;
+        let Frame { header, body } = frame::intact(segment, 0, &bytes).nth(1)?;
+        let (blocks, used) = codec::decode_prefix(&bytes[body.clone()]).ok()?;
+        let runs = Runs::decode(&bytes[body][used..])?;
+        Some(Self { blocks, runs, len: header.synced, end: header.first })
+    }
+}
+
+impl Summary {
+    /// Returns `None` unless the start of the index file is readable and intact.
+    pub(super) fn load(volume: &dyn Volume, segment: SegmentId) -> Option<Self> {
+        let file = volume.open(&segment.index_name(), Mode::Read).ok()?;
+        let bytes = file.read(0, frame::stated_bytes(&file.read(0, HEADER_BYTES).ok()?)?).ok()?;
+        let frame = frame::intact(segment, 0, &bytes).next().filter(|it| it.header.offset == 0)?;
+        Some(Self { end: frame.header.first, runs: Runs::decode(&bytes[frame.body])? })
+    }
+}

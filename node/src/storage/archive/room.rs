@@ -1,0 +1,81 @@
+//! Decides how large the archive may be, so that it never fills a disk.
+//!
+//! The *floor* is the space that it leaves free. Below the floor it keeps the size that it has had, and so
+//! another program that fills the disk for a while does not erase the history.
+
+use crate::storage::volume::Space;
+
+/// The floor is this share of the file system, up to [`FLOOR_BYTES_MAX`].
+const FLOOR_PERCENT: u64 = 15;
+const FLOOR_BYTES_MAX: u64 = 4 << 30;
+
+/// A segment is this fraction of the archive, within the two limits.
+const SEGMENTS: u64 = 16;
+const SEGMENT_BYTES_MIN: u64 = 64 << 10;
+const SEGMENT_BYTES_MAX: u64 = 32 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Room {
+    configured: u64,
+    /// The result of the last [`Room::measure`].
+    limit: u64,
+    /// The size that the archive has earned: its largest, unless it has shrunk for another reason than that.
+    peak: u64,
+    /// What was dropped because the disk was full, and has not been written again.
+    debt: u64,
+    has_warned: bool,
+}
+
+impl Room {
+    pub(super) fn configure(&mut self, bytes_max: u64) {
+        self.configured = bytes_max;
+        self.limit = bytes_max;
+    }
+
+    pub(super) fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    /// Updates the limit for an archive of `bytes`.
+    pub(super) fn measure(&mut self, bytes: u64, space: Space) {
+        let floor = (space.total / 100 * FLOOR_PERCENT).min(FLOOR_BYTES_MAX);
+        let above_floor = bytes.saturating_add(space.free).saturating_sub(floor);
+        // A commit may exceed the limit a little, which must not raise it.
+        self.peak = self.peak.max(bytes.min(self.limit));
+        self.limit = self.configured.min(above_floor.max(self.peak));
+        self.has_warned &= self.limit < self.configured;
+    }
+
+    /// Returns the size of a full segment, in an archive that must hold `bytes` whatever its limit.
+    pub(super) fn segment_bytes(&self, bytes: u64) -> u64 {
+        (self.limit.max(bytes) / SEGMENTS).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
+    }
+
+    /// Call this when a segment is dropped for the limit.
+    pub(super) fn on_limit_reached(&mut self) {
+        if self.limit < self.configured && !std::mem::replace(&mut self.has_warned, true) {
+            let [limit, configured] = [self.limit, self.configured].map(|bytes| bytes >> 20);
+            tracing::warn!(
+                "the disk is nearly full, so the history keeps {limit} MiB instead of {configured} MiB"
+            );
+        }
+    }
+
+    /// Call this when a segment of `bytes` is dropped for another reason.
+    pub(super) fn on_shrunk(&mut self, bytes: u64) {
+        self.peak = self.peak.saturating_sub(bytes);
+    }
+
+    /// Returns whether a full disk may cost a segment. Each has to be paid for with new messages.
+    pub(super) fn may_borrow(&self) -> bool {
+        self.debt == 0
+    }
+
+    pub(super) fn on_borrowed(&mut self, bytes: u64) {
+        self.debt = bytes / 2;
+    }
+
+    pub(super) fn on_written(&mut self, bytes: u64) {
+        self.debt = self.debt.saturating_sub(bytes);
+    }
+}

@@ -1,0 +1,286 @@
+//! The archive never returns a wrong message, never drops a synced one in silence, and keeps to its room.
+
+mod volume;
+
+use std::assert_matches;
+use std::ops::Range;
+
+use gossip_protocol::MessageId;
+use gossip_protocol::archive::{LoadError, Segments, pack};
+use gossip_protocol::testing::{block_messages, saved_message};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use self::volume::Memory;
+use super::*;
+use crate::storage::error::ErrorCause;
+
+const KIB: u64 = 1 << 10;
+const SECOND: u64 = 1_000_000_000;
+
+fn id(index: u64) -> MessageId {
+    MessageId::new(1, 1, index + 1)
+}
+
+/// The message with this index, which was sent after as many seconds.
+fn message(index: u64) -> Vec<u8> {
+    let bytes = if index % 13 == 12 { 9_000 } else { 1 + index as usize * 37 % 900 };
+    saved_message(id(index), Wall(index * SECOND), &vec![index as u8 | 1; bytes])
+}
+
+fn packed(indexes: Range<u64>) -> Vec<u8> {
+    let mut packed = Vec::new();
+    indexes.for_each(|index| pack(&mut packed, |to| to.extend(message(index))));
+    packed
+}
+
+fn open(volume: &Memory, first: u64, limit: u64) -> Result<(Archive, Vec<Vec<u8>>), ErrorCause> {
+    let (mut archive, messages) = Archive::open(Arc::new(volume.clone()), first..first)?;
+    archive.set_limit(limit);
+    Ok((archive, messages))
+}
+
+/// Appends as a data directory does, for a store that holds only these messages.
+fn commit(archive: &mut Archive, indexes: Range<u64>, upkeep: Upkeep) -> io::Result<()> {
+    let packed = packed(indexes.clone());
+    archive.repair()?;
+    archive.on_pruned(indexes.start);
+    archive.trim(upkeep, packed.len() as u64)?;
+    archive.append(indexes.start, &packed)
+}
+
+/// Returns which of these messages can be read, and checks that each is intact.
+fn readable(archive: &Archive, indexes: Range<u64>) -> Vec<u64> {
+    let reader = archive.reader();
+    let mut found = BTreeMap::new();
+    for segment in archive.segments.keys() {
+        for block in (0..).map_while(|block| reader.load(segment.0, block).ok()) {
+            for (id, bytes) in block_messages(&block) {
+                assert!(bytes == message(id.sequence - 1), "{id} is wrong");
+                found.insert(id, segment.0);
+            }
+        }
+    }
+
+    let is_indexed = |index: &u64| {
+        found
+            .get(&id(*index))
+            .is_some_and(|segment| reader.find(*segment, id(*index)).unwrap().is_some())
+    };
+    indexes.filter(is_indexed).collect()
+}
+
+/// Makes commits of random sizes until one fails. Returns the end of those that have succeeded.
+fn fill(archive: &mut Archive, rng: &mut Xoshiro256PlusPlus, commits: usize) -> u64 {
+    let mut end = archive.end();
+    for _ in 0..commits {
+        let count = [1, 1, 3, 20, 70][rng.random_range(0..5)];
+        let result = archive.repair().and_then(|()| archive.append(end, &packed(end..end + count)));
+        if result.is_err() {
+            break;
+        }
+        end += count;
+    }
+    end
+}
+
+/// Each round fails at one step, and goes on from what the power failure or kill has left.
+fn crash_at_each_step(seeds: Range<u64>) {
+    for (seed, step) in seeds.flat_map(|seed| (0..70).map(move |step| (seed, step))) {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed << 8 | step as u64);
+        let (mut volume, mut synced) = (Memory::default(), 0);
+
+        for changes in [step, rng.random_range(0..20), rng.random_range(0..40), 0] {
+            let (mut archive, messages) = open(&volume, 0, 1 << 20).unwrap();
+            assert!(messages.len() as u64 >= synced, "seed {seed}, step {step}");
+            assert!(messages.iter().zip(0..).all(|(it, index)| *it == message(index)));
+            assert_eq!(readable(&archive, 0..archive.end()).len(), messages.len());
+
+            // The disk fails twice, because it may also recover without a restart.
+            for changes in [changes, rng.random_range(0..8)] {
+                volume.state().changes_left = Some(changes);
+                let before = archive.end();
+                synced = Some(fill(&mut archive, &mut rng, 8))
+                    .filter(|end| *end > before)
+                    .unwrap_or(synced);
+            }
+            if rng.random_ratio(3, 4) {
+                volume = volume.after_power_failure(&mut rng);
+            }
+        }
+    }
+}
+
+#[test]
+fn synced_messages_survive_a_crash_at_any_step() {
+    crash_at_each_step(0..1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn synced_messages_survive_many_crashes() {
+    crash_at_each_step(1..12);
+}
+
+#[test]
+fn a_flipped_bit_is_harmless_or_noticed() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
+    for indexes in [0..1, 1..4, 4..5] {
+        archive.append(indexes.start, &packed(indexes)).unwrap();
+    }
+    archive.close().unwrap();
+    for indexes in [5..7, 7..8] {
+        archive.append(indexes.start, &packed(indexes)).unwrap();
+    }
+
+    let mut files = volume.files();
+    files.values_mut().for_each(|bytes| bytes.truncate(1_000));
+    for (name, at) in
+        files.iter().flat_map(|(name, bytes)| (0..bytes.len()).map(move |at| (name, at)))
+    {
+        let mut damaged = files.clone();
+        damaged.get_mut(name).unwrap()[at] ^= 1 << (at % 8);
+        let volume = Memory::with(damaged.clone());
+
+        // The store needs them all, or the directory is refused as it is.
+        let is_harmless = match open(&volume, 0, 1 << 20) {
+            Ok((_, messages)) => {
+                messages.into_iter().eq((0..8).map(message)) || panic!("{name} {at}")
+            }
+            Err(error) => !matches!(error, ErrorCause::Corrupt(_)) && panic!("{error:?}"),
+        };
+        assert!(volume.files() == damaged);
+
+        // As history, they cost one commit at most.
+        let (archive, _) = open(&volume, 8, 1 << 20).unwrap();
+        let count = readable(&archive, 0..8).len();
+        assert!(
+            if is_harmless { count == 8 } else { (5..8).contains(&count) },
+            "{name} {at}: {count}"
+        );
+    }
+}
+
+#[test]
+fn a_payload_cannot_imitate_a_frame() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
+    archive.append(0, &packed(0..1)).unwrap();
+
+    // Even a copy of the segment itself, in a commit whose header is lost.
+    let (name, bytes) = volume.files().pop_first().unwrap();
+    let start = HEADER_BYTES + packed(0..1).len();
+    let mut copy = Vec::new();
+    pack(&mut copy, |to| to.extend(&bytes[..start + HEADER_BYTES]));
+    let torn = [&bytes[..start], &[0; HEADER_BYTES], &copy].concat();
+    assert_eq!(open(&Memory::with([(name, torn)].into()), 0, 0).unwrap().1, [message(0)]);
+}
+
+#[test]
+fn keeps_the_newest_messages_up_to_its_limit() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 0, 1_024 * KIB).unwrap();
+    for first in (0..3_000).step_by(30) {
+        commit(&mut archive, first..first + 30, Upkeep::default()).unwrap();
+        assert!(volume.state().used() <= 1_025 * KIB);
+    }
+
+    let kept = readable(&archive, 0..3_000);
+    assert!(kept.iter().copied().eq(kept[0]..3_000) && volume.state().used() > 900 * KIB);
+    let dropped = archive.take_changes().dropped[0];
+    assert_matches!(archive.reader().load(dropped, 0), Err(LoadError::Dropped));
+}
+
+#[test]
+fn stops_at_the_floor_and_outlasts_a_spike() {
+    let volume = Memory::default();
+    volume.state().total = Some(2_000 * KIB);
+    let (mut archive, _) = open(&volume, 0, 1 << 30).unwrap();
+    let mut first = 0;
+    let mut stream = |archive: &mut Archive, commits| {
+        for _ in 0..commits {
+            let indexes = first..first + 30;
+            let has_room = commit(archive, indexes.clone(), Upkeep::default()).is_ok();
+            if has_room
+                || archive.free_space() && commit(archive, indexes, Upkeep::default()).is_ok()
+            {
+                first += 30;
+            }
+        }
+        (volume.state().used() / KIB, first)
+    };
+
+    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 3_000));
+    volume.state().taken = 280 * KIB;
+    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 6_000));
+
+    // A program that takes whatever is freed gets one segment.
+    volume.state().taken = 2_000 * KIB;
+    assert_matches!(stream(&mut archive, 100), (1_400.., 6_000));
+    volume.state().taken = 0;
+    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 9_000));
+}
+
+/// Short commits write zeros ahead, which `trim` does not expect.
+#[test]
+fn short_commits_do_not_creep_through_the_floor() {
+    let volume = Memory::default();
+    volume.state().total = Some(600 * KIB);
+    let (mut archive, _) = open(&volume, 0, 1 << 30).unwrap();
+    for first in (0..6_000).step_by(3) {
+        commit(&mut archive, first..first + 3, Upkeep::default()).unwrap();
+    }
+    assert!(archive.take_changes().bytes_max <= 510 * KIB);
+}
+
+#[test]
+fn old_fetched_history_is_dropped_before_newer_messages() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 5_000, 1_024 * KIB).unwrap();
+    commit(&mut archive, 5_000..5_500, Upkeep::default()).unwrap();
+    for first in (0..2_000).step_by(50) {
+        commit(&mut archive, 5_500..5_500, Upkeep::default()).unwrap();
+        archive.append_fetched(&packed(first..first + 50)).unwrap();
+    }
+
+    let (archive, _) = open(&volume, 5_500, 0).unwrap();
+    assert_eq!(readable(&archive, 5_000..5_500).len(), 500);
+    assert_matches!(readable(&archive, 0..2_000)[..], [1_000..2_000, .., 1_999]);
+}
+
+#[test]
+fn expired_messages_leave_the_disk_within_an_eighth_of_the_age() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
+    let at = |second| Upkeep {
+        now: Wall(second * SECOND),
+        age_max: Some(Duration::from_secs(80)),
+        excess_segments: 0,
+    };
+    for index in 0..200 {
+        commit(&mut archive, index..index + 1, at(index)).unwrap();
+    }
+    assert_matches!(readable(&archive, 0..200)[..], [109..=120, .., 199]);
+
+    // Without traffic, it says when to come back.
+    let mut now = 200;
+    while let Some(time) = archive.take_changes().expires_at {
+        now = time.0 / SECOND;
+        commit(&mut archive, 200..200, at(now)).unwrap();
+    }
+    assert_eq!((now, volume.files().len()), (279, 0));
+}
+
+#[test]
+fn keeps_what_the_next_start_needs_whatever_the_limit() {
+    let volume = Memory::default();
+    let (mut archive, _) = open(&volume, 0, 0).unwrap();
+    archive.append(0, &packed(0..500)).unwrap();
+    archive.on_pruned(200);
+    archive.trim(Upkeep::default(), 0).unwrap();
+
+    assert_matches!(archive.take_changes().blocked_until, Some(201..500));
+    assert_matches!(readable(&archive, 0..500)[..], [1..=200, .., 499]);
+    assert_eq!(open(&volume, 200, 0).unwrap().1.len(), 300);
+}

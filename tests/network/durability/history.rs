@@ -1,0 +1,176 @@
+//! The history on disk, through the commands and the library. Memory holds 100 messages.
+
+use std::fs;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use gossip_node::runtime::clock;
+use gossip_node::{Builder, Handle, Item, Key, Limits, NodeId, StartAt};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::directories::snapshot;
+use super::{addr, lab, start};
+use crate::follow::{Background, parse};
+use crate::harness::{Lab, TEST_TIMEOUT, wait_for};
+
+const SMALL: &str = "--events off --limit messages-max=100";
+
+/// Runs `follow-messages` until it has `count` messages, and returns its events.
+fn follow(lab: &Lab, options: &str, count: usize) -> Vec<Value> {
+    let lines = lab.ok(&format!("follow-messages {options} --json --count {count} --timeout 60s"));
+    lines.lines().map(parse).collect()
+}
+
+/// Returns the sequence number of each message, and 0 for a gap.
+fn numbers(events: &[Value]) -> Vec<u64> {
+    let number = |id: &str| id.split(['.', '@']).nth(1).unwrap().parse().unwrap();
+    events.iter().map(|event| event["id"].as_str().map_or(0, number)).collect()
+}
+
+fn all(numbers: RangeInclusive<u64>) -> Vec<u64> {
+    numbers.collect()
+}
+
+fn history(lab: &Lab) -> Value {
+    lab.json("status")["networks"][0]["histories"][0].take()
+}
+
+#[test]
+fn a_cursor_goes_on_from_disk_after_a_crash() {
+    let lab = lab();
+    let node = start(&lab, 1, &format!("1 --data-dir data {SMALL}"));
+    lab.send_many(1, 1);
+    follow(&lab, "1 --cursor c", 1);
+    lab.send_many(1, 2_999);
+    assert_eq!(numbers(&follow(&lab, "1 --cursor c", 999)), all(2..=1_000));
+    drop(node);
+
+    let _node = start(&lab, 1, &format!("1 --data-dir data {SMALL}"));
+    assert_eq!(numbers(&follow(&lab, "1 --cursor c", 2_000)), all(1_001..=3_000));
+    // Without a cursor, a follower begins with memory.
+    assert_eq!(numbers(&follow(&lab, "1", 100)), [vec![0], all(2_901..=3_000)].concat());
+}
+
+#[test]
+fn replays_from_a_time_and_reports_what_the_limit_has_dropped() {
+    let lab = lab();
+    let options = format!("1 --data-dir data {SMALL}");
+    let node = start(&lab, 1, &format!("{options} --history-bytes-max 200KiB"));
+    lab.send_many(1, 300);
+    lab.send_many(1, 300);
+
+    let events = follow(&lab, "1 --from 1h", 600);
+    assert_eq!(numbers(&events), all(1..=600));
+    let from = events[300]["sent_at"].as_str().unwrap();
+    assert_eq!(numbers(&follow(&lab, &format!("1 --from {from} --cursor c"), 10)), all(301..=310));
+    assert_eq!(numbers(&follow(&lab, "1 --cursor c", 290)), all(311..=600));
+    lab.run("follow-messages 1 --from 2999-01-01").fails_usage("a time in the future");
+
+    // The directory remembers the limit.
+    node.stop();
+    let _node = start(&lab, 1, &options);
+    lab.send_many(1, 6_000);
+    assert!(history(&lab)["bytes"].as_u64().unwrap() <= 210 << 10);
+    assert_eq!(follow(&lab, "1 --from 1h", 1)[0]["event"], "gap");
+}
+
+#[test]
+fn a_host_that_was_down_or_is_new_fetches_the_history() {
+    let lab = lab();
+    let options = |host| format!("{host} --data-dir data{host} --join {} {SMALL}", addr(&lab, 1));
+    let first = start(&lab, 1, &options(1));
+    let second = start(&lab, 2, &options(2));
+    lab.ok("send-message 1 first --replicas 1 --timeout 60s");
+    follow(&lab, "2 --cursor c", 1);
+    second.stop();
+    lab.send_many(1, 1_999);
+
+    let _second = start(&lab, 2, &options(2));
+    assert_eq!(numbers(&follow(&lab, "2 --cursor c", 1_999)), all(2..=2_000));
+
+    let _third = start(&lab, 3, &options(3));
+    lab.ok("check-node 3 --history --timeout 60s");
+    drop((first, _second));
+    assert_eq!(numbers(&follow(&lab, "3 --from 1h", 2_000)), all(1..=2_000));
+}
+
+#[test]
+fn damaged_history_is_fetched_again() {
+    let lab = lab();
+    let options = |host| format!("{host} --data-dir data{host} --join {} {SMALL}", addr(&lab, 1));
+    let _first = start(&lab, 1, &options(1));
+    let second = start(&lab, 2, &options(2));
+    lab.ok("send-message 1 apple --replicas 1 --timeout 60s");
+    lab.send_many(1, 999);
+    follow(&lab, "2 --from 1h", 1_000);
+    second.stop();
+
+    for (path, mut bytes) in snapshot(&lab.directory().join("data2")) {
+        if let Some(index) = memchr::memmem::find(&bytes, b"apple") {
+            bytes[index] = b'A';
+            fs::write(path, bytes).unwrap();
+        }
+    }
+    let _second = start(&lab, 2, &options(2));
+    let events = follow(&lab, "2 --from 1h", 1_000);
+    assert_eq!((numbers(&events), &events[0]["text"]), (all(1..=1_000), &"apple".into()));
+}
+
+#[test]
+fn retention_age_removes_messages_from_the_disk_of_an_idle_node() {
+    let lab = lab();
+    let _node = start(&lab, 1, "1 --data-dir data --retention-age 500ms");
+    lab.ok("send-message 1 apple");
+    let log = lab.directory().join("data/log");
+    wait_for("the segment to be dropped", || fs::read_dir(&log).unwrap().count() == 0);
+}
+
+/// The handler never succeeds. Only a node with a history still has the messages afterwards.
+#[test]
+fn a_stuck_follower_shows_its_lag_and_its_stop_names_any_loss() {
+    for (options, code) in [("--data-dir data", 0), ("", 1)] {
+        let lab = lab();
+        let _node = start(&lab, 1, &format!("1 {options} {SMALL}"));
+        let follower = Background::follow(&lab, "1 --topic orders --cursor c --exec false");
+        lab.ok("send-message 1 order --topic orders");
+        let lag =
+            |status: &Value| status["networks"][0]["followed_nodes"][0]["followers"][0].clone();
+        lab.until("status", |it| {
+            lag(it)["lag_messages"] == 1 && lag(it)["lag_us"].as_u64() > Some(0)
+        });
+        assert_eq!(lag(&lab.json("status"))["topic"], "orders");
+
+        lab.send_many(1, 300);
+        assert_eq!(follower.end(Signal::TERM), Some(code), "{options}");
+    }
+}
+
+fn embedded(lab: &Lab) -> Handle {
+    let mut limits = Limits::default();
+    limits.messages_max = 100;
+    let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into()).limits(limits);
+    builder.number(NodeId(1)).data_dir(lab.directory().join("data")).spawn().unwrap()
+}
+
+fn payload(item: Item) -> Vec<u8> {
+    let Item::Message(message) = item else { panic!("{item:?}") };
+    message.payload
+}
+
+#[test]
+fn a_slow_subscription_and_a_replay_read_everything_even_after_the_stop() {
+    let lab = Lab::new();
+    let node = embedded(&lab);
+    let began = clock::now().wall - Duration::from_secs(1);
+    let slow = node.subscribe("").unwrap();
+    let sent =
+        Vec::from_iter((1..=5_000).map(|number: usize| vec![number as u8; 1 + number % 3_000]));
+    node.send_all("", &sent, &mut Vec::new()).unwrap();
+
+    let replay = node.subscribe_from(None, StartAt::Time(began)).unwrap();
+    let next = || payload(slow.recv_timeout(TEST_TIMEOUT).unwrap());
+    assert!(std::iter::repeat_with(next).take(sent.len()).eq(sent.iter().cloned()));
+    node.shutdown().unwrap();
+    assert!(replay.map(payload).eq(sent));
+}

@@ -1,0 +1,242 @@
+//! Clusters whose nodes keep a history on disk, of ten times what their memory holds.
+//!
+//! The simulator objects to any gap that a reachable archive could have filled. These tests also check that
+//! every history ends up whole, and that an outage within the limits costs no message at all.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_protocol::{ClusterOptions, Item, Limits};
+use gossip_sim::simulator::bounds::MissPolicy;
+use gossip_sim::simulator::{Action, Application, History, Life, Simulation};
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use crate::cluster::unstarted_cluster;
+use crate::findings::Findings;
+use crate::harness::{loss, millis, secs};
+use crate::members::keep_tables;
+
+const MEMORY_MESSAGES: usize = 50;
+/// About 500 short messages.
+const HISTORY: History = History { bytes_max: 32_000, latency: millis(2) };
+
+fn cluster(nodes: u32, seed: u64, latency: Duration) -> Simulation {
+    let mut limits = Limits::default();
+    limits.messages_max = MEMORY_MESSAGES;
+    let mut simulation = unstarted_cluster(nodes, seed, |options| {
+        options.limits = Arc::new(limits);
+        options.latency = latency;
+        options.traced = crate::trace_file().is_some();
+    });
+    simulation.use_cluster_options(ClusterOptions::default());
+    simulation.set_seeds(&Vec::from_iter(1..=nodes));
+    keep_tables(&mut simulation, true);
+    simulation
+}
+
+fn application(history: Option<History>) -> Application {
+    let mut application = Application::default();
+    application.history = history;
+    application.keeps_items = true;
+    application.hand_over_timeout = secs(2);
+    application
+}
+
+/// Three nodes, whose subscribers have each read one message.
+fn three_hosts() -> Simulation {
+    let mut simulation = cluster(3, 1, millis(1));
+    for node in 1..=3 {
+        simulation.set_application(node, application(Some(HISTORY)));
+        simulation.start(node);
+    }
+    simulation.run_for(secs(10)).unwrap();
+    stream(&mut simulation, 1, 1);
+    simulation
+}
+
+fn stream(simulation: &mut Simulation, node: u32, count: usize) {
+    for _ in 0..count {
+        simulation.send(node, "a message", 1).unwrap();
+        simulation.run_for(millis(20)).unwrap();
+    }
+}
+
+fn settle(simulation: &mut Simulation) -> Result<(), Box<dyn Error>> {
+    let problem =
+        |it: &Simulation| it.apart().or_else(|| it.undelivered()).or_else(|| it.partial_history());
+    simulation.run_for(secs(15))?;
+    simulation.run_until(secs(60), secs(1), |it| problem(it).is_none())?;
+    problem(simulation).map_or(Ok(()), |problem| Err(problem.into()))
+}
+
+/// Returns the messages that a node has read since the last call, and those in its gaps.
+fn take_counts(simulation: &mut Simulation, node: u32) -> (usize, u64) {
+    let items = simulation.take_items(node);
+    let lost = items.iter().map(|item| if let Item::Gap(gap) = item { gap.count() } else { 0 });
+    (items.iter().filter(|item| matches!(item, Item::Message(_))).count(), lost.sum())
+}
+
+#[test]
+fn a_host_that_was_down_fetches_the_night() {
+    let mut simulation = three_hosts();
+    simulation.crash(3);
+    stream(&mut simulation, 1, 150);
+    stream(&mut simulation, 2, 150);
+    simulation.start(3);
+
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+#[test]
+fn what_a_rack_has_evicted_behind_a_partition_reaches_the_others() {
+    let mut simulation = three_hosts();
+    simulation.act(&Action::Partition(vec![(1, 2)]));
+    stream(&mut simulation, 1, 300);
+    simulation.run_for(secs(30)).unwrap();
+    simulation.act(&Action::Heal);
+
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+#[test]
+fn replacing_every_disk_in_turn_keeps_the_history() {
+    let mut simulation = three_hosts();
+    let mut stalled = application(Some(HISTORY));
+    stalled.stalled = simulation.elapsed()..secs(200);
+    simulation.set_application(2, stalled);
+
+    for node in 1..=3 {
+        stream(&mut simulation, node, 100);
+        simulation.crash(node);
+        simulation.replace_disk(node);
+        simulation.start(node);
+        let whole = simulation.run_until(secs(30), millis(10), |it| it.partial_history().is_none());
+        assert!(whole.unwrap().is_some());
+    }
+
+    simulation.run_for(secs(200)).unwrap();
+    assert_eq!(take_counts(&mut simulation, 2), (301, 0));
+}
+
+#[test]
+fn damage_is_fetched_again_and_only_what_is_dropped_everywhere_is_a_gap() {
+    for (count, is_lossless) in [(300, true), (900, false)] {
+        let mut simulation = three_hosts();
+        let mut stalled = application(Some(HISTORY));
+        stalled.stalled = simulation.elapsed()..secs(40);
+        simulation.set_application(2, stalled);
+        stream(&mut simulation, 1, count);
+        [3, 100, 101].into_iter().for_each(|block| simulation.damage_history(2, block));
+
+        simulation.run_for(secs(40)).unwrap();
+        let (read, lost) = take_counts(&mut simulation, 2);
+        assert_eq!((read + lost as usize, lost == 0), (count + 1, is_lossless));
+        assert!(read > 300);
+    }
+}
+
+/// The new start's first message has a lower stamp than the unread ones that it follows.
+#[test]
+fn a_replay_gets_past_a_restart_with_a_clock_that_is_behind() {
+    let mut simulation = three_hosts();
+    let mut stalled = application(Some(HISTORY));
+    stalled.stalled = simulation.elapsed()..secs(60);
+    simulation.set_application(2, stalled);
+    stream(&mut simulation, 1, 200);
+
+    simulation.crash(1);
+    simulation.act(&Action::StepWall { node: 1, by_ms: -3_600_000 });
+    simulation.start(1);
+    stream(&mut simulation, 1, 1);
+    simulation.run_for(secs(60)).unwrap();
+    assert_eq!(take_counts(&mut simulation, 2), (202, 0));
+}
+
+/// Runs the random scenario of a seed.
+pub(crate) fn run_with(seed: u64, policy: MissPolicy) -> Findings {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let latency = Duration::from_micros([100, 2_000, 40_000][rng.random_range(0..3)]);
+    let mut simulation = cluster(rng.random_range(2..=7), seed, latency);
+    let findings =
+        Findings::collect(&mut simulation, policy, |it| live_through_faults(it, &mut rng));
+
+    if let Some(file) = crate::trace_file() {
+        std::fs::write(file, simulation.into_trace().join("\n")).expect("the trace can be written");
+    }
+    findings
+}
+
+fn live_through_faults(
+    simulation: &mut Simulation,
+    rng: &mut Xoshiro256PlusPlus,
+) -> Result<(), Box<dyn Error>> {
+    let nodes = simulation.nodes();
+    let share_with_history = [1.0, 1.0, 0.6][rng.random_range(0..3)];
+    for node in 1..=nodes {
+        let latency = millis([1, 5, 200][rng.random_range(0..3)]);
+        let history = History { latency, bytes_max: HISTORY.bytes_max * rng.random_range(1..=3) };
+        let mut application = application(rng.random_bool(share_with_history).then_some(history));
+        application.keeps_items = false;
+        application.forgets_cursor = rng.random_ratio(1, 8);
+        application.stalled = secs(rng.random_range(0..60))..secs(rng.random_range(0..60));
+        application.sends_on = ["a", "b"][rng.random_range(0..2)].parse()?;
+        application.filter = rng.random_ratio(1, 4).then(|| application.sends_on.clone());
+        simulation.set_application(node, application);
+        simulation.start(node);
+    }
+    simulation.run_for(secs(5))?;
+
+    for _ in 0..rng.random_range(5..25) {
+        apply_random_fault(simulation, rng);
+        for _ in 0..[0, 10, 120][rng.random_range(0..3)] {
+            let text = "x".repeat(if rng.random_ratio(1, 100) { 1_500 } else { 9 });
+            simulation.act(&Action::Send {
+                node: rng.random_range(1..=nodes.min(3)),
+                text,
+                relays: 1,
+            });
+            simulation.run_for(millis(rng.random_range(0..30)))?;
+        }
+        simulation.run_for(millis([0, 500, 12_000][rng.random_range(0..3)]))?;
+    }
+
+    simulation.act(&Action::Heal);
+    (1..=nodes).for_each(|node| simulation.act(&Action::Resume(node)));
+    simulation.run_for(secs(5))?;
+    (1..=nodes).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(60).saturating_sub(simulation.elapsed()))?;
+    settle(simulation)
+}
+
+fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus) {
+    let node = rng.random_range(1..=simulation.nodes());
+    let action = match (simulation.life(node), rng.random_range(0..10)) {
+        (Life::Paused, _) => Action::Resume(node),
+        (Life::Up, 0 | 1) => Action::Crash(node),
+        (Life::Up, 2) => Action::Leave(node),
+        (Life::Up, 3) => Action::Pause(node),
+        (Life::Up, 4) => Action::Partition(vec![(1, node)]),
+        (Life::Up, 5) => Action::Faults(loss(0.03)),
+        (Life::Up, 6) => return simulation.damage_history(node, rng.random_range(0..1_000)),
+        (Life::Up, _) => Action::Heal,
+        (_, choice) => {
+            if choice < 3 {
+                simulation.replace_disk(node);
+            }
+            Action::Start(node)
+        }
+    };
+    simulation.act(&action);
+}
+
+#[test]
+#[ignore = "slow"]
+fn random_outages() {
+    for seed in crate::seed_from_env().map_or(0..12, |seed| seed..seed + 1) {
+        run_with(seed, MissPolicy::Fail).into_result(seed, "history").unwrap();
+    }
+}
