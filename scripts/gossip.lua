@@ -2138,3 +2138,16 @@ for port = 7000, 8000 do
   displaced[port] = ports:get_dissector(port)
   if displaced[port] then ports:add(port, proto) end
 end
+
+-- A node wakes its own loop with an empty datagram. Wireshark offers those to no dissector.
+local wake_up = Proto("gossip_wake_up", "Gossip wake-up")
+local udp_length = Field.new("udp.length")
+function wake_up.dissector(_, pinfo, tree)
+  if pinfo.src_port ~= pinfo.dst_port or pinfo.net_src ~= pinfo.net_dst then return end
+  local length = udp_length()
+  if not length or length.value ~= 8 then return end
+  pinfo.cols.protocol = "Gossip"
+  pinfo.cols.info = ("port %d wakes itself to run a command"):format(pinfo.src_port)
+  tree:add(wake_up, "Gossip, an empty datagram with which a node wakes its own loop")
+end
+register_postdissector(wake_up)

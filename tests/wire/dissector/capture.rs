@@ -11,6 +11,9 @@ use crate::harness::{Lab, Run, finish, path_to_program};
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
 /// The body of a fake tshark that lists the dissector among its protocols.
 const LISTS_DISSECTOR: &str = r#"[ "$1" = -G ] && printf 'Gossip\tGOSSIP\tgossip\n' && exit"#;
+/// The capture filter for ports 7001 to 7016, without empty datagrams.
+const FILTER: &str =
+    "udp portrange 7001-7016 and not (ip and udp[4:2] = 8) and not (ip6 and ip6[44:2] = 8)";
 /// The programs that the script itself calls.
 const SCRIPT_TOOLS: [&str; 8] = ["bash", "dirname", "grep", "head", "id", "realpath", "cat", "sed"];
 
@@ -145,21 +148,21 @@ fn uses_first_installed_tool() {
     };
     let bin = BinDir::new(&lab).with_tool("tcpdump", "");
     let tcpdump = command_line(&bin, &["f", "--", "-c", "1"]);
-    assert_eq!(tcpdump, "tcpdump -i lo -w f -U -c 1 udp portrange 7001-7016\n");
+    assert_eq!(tcpdump, format!("tcpdump -i lo -w f -U -c 1 {FILTER}\n"));
     let bin = bin.with_tool("tshark", LISTS_DISSECTOR);
     let dissector = fs::canonicalize(format!("{SCRIPTS}/gossip.lua")).unwrap();
     let options = format!(
-        "-i lo -w gossip-default.pcapng -f udp portrange 7001-7016 \
+        "-i lo -w gossip-default.pcapng -f {FILTER} \
          -o udp.try_heuristic_first:TRUE -X lua_script:{}",
         dissector.display()
     );
     assert_eq!(command_line(&bin, &[]), format!("tshark {options} -q\n"));
     let bin = bin.with_tool("dumpcap", "");
     let dumpcap = command_line(&bin, &["f"]);
-    assert_eq!(dumpcap, "dumpcap -i lo -w f -q -f udp portrange 7001-7016\n");
+    assert_eq!(dumpcap, format!("dumpcap -i lo -w f -q -f {FILTER}\n"));
     assert_eq!(command_line(&bin, &["--live"]), format!("tshark {options} -P -l\n"));
     let dumpcap = command_line(&bin, &["-"]);
-    assert_eq!(dumpcap, "dumpcap -i lo -w - -q -f udp portrange 7001-7016\n");
+    assert_eq!(dumpcap, format!("dumpcap -i lo -w - -q -f {FILTER}\n"));
     let both = bin.capture(&lab, &["--ports", "7001-7016", "--live", "-"]).fails("lines and -");
     assert!(both.starts_with("error: cannot capture into stdout\n"), "{both}");
 }
@@ -195,7 +198,7 @@ fn reports_missing_tool_or_permission() {
     bin.run(&lab, "bash", &["-c", advice]).ok(advice);
     assert_eq!(
         fs::read_to_string(lab.directory().join("my ring")).unwrap(),
-        "dumpcap -i lo -w - -q -f udp portrange 7001-7016 -a duration:6\n"
+        format!("dumpcap -i lo -w - -q -f {FILTER} -a duration:6\n")
     );
     let live = bin.capture(&lab, &[ports.as_slice(), &["--live"]].concat()).fails("no tshark");
     assert!(live.contains("of tshark none is installed"), "{live}");

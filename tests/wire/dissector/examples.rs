@@ -435,3 +435,16 @@ fn shares_ports_with_rx() {
     assert_eq!(tshark.fields("gossip", &["frame.number"]), [["1"]]);
     assert_eq!(tshark.fields("rx", &["frame.number"]), [["2"]]);
 }
+
+#[test]
+#[ignore = "needs tshark"]
+fn labels_only_empty_datagrams_of_a_node_to_itself() {
+    let lab = Lab::new();
+    let mut pcap = Pcap::new();
+    pcap.packet(&ip(17, &[PORT, PORT, 8, 0].map(u16::to_be_bytes).concat()), usize::MAX);
+    pcap.datagram(PORT, &[]);
+    pcap.datagram(PORT, &datagram(RELAYED));
+
+    let tshark = pcap.into_tshark(lab.directory());
+    assert_eq!(tshark.fields("gossip_wake_up", &["frame.number"]), [["1"]]);
+}
