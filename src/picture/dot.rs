@@ -211,6 +211,7 @@ impl<'a> Drawing<'a> {
                 };
                 self.symbol(style.colour, sign, words)
             }
+            Sample::Border(colour, words) => self.symbol(*colour, "○", words),
             Sample::Shades(words, shades) => self.shade_row(words, shades),
         }
     }

@@ -62,6 +62,8 @@ pub enum Sample {
     Node(NodeLook, String),
     /// A link appearance and its caption.
     Link(LinkLook, String),
+    /// The colour of a node's border, and what such colours mean.
+    Border(Colour, String),
     /// A caption, followed by a row of labelled colours.
     Shades(String, Vec<(Colour, String)>),
 }

@@ -171,7 +171,8 @@ fn legend(nodes: &[Node], links: &[Link], hops_max: u32) -> Vec<Vec<Sample>> {
     samples.extend(look::link_samples(links, &words));
 
     let rows = std::iter::once(vec![shades]).chain(samples.chunks(5).map(<[Sample]>::to_vec));
-    rows.collect()
+    let border = "border: the colour of the node's number in the terminal";
+    rows.chain([vec![Sample::Border(Colour::of_node(1), border.into())]]).collect()
 }
 
 #[cfg(test)]
@@ -193,6 +194,7 @@ mod tests {
             picture.title,
             "default: circular, message 1.1 at 8 of 8 nodes after 4 hops and 400 µs"
         );
+        assert!(picture.legend.iter().flatten().any(|it| matches!(it, Sample::Border(..))));
         assert_eq!(picture.links.len(), 8, "one link took no first copy");
         assert_eq!(picture.links.iter().filter(|link| link.look == LinkLook::Tree).count(), 7);
         assert_eq!(picture.nodes[0].look, NodeLook::Origin(Colour::shade(0, 4)));
@@ -260,6 +262,6 @@ mod tests {
         let mut trace = trace(ring(2, 1));
         trace.nodes[1].receipt = None;
         trace.nodes[1].has = Has::No;
-        assert_eq!(tree(&trace, &scene()).legend.len(), 2);
+        assert_eq!(tree(&trace, &scene()).legend.len(), 3);
     }
 }
