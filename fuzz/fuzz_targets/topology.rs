@@ -31,6 +31,6 @@ pub fn check(file: &[u8], options: ImportOptions) {
     assert!(labels.is_empty() || labels.len() == graph.node_count());
     assert!(!labels.iter().any(|label| label.contains(char::is_control)));
     for ((a, b), _) in &imported.particulars.links {
-        assert!(links.binary_search(&((a - 1).into(), (b - 1).into())).is_ok());
+        assert!(links.binary_search(&((a.min(b) - 1).into(), (a.max(b) - 1).into())).is_ok());
     }
 }

@@ -121,19 +121,24 @@ impl Playground {
                 "topologies": kind::ALL.iter().map(|entry| entry.name).collect::<Vec<_>>(),
             }),
             Request::Open { run } => {
+                let run = run.upgraded()?;
                 let graph = run.graph()?;
                 let theory = run.predicted_coverage(&graph)?;
                 json!({
                     "layout": run.layout(&graph),
-                    "command": run.command(),
+                    "command": run.with_rounds()?.command(),
                     "theory": theory.map(|it| json!({ "coverage": it.value, "source": it.source })),
                     "run": run,
                 })
             }
-            Request::Events { run, after, until } => return self.events(run, after, until),
-            Request::Experiment { run } => json!({ "text": experiment_file::text(&run)? }),
+            Request::Events { run, after, until } => {
+                return self.events(run.upgraded()?.with_rounds()?, after, until);
+            }
+            Request::Experiment { run } => {
+                json!({ "text": experiment_file::text(&run.upgraded()?.with_rounds()?)? })
+            }
             Request::Script { run, until_ms } => {
-                json!({ "text": shell_script::text(&run, until_ms)? })
+                json!({ "text": shell_script::text(&run.upgraded()?.with_rounds()?, until_ms)? })
             }
         };
         Ok(answer.to_string())

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{MessageId, PartnerChoice, Timing};
+use gossip_protocol::{MessageId, PartnerChoice, StrategyChoice, Timing};
 use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Incident, Plan, Workload};
 use gossip_sim::topology::Kind;
@@ -28,6 +28,13 @@ const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
 /// Idle traffic is not measured if overridden timings would make the measurement take longer than
 /// this.
 const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
+
+/// The version that new runs record. Builds after release 0.2.0 have other defaults, so they must
+/// not pass for it while they still have its number.
+pub(crate) const VERSION: &str = match env!("CARGO_PKG_VERSION").as_bytes() {
+    b"0.2.0" => "0.2.0+dev",
+    _ => env!("CARGO_PKG_VERSION"),
+};
 
 /// A scenario that is ready to run.
 #[derive(Clone, Debug)]
@@ -113,15 +120,15 @@ pub(crate) struct Run {
 
 impl Run {
     /// The version of new runs.
-    pub(crate) const THIS_VERSION: Option<Cow<'static, str>> =
-        Some(Cow::Borrowed(env!("CARGO_PKG_VERSION")));
+    pub(crate) const THIS_VERSION: Option<Cow<'static, str>> = Some(Cow::Borrowed(VERSION));
 }
 
 /// Why a run ended without every message at every node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Shortfall {
     /// A message reached too few nodes. `after` is the simulated time, and `None` on processes.
-    Unreached { after: Option<Duration>, id: MessageId, reached: u64, nodes: u64 },
+    /// `is_cut_off` is whether no way was left to any node that lacks a message.
+    Unreached { after: Option<Duration>, id: MessageId, reached: u64, nodes: u64, is_cut_off: bool },
     /// Some messages were never sent.
     Unsent { after: Duration, messages: u32 },
     /// A restarted node had not recovered all messages.
@@ -189,6 +196,20 @@ impl Case {
             Backend::Simulator => memory::check(&self.scenario, &self.topology, extent),
             Backend::Processes => Ok(()),
         }
+    }
+
+    /// Whether a shortfall is a failure rather than a result. Repair must reach every node that is
+    /// not cut off, unless some do not relay.
+    pub(crate) fn fails_by(&self, shortfall: &Shortfall) -> bool {
+        let Scenario { spreading, workload, .. } = &self.scenario;
+        let is_cut_off = matches!(shortfall, Shortfall::Unreached { is_cut_off: true, .. });
+        spreading.repair && workload.non_relaying.is_none() && !is_cut_off
+    }
+
+    /// The strategy as it runs, with the length of its round.
+    pub(crate) fn strategy(&self) -> StrategyChoice {
+        let experiment = self.scenario.experiment(&self.topology, self.first_seed);
+        experiment.map_or(self.scenario.strategy, |it| it.spreading.strategy)
     }
 
     /// The partners, if the number of nodes decided them.

@@ -3,12 +3,21 @@
 //! Defaults have changed, and so has the reading of inputs. Earlier runs keep their conditions, and
 //! are not combined with new ones if those would differ.
 
+use std::sync::Arc;
 use std::time::Duration;
+
+use gossip_protocol::{PartnerChoice, StrategyChoice};
+use gossip_sim::simulator::experiment::script::Operation;
+use gossip_sim::simulator::experiment::{Incident, RTTS_PER_ROUND};
+use gossip_sim::topology::Kind;
+use gossip_sim::topology::file::Release;
 
 use super::case::{Backend, Case, Run};
 use super::error::{Change, Error};
-use super::release::Release;
+use super::scenario::{NODES_DEFAULT, Scenario};
 use super::stored_conditions;
+use super::timeline::Entry;
+use super::topology::BuiltTopology;
 use super::workload::Hosting;
 
 /// The default time limit up to release 0.1.9, which counted from the first message.
@@ -69,6 +78,16 @@ fn restore_defaults(case: &mut Case, release: Release) {
         scenario.workload.lead_in.get_or_insert(Duration::ZERO);
     }
 
+    if release <= Release::V0_2_0 {
+        let healed = healed_in_0_2(scenario, &case.topology);
+        scenario.spreading.healing.get_or_insert(healed);
+        scenario.warm_up.get_or_insert(0);
+        restore_rounds(scenario);
+        if has_fewer_nodes(scenario) {
+            case.topology = Arc::new(BuiltTopology::unknown(&scenario.spreading));
+        }
+    }
+
     if release == Release::V0_1_0 {
         case.is_delayed = case.backend == Backend::Simulator || scenario.timeline.has_delay();
         if scenario.strategy.name() == "tree" {
@@ -80,8 +99,46 @@ fn restore_defaults(case: &mut Case, release: Release) {
     }
 }
 
+/// The default overlay of release 0.2.0, which depended on the faults.
+fn healed_in_0_2(scenario: &Scenario, topology: &BuiltTopology) -> bool {
+    let needs_healing = scenario.has_outages()
+        || scenario.timeline.adds_nodes()
+        || scenario.workload.non_relaying.is_some();
+
+    (topology.kind == Kind::Full && topology.partners == PartnerChoice::Everybody)
+        || scenario.names_datagram()
+        || (needs_healing && !topology.has_latencies())
+}
+
+/// Gives every default round the shortest length that it can have now.
+fn restore_rounds(Scenario { strategy, timeline, workload, .. }: &mut Scenario) {
+    let of_events = timeline.0.iter_mut().filter_map(|entry| match entry {
+        Entry::Incident(Incident::SetStrategy(strategy)) => Some(strategy),
+        _ => None,
+    });
+    let script = Arc::make_mut(&mut workload.script).iter_mut();
+    let of_script = script.filter_map(|step| match &mut step.operation {
+        Operation::SetStrategy { strategy } => Some(&mut strategy.0),
+        _ => None,
+    });
+
+    for strategy in of_events.chain(of_script).chain([strategy]) {
+        *strategy = strategy.with_default_round(Duration::ZERO);
+    }
+}
+
+/// Whether the scenario has the default size of a network of processes, which used to be larger.
+fn has_fewer_nodes(scenario: &Scenario) -> bool {
+    scenario.num_nodes.is_none()
+        && scenario.default_nodes != NODES_DEFAULT
+        && !scenario.topology.is_file()
+}
+
 /// The first difference between a case as its `runs` had it, and as it is now.
 fn compare(then: &Case, now: &Case, runs: &[&Run]) -> Result<Option<Change>, Error> {
+    if has_fewer_nodes(&now.scenario) {
+        return Ok(Some(Change::ProcessCount));
+    }
     if !has_same_inputs(then, now) {
         return Ok(Some(Change::Inputs));
     }
@@ -90,14 +147,28 @@ fn compare(then: &Case, now: &Case, runs: &[&Run]) -> Result<Option<Change>, Err
     let hosting = |case: &Case| case.scenario.workload.hosting(&case.topology);
     let churn = |case: &Case| case.scenario.workload.churn();
     let changes = [
-        (Change::Overlay, heals(then) != heals(now)),
+        (Change::Overlay { healed: heals(then) }, heals(then) != heals(now)),
         (Change::Hosts, now.backend == Backend::Simulator && hosting(then) != hosting(now)),
         (Change::Churn, churn(then) != churn(now)),
         (Change::TimeLimit, was_cut_short(then, now, runs)?),
         (Change::ProcessDelay, then.is_delayed != now.is_delayed),
-        (Change::GraftTimeouts, then.scenario.strategy != now.scenario.strategy),
+        (Change::WarmUp, warms_up(then)? != warms_up(now)?),
+        (Change::Rounds, rounds(then)? != rounds(now)?),
+        (Change::GraftTimeouts, then.strategy() != now.strategy()),
     ];
     Ok(changes.into_iter().find(|(_, differs)| *differs).map(|(change, _)| change))
+}
+
+fn warms_up(case: &Case) -> Result<bool, Error> {
+    let experiment = case.experiment(case.first_seed)?;
+    Ok(experiment.warm_up > 0 && case.workload(&experiment).sends_warm_up(&experiment))
+}
+
+/// The round of each strategy that the case runs.
+fn rounds(case: &Case) -> Result<Vec<Option<Duration>>, Error> {
+    let needed = RTTS_PER_ROUND * case.scenario.longest_rtt(&case.experiment(case.first_seed)?);
+    let round = |strategy: StrategyChoice| strategy.with_default_round(needed).round();
+    Ok(case.scenario.strategies().map(round).collect())
 }
 
 fn has_same_inputs(then: &Case, now: &Case) -> bool {

@@ -36,7 +36,7 @@ pub(crate) enum Error {
     Folder { path: PathBuf, error: FolderError },
     /// A table in a results folder is damaged or ambiguous. `line` counts from 1.
     Table { path: PathBuf, line: Option<usize>, error: TableError },
-    /// A file is neither at `path` in the working directory nor `beside` the experiment file.
+    /// The file that an experiment calls `path` is not `beside` the experiment file.
     InputNotFound { kind: InputKind, path: PathBuf, beside: PathBuf },
     /// With the file at `path`, the experiment's inputs exceed their limit.
     InputsTooLarge { kind: InputKind, path: PathBuf, bytes_max: u64 },
@@ -174,8 +174,8 @@ pub(crate) enum Refusal {
     PushedTooLarge(usize),
     /// A mesh pushes payloads of several packets over lossy links.
     PushedUnderLoss,
-    /// The feedback for an aligned round arrives after its end.
-    ShortRounds { round: Duration, rtt: Duration },
+    /// Full queues have dropped this many datagrams, while a mesh pushed payloads of several packets.
+    PushedIntoQueue(u64),
 }
 
 /// How the meaning of a case differs between an earlier release and this one.
@@ -183,8 +183,14 @@ pub(crate) enum Refusal {
 pub(crate) enum Change {
     /// A topology file or a latency table is read differently.
     Inputs,
-    /// The overlay healed, and is now fixed.
-    Overlay,
+    /// The overlay healed and is now fixed, or the other way round.
+    Overlay { healed: bool },
+    /// There was no warm-up.
+    WarmUp,
+    /// Rounds lasted 100 ms, whatever the RTT.
+    Rounds,
+    /// Processes were as many as simulated nodes.
+    ProcessCount,
     /// Simulated nodes were on loopback, and are now on hosts.
     Hosts,
     /// Churn began with all nodes up.
@@ -219,6 +225,8 @@ pub(crate) enum Unsupported {
 pub(crate) enum FileError {
     /// The file has more than `max` bytes.
     TooLarge { max: u64 },
+    /// The file has no keys.
+    Empty,
     /// The file is not text in UTF-8 or UTF-16.
     Decode(DecodeError),
     /// The TOML parser rejected the text, with this message.

@@ -24,12 +24,14 @@ use crate::settings::value;
 
 /// The name of the copy in a results folder.
 pub(crate) const EXPERIMENT: &str = "experiment.toml";
+/// The name of the table of runs beside that copy.
+pub(super) const RUNS: &str = "runs.csv";
 /// The largest experiment file.
 const BYTES_MAX: u64 = 1 << 20;
 /// The largest copy in a results folder, which may have gained a line for `seeds`.
 pub(super) const STORED_BYTES_MAX: u64 = BYTES_MAX + 64;
-/// The number of runs per case unless the file says otherwise.
-const SEEDS_DEFAULT: u32 = 10;
+/// The number of runs per case of an experiment or a comparison.
+pub(crate) const SEEDS_DEFAULT: u32 = 10;
 /// The most runs per case.
 pub(crate) const SEEDS_MAX: u32 = 100_000;
 /// The keys that describe the experiment rather than a scenario.
@@ -110,6 +112,7 @@ impl ExperimentFile {
             false => Inputs::beside(directory),
         };
         inputs.is_stored = is_copy && directory.join(inputs::MANIFEST).exists();
+        inputs.has_runs = is_copy && directory.join(RUNS).exists();
 
         let bytes = text::read_bytes(path, bytes_max).map_err(|error| match error.kind() {
             ErrorKind::FileTooLarge => invalid(None, FileError::TooLarge { max: BYTES_MAX }),
@@ -117,8 +120,8 @@ impl ExperimentFile {
         })?;
         let text = text::decode(&bytes, None, bytes_max)
             .map_err(|error| invalid(None, FileError::Decode(error)))?;
-        if DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
-            inputs.notices.push(Notice::EmptyExperiment { path: path.into() });
+        if !inputs.has_runs && DeTable::parse(&text).is_ok_and(|keys| keys.get_ref().is_empty()) {
+            return Err(invalid(None, FileError::Empty));
         }
 
         let name = path.file_stem().unwrap_or_default().to_string_lossy();

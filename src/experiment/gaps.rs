@@ -14,20 +14,24 @@ pub(crate) fn check(
     timeline: &Timeline,
     workload: &WorkloadSpec,
 ) -> Result<(), TopologyError> {
-    let is_settled = |property| match property {
+    let has_option = |property| match property {
         Property::Latency => {
             timeline.starts_with(|entry| matches!(entry, Entry::Delay(_)))
                 || workload.regions.is_some()
         }
         Property::Jitter => timeline.starts_with(|entry| matches!(entry, Entry::Jitter(_))),
         Property::Loss => timeline.starts_with(|entry| matches!(entry, Entry::Loss(_))),
-        // Without a size, a message is a few dozen bytes.
-        Property::Bandwidth => workload.size.is_none() || workload.uplink.is_some(),
+        Property::Bandwidth => workload.uplink.is_some(),
+    };
+    // Without a size, a message is a few dozen bytes.
+    let is_settled = |property| {
+        has_option(property) || (property == Property::Bandwidth && workload.size.is_none())
     };
     let is_filled = |gap: &Gap| match gap {
         Gap::Latency { .. } => is_settled(Property::Latency),
         Gap::BandwidthUnit(_) => is_settled(Property::Bandwidth),
         Gap::Lookalike { property, .. } => is_settled(*property),
+        Gap::Columns(columns) => columns.iter().all(|it| it.resembles.is_some_and(has_option)),
         Gap::HostBandwidth { is_up: true, .. } => workload.uplink.is_some(),
         Gap::HostBandwidth { is_up: false, .. } => workload.downlink.is_some(),
     };

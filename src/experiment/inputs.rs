@@ -7,11 +7,11 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use gossip_sim::topology::file::Release;
 use serde::{Deserialize, Serialize};
 
 use super::error::{Error, FolderError, InputKind, TopologyError};
 use super::notice::Notice;
-use super::release::Release;
 use super::text::{self, Text};
 use super::topology;
 use super::workload::latency_matrix;
@@ -66,6 +66,9 @@ pub(super) struct Inputs {
     are_optional: bool,
     /// Whether the experiment is the copy in a results folder, which some release accepted.
     pub(super) is_stored: bool,
+    /// Whether the experiment is in a results folder that may lack copies, as those of release
+    /// 577b404 do. Their runs read the files from the working directory.
+    pub(super) has_runs: bool,
     /// Why this release would refuse a stored input. It stays usable in its own folder only.
     refusal: Option<Error>,
 }
@@ -100,7 +103,7 @@ struct Record {
 }
 
 impl Inputs {
-    /// Looks for files in the working directory, and then in `directory`.
+    /// Looks for files in `directory`.
     pub(super) fn beside(directory: &Path) -> Self {
         Self { directory: directory.into(), ..Self::default() }
     }
@@ -112,11 +115,11 @@ impl Inputs {
 
     /// Like [`Self::stored_in`], for an experiment that will not be run.
     pub(super) fn for_merging(folder: &Path) -> Result<Self, Error> {
-        Ok(Self { are_optional: true, is_stored: true, ..Self::stored_in(folder)? })
+        Ok(Self { are_optional: true, is_stored: true, has_runs: true, ..Self::stored_in(folder)? })
     }
 
     /// Calls `parse` with the rules of this release. If they refuse a stored input, it is read as
-    /// release 0.1.9 did. When merging, the result is `None` if that fails too.
+    /// an earlier release did. When merging, the result is `None` if that fails too.
     pub(super) fn parse<T>(
         &mut self,
         mut parse: impl FnMut(&mut Self, Release) -> Result<T, Error>,
@@ -127,7 +130,7 @@ impl Inputs {
         };
         let Some((file, reason)) = rejected_file(&refusal) else { return Err(refusal) };
 
-        match parse(self, Release::V0_1_9) {
+        match parse(self, Release::V0_2_0).or_else(|_| parse(self, Release::V0_1_9)) {
             Ok(parsed) => self.excuse(refusal).map(|()| Some(parsed)),
             Err(_) if self.are_optional => {
                 self.notices.push(Notice::RejectedInput { file, reason });
@@ -185,23 +188,14 @@ impl Inputs {
         Ok(&self.files[index])
     }
 
-    /// The working directory comes first, as it does for the same topology on the command line.
-    fn locate(&mut self, kind: InputKind, path: &Path) -> Result<PathBuf, Error> {
+    /// A path is relative to the experiment file, so that the working directory changes no result.
+    fn locate(&self, kind: InputKind, path: &Path) -> Result<PathBuf, Error> {
         let beside = self.directory.join(path);
-        if path == Path::new("-") || beside == path {
-            return Ok(path.into());
-        }
-
-        match (path.exists(), beside.exists()) {
-            (false, false) => Err(Error::InputNotFound { kind, path: path.into(), beside }),
-            (false, true) => Ok(beside),
-            (true, is_beside) => {
-                let hash_of = |path| kind.read(path).ok().map(|bytes| hash(&bytes));
-                if is_beside && path.is_file() && hash_of(path) != hash_of(&beside) {
-                    self.notices.push(Notice::Shadowed { used: path.into(), ignored: beside });
-                }
-                Ok(path.into())
-            }
+        match beside.exists() {
+            _ if path == Path::new("-") => Ok(path.into()),
+            true => Ok(beside),
+            false if beside == path || (self.has_runs && path.exists()) => Ok(path.into()),
+            false => Err(Error::InputNotFound { kind, path: path.into(), beside }),
         }
     }
 

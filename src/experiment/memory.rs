@@ -12,8 +12,7 @@ use gossip_sim::simulator::experiment::Until;
 use gossip_sim::topology::Graph;
 
 use super::error::Error;
-use super::scenario::{NODES_DEFAULT, Scenario};
-use super::timeline::Entry;
+use super::scenario::Scenario;
 use super::topology::BuiltTopology;
 use super::workload::{Bandwidths, Hosting, PUSHED_BYTES_MAX};
 
@@ -34,8 +33,6 @@ const OFFER_BYTES: u64 = 1_500;
 const LINK_END_SPARE_BYTES: u64 = 400;
 /// The most copies that are counted on one link, because its congestion window may hold back others.
 const COPIES_PER_LINK_MAX: u32 = 4;
-/// The hops after which a flood in a dense topology has passed its peak.
-const PEAK_HOPS: u32 = 10;
 /// The address space that a thread takes without using it: its stack, and the allocator's arena of
 /// 64 MiB, which is cut from a mapping of twice that size.
 const THREAD_ADDRESS_BYTES: u64 = 130 << 20;
@@ -64,22 +61,16 @@ pub(super) fn check(
     topology: &BuiltTopology,
     extent: Extent,
 ) -> Result<(), Error> {
-    let bytes = match floods(scenario) && is_unhindered(scenario, topology) {
+    let bytes = match floods(scenario) {
         true => needed_bytes(scenario, topology),
         false => base_bytes(scenario, topology, extent),
     };
     check_run(scenario, topology.nodes(), bytes)
 }
 
-/// The estimate for a flood that [`check`] admits although it may not fit.
-pub(crate) fn doubtful_bytes(scenario: &Scenario, topology: &BuiltTopology) -> Option<u64> {
-    let is_unchecked = floods(scenario) && !is_unhindered(scenario, topology);
-    is_unchecked.then(|| needed_bytes(scenario, topology)).filter(|bytes| !fits(*bytes))
-}
-
 /// Like [`check`], but before a topology is generated, which can take many seconds.
 pub(super) fn check_early(scenario: &Scenario) -> Result<(), Error> {
-    let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
+    let nodes = scenario.num_nodes.unwrap_or(scenario.default_nodes);
     match scenario.topology.estimate_links(nodes, &scenario.spreading) {
         Some(links) => {
             check_run(scenario, nodes, nodes_bytes(scenario, nodes) + links_bytes(links))
@@ -179,7 +170,7 @@ fn overlapping(scenario: &Scenario, nodes: u32) -> u64 {
     ((spread / scenario.interval.as_secs_f64()).ceil() as u64).min(scenario.messages.into())
 }
 
-/// The approximate memory of one run. It is too high for a flood that is not [`is_unhindered`].
+/// The approximate memory of one run. Faults may lower the peak of a flood, but need not.
 pub(super) fn needed_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
     let base = base_bytes(scenario, topology, Extent::WithIdleRate);
     // A tree first floods, and so has a session between any two partners.
@@ -216,28 +207,6 @@ fn floods(scenario: &Scenario) -> bool {
     matches!(scenario.strategy.name(), "flood" | "tree")
 }
 
-/// Whether nothing lowers the peak of a flood. With 80 % of its nodes killed, for example, a run
-/// needs a third of the memory.
-fn is_unhindered(scenario: &Scenario, topology: &BuiltTopology) -> bool {
-    let Scenario { workload, timeline, until, .. } = scenario;
-
-    let keeps_all_copies = timeline.0.iter().all(|entry| match entry {
-        Entry::At(_) | Entry::Delay(_) | Entry::Jitter(_) | Entry::Duplicate(_) => true,
-        Entry::Loss(rate) | Entry::Corrupt(rate) | Entry::Reorder(rate) => *rate == 0.0,
-        Entry::Incident(_) => false,
-    });
-    let all_relay = workload.non_relaying.is_none()
-        && workload.churn_per_second == 0.0
-        && workload.script.is_empty();
-    let has_plain_links = workload.bandwidth_source(topology).is_none()
-        && workload.regions.is_none()
-        && topology.particulars.links.is_empty();
-    let reaches_peak =
-        *until == Until::Quiet && scenario.time_limit() >= timeline.delay_max() * PEAK_HOPS;
-
-    keeps_all_copies && all_relay && has_plain_links && reaches_peak
-}
-
 /// The memory of the copies or offers in flight at the busiest hop of a flood.
 fn flooded_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
     let workload = &scenario.workload;
@@ -262,7 +231,7 @@ fn flooded_bytes(scenario: &Scenario, topology: &BuiltTopology) -> u64 {
 
 /// Roughly how many flooded messages are on a link at once.
 fn copies_per_link(scenario: &Scenario) -> u32 {
-    if scenario.strategy.name() == "tree" && scenario.warm_up > 0 {
+    if scenario.strategy.name() == "tree" && scenario.warm_up() > 0 {
         return 1;
     }
     let per_hop = scenario.timeline.delay_max().div_duration_f64(scenario.interval) as u32;
@@ -366,20 +335,12 @@ fn available_bytes() -> u64 {
 
 fn messages(scenario: &Scenario, nodes: u32) -> u64 {
     // The warm-up of a tree may have a message from each measured sender.
-    let is_extended = scenario.warm_up > 0 && scenario.strategy.name() == "tree";
-    let senders = if is_extended { scenario.messages.min(nodes) } else { 0 };
-    u64::from(scenario.messages) + u64::from(scenario.warm_up.max(senders))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn flood_may_end_before_its_peak() {
-        let plain = Scenario::default();
-        let topology = plain.build_topology(1).unwrap();
-        assert!(is_unhindered(&plain, &topology));
-        assert!(!is_unhindered(&Scenario { until: Until::Covered, ..plain }, &topology));
-    }
+    let warm_up = match scenario.warm_up() {
+        warm_up @ 1.. if scenario.strategy.name() == "tree" => {
+            warm_up.max(scenario.messages.min(nodes))
+        }
+        warm_up if scenario.strategy.learns() || scenario.workload.is_large() => warm_up,
+        _ => 0,
+    };
+    u64::from(scenario.messages) + u64::from(warm_up)
 }

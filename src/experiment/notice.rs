@@ -5,15 +5,10 @@ use std::path::PathBuf;
 /// A remark on an input or a results folder. It carries data only: the caller formats it.
 #[derive(Debug)]
 pub(crate) enum Notice {
-    /// The experiment file has no keys.
-    EmptyExperiment { path: PathBuf },
     /// This release rejects an input of stored runs, so they are merged without it.
     RejectedInput { file: String, reason: String },
     /// This release would refuse an input of stored runs, so it is read as their release did.
     OldReading { file: String, reason: String },
-    /// A relative path names one file in the working directory, which is `used`, and a different
-    /// one beside the experiment file.
-    Shadowed { used: PathBuf, ignored: PathBuf },
     /// The folder has runs but no record of their inputs, so the current `files` are assumed.
     Unverified { folder: PathBuf, files: Vec<PathBuf> },
     /// A table lacks these columns, so their values are unknown.

@@ -30,9 +30,6 @@ pub(crate) trait Observer: Sync {
     /// Called when `runs` runs are skipped because `folder` already holds their results.
     fn on_resume(&self, folder: &Path, runs: usize);
 
-    /// Called before simulations that may each need `needed_bytes`, more than is available.
-    fn on_low_memory(&self, needed_bytes: u64);
-
     /// Whether the work was cancelled.
     fn is_cancelled(&self) -> bool {
         self.cancellation().load(Ordering::SeqCst)

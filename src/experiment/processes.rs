@@ -4,7 +4,7 @@
 //! The nodes drop and delay their own datagrams, as with `inject-faults`. No delay is added unless
 //! the scenario sets one or has regions, or the case is compared with the simulator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use gossip_sim::analysis::accounting::{Accounting, IdleRate};
 use gossip_sim::analysis::metrics::{Delivery, Message, Spread};
 use gossip_sim::analysis::run_metrics::{Account, RunMetrics};
 use gossip_sim::analysis::statistics::Proportion;
-use gossip_sim::analysis::trace::Trace;
+use gossip_sim::analysis::trace::{Lacks, NodeState, Trace, TraceNode};
 use gossip_sim::simulator::Action;
 use gossip_sim::simulator::experiment::{Experiment, IdleWindow, Plan, Workload};
 use gossip_sim::topology::Graph;
@@ -124,7 +124,10 @@ fn run_one(
     {
         accounting.idle = network.measure_idle(window);
     }
-    let metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
+    let mut metrics = RunMetrics::of(account, &accounting, &experiment.spreading);
+    if forgets_deliveries(&plan.actions) {
+        metrics.forget_arrivals();
+    }
     let hop_times_us = traces.iter().map(Trace::hop_times_us).collect();
 
     let short = metrics.messages.iter().find(|message| message.reached < message.nodes);
@@ -133,6 +136,8 @@ fn run_one(
         id: it.id,
         reached: it.reached,
         nodes: it.nodes,
+        is_cut_off: network.sent.len() as u32 == plan.messages
+            && network.are_others_cut_off(&traces, &experiment),
     });
     let refused = plan.messages.saturating_sub(network.sent.len() as u32);
     let after = clock::now().monotonic.since(network.began);
@@ -140,6 +145,19 @@ fn run_one(
         shortfall.or((refused > 0).then_some(Shortfall::Unsent { after, messages: refused }));
 
     Ok(Run { planned, metrics, shortfall, hop_times_us, version: Run::THIS_VERSION })
+}
+
+/// Whether a node crashes after a message was sent, and restarts. It then reports the time of its
+/// second delivery, and nobody knows that of its first.
+fn forgets_deliveries(actions: &[(Duration, Action)]) -> bool {
+    let actions = actions.iter().map(|(_, action)| action);
+    let mut crashed = BTreeSet::new();
+    actions.skip_while(|action| !matches!(action, Action::Send { .. })).any(|action| {
+        if let Action::Crash(node) = action {
+            crashed.insert(node);
+        }
+        matches!(action, Action::Start(node) if crashed.contains(node))
+    })
 }
 
 /// A running network, which is stopped on drop.
@@ -400,7 +418,8 @@ impl<'a> Network<'a> {
     }
 
     /// Waits until the messages have caused no traffic for a while, anti-entropy has settled, no
-    /// copy or acknowledgement is outstanding and, with repair on, every node has every message.
+    /// copy or acknowledgement is outstanding and, with repair on, every node has every message or
+    /// is cut off.
     /// Gives up at the time limit. Returns whether the network was quiet in the end.
     fn wait_until_quiet(&self, experiment: &Experiment) -> bool {
         let began = clock::now().monotonic;
@@ -422,7 +441,9 @@ impl<'a> Network<'a> {
 
             let is_quiet = !now.is_busy() && last == sent && time >= settles_at;
             let is_everywhere = now.nodes.values().all(|node| node.messages >= self.all_sent);
-            if (is_quiet && (is_everywhere || !experiment.spreading.repair))
+            let is_cut_off =
+                || self.traces().is_ok_and(|it| self.are_others_cut_off(&it, experiment));
+            if (is_quiet && (is_everywhere || !experiment.spreading.repair || is_cut_off()))
                 || self.observer.is_cancelled()
                 || time.since(began) >= self.quiet_timeout
             {
@@ -432,6 +453,32 @@ impl<'a> Network<'a> {
             last = sent;
             self.observer.sleep(quiet_period);
         }
+    }
+
+    /// Whether some nodes lack a message, and no way is left from a node that has it to any of them.
+    fn are_others_cut_off(&self, traces: &[Trace], experiment: &Experiment) -> bool {
+        let is_confined = |trace: &Trace| {
+            let node = |id: NodeId| trace.nodes.iter().find(|it| it.node == id);
+            let offers = |id: NodeId| {
+                let relays = id == trace.origin || !self.workload.non_relaying.contains(&id.0);
+                relays && node(id).is_some_and(|it| it.receipt.is_some())
+            };
+            let is_out_of_reach = |it: &TraceNode| {
+                let links = trace.links.iter().filter(|link| [link.u, link.v].contains(&it.node));
+                let mut ends = links.flat_map(|link| [link.u, link.v]);
+                it.lacks == Some(Lacks::CutOff)
+                    || (!experiment.spreading.healing && !ends.any(offers))
+            };
+
+            let is_gone =
+                |it: &&TraceNode| matches!(it.state, NodeState::Down | NodeState::Removed);
+            let mut lacking = trace.nodes.iter().filter(|it| !is_gone(it) && it.receipt.is_none());
+            trace.nodes.iter().any(|it| it.receipt.is_some())
+                && lacking.all(|it| it.state == NodeState::Up && is_out_of_reach(it))
+        };
+
+        let is_short = |trace: &Trace| trace.figures.coverage.have < trace.figures.coverage.nodes;
+        traces.iter().any(is_short) && traces.iter().all(is_confined)
     }
 
     /// Keeps a quiet network running to measure its idle traffic. Returns `None` if a node does not

@@ -55,25 +55,8 @@ impl Runner<'_> {
         runs: &[PlannedRun],
         on_run: impl FnMut(Run) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        self.check_memory(cases, runs)?;
+        check_memory(cases, runs)?;
         self.execute(cases, runs, on_run)
-    }
-
-    /// Refuses simulations that cannot fit into the memory, and warns once if some may not.
-    fn check_memory(self, cases: &[Case], runs: &[PlannedRun]) -> Result<(), Error> {
-        let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
-        let pending = pending.into_iter().map(|case| &cases[case]);
-
-        let mut doubtful = None;
-        for case in pending.filter(|case| case.backend == Backend::Simulator) {
-            case.check_memory(memory::Extent::WithIdleRate)?;
-            doubtful = doubtful.max(memory::doubtful_bytes(&case.scenario, &case.topology));
-        }
-
-        if let Some(bytes) = doubtful {
-            self.observer.on_low_memory(bytes);
-        }
-        Ok(())
     }
 
     fn execute(
@@ -90,7 +73,7 @@ impl Runner<'_> {
 
     /// Estimates how long `runs` take, by timing an evenly spaced sample of them.
     pub(crate) fn estimate(self, cases: &[Case], runs: &[PlannedRun]) -> Result<Duration, Error> {
-        self.check_memory(cases, runs)?;
+        check_memory(cases, runs)?;
 
         let mut total = Duration::ZERO;
         for (backend, parallelism) in [(Backend::Simulator, cores()), (Backend::Processes, 1)] {
@@ -173,6 +156,12 @@ impl Runner<'_> {
             }
         })
     }
+}
+
+/// Refuses simulations that do not fit in memory.
+fn check_memory(cases: &[Case], runs: &[PlannedRun]) -> Result<(), Error> {
+    let pending: BTreeSet<usize> = runs.iter().map(|run| run.case).collect();
+    pending.into_iter().try_for_each(|case| cases[case].check_memory(memory::Extent::WithIdleRate))
 }
 
 fn cores() -> usize {

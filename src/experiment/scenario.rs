@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::{PartnerChoice, RELAYS_MAX, Spreading, StrategyChoice};
+use gossip_sim::simulator::experiment::script::Operation;
 use gossip_sim::simulator::experiment::{Chosen, Experiment, Incident, Seeds, Until};
+use gossip_sim::topology::file::Release;
 use serde::Deserialize;
 
 use super::error::{Error, ScenarioError};
 use super::inputs::Input;
-use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::timeline::{self, Schedule, Timeline};
 use super::topology::{BuiltTopology, TopologySpec};
@@ -21,21 +22,26 @@ pub(crate) mod defaults;
 
 /// The number of nodes unless the scenario or a topology file says otherwise.
 pub(crate) const NODES_DEFAULT: u32 = 1_000;
+/// The same if processes run the scenario.
+pub(crate) const PROCESSES_DEFAULT: u32 = 32;
+/// The number of unmeasured messages, if they change anything: see [`Scenario::warm_up()`].
+const WARM_UP_DEFAULT: u32 = 1;
 /// The valid values of [`Scenario::num_nodes`].
 pub(crate) const NODES: RangeInclusive<u32> = 1..=1_000_000;
 /// The valid values of [`Scenario::messages`].
 pub(crate) const MESSAGES: RangeInclusive<u32> = 1..=100_000;
-/// The valid values of [`Scenario::warm_up`].
+/// The valid numbers of unmeasured messages.
 pub(crate) const WARM_UP: RangeInclusive<u32> = 0..=100_000;
 
 /// The keys of a scenario, apart from those of its [`WorkloadSpec`] and [`Timeline`].
-const KEYS: [&str; 22] = [
+const KEYS: [&str; 23] = [
     "strategy",
     "topology",
     "undirected",
     "largest-piece",
     "separator",
     "columns",
+    "map-column",
     "header",
     "encoding",
     "num-nodes",
@@ -71,15 +77,18 @@ pub(crate) struct Scenario {
     /// Which nodes are linked.
     #[serde(flatten)]
     pub(crate) topology: TopologySpec,
-    /// The number of nodes; `None` is [`NODES_DEFAULT`], or the size of a topology file.
+    /// The number of nodes; `None` is `default_nodes`, or the size of a topology file.
     #[serde(deserialize_with = "num_nodes")]
     pub(crate) num_nodes: Option<u32>,
+    /// [`NODES_DEFAULT`], or [`PROCESSES_DEFAULT`].
+    #[serde(skip)]
+    pub(crate) default_nodes: u32,
     /// The number of measured messages.
     #[serde(deserialize_with = "messages")]
     pub(crate) messages: u32,
     /// The number of unmeasured messages sent first.
     #[serde(deserialize_with = "warm_up")]
-    pub(crate) warm_up: u32,
+    pub(crate) warm_up: Option<u32>,
     /// The origin of all messages; `None` draws one for each.
     #[serde(deserialize_with = "origin")]
     pub(crate) from: Option<u32>,
@@ -115,7 +124,7 @@ pub(crate) struct Scenario {
 deserializers! {
     num_nodes -> Option<u32> = |text| integer(text, NODES).map(Some);
     messages -> u32 = |text| integer(text, MESSAGES);
-    warm_up -> u32 = |text| integer(text, WARM_UP);
+    warm_up -> Option<u32> = |text| integer(text, WARM_UP).map(Some);
     origin -> Option<u32> = |text| integer(text, 1..=u32::MAX).map(Some);
     interval -> Duration = value::event_time;
     time -> Option<Duration> = |text| value::simulated_time(text).map(Some);
@@ -126,17 +135,19 @@ deserializers! {
 
 impl Default for Scenario {
     fn default() -> Self {
+        let Experiment { messages, interval, relays, until, .. } = Experiment::default();
         Self {
             strategy: StrategyChoice::default(),
             topology: TopologySpec::default(),
             num_nodes: None,
-            messages: 1,
-            warm_up: 0,
+            default_nodes: NODES_DEFAULT,
+            messages,
+            warm_up: None,
             from: None,
-            interval: Duration::from_millis(10),
-            relays: 1,
+            interval,
+            relays,
             spreading: SpreadingSpec::default(),
-            until: Until::Quiet,
+            until,
             time_limit: None,
             graph_seed: None,
             noise_seed: None,
@@ -147,9 +158,16 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// Whether every node must get every message. A node may be cut off by non-relaying ones.
-    pub(crate) fn promises_delivery(&self) -> bool {
-        self.spreading.repair && self.workload.non_relaying.is_none()
+    /// The number of unmeasured messages. They are sent only if they let a tree form or congestion
+    /// windows open. A script says itself what is sent.
+    pub(crate) fn warm_up(&self) -> u32 {
+        self.warm_up.unwrap_or(if self.workload.script.is_empty() { WARM_UP_DEFAULT } else { 0 })
+    }
+
+    /// Whether a script drops a datagram. The playground numbers those in a healing network, unless
+    /// it says otherwise.
+    pub(super) fn names_datagram(&self) -> bool {
+        self.workload.script.iter().any(|step| matches!(step.operation, Operation::Drop { .. }))
     }
 
     /// Whether any node crashes, leaves, pauses or is cut off.
@@ -165,7 +183,7 @@ impl Scenario {
     }
 
     /// The strategy at the start, and those that events switch to.
-    pub(super) fn strategies(&self) -> impl Iterator<Item = StrategyChoice> {
+    pub(crate) fn strategies(&self) -> impl Iterator<Item = StrategyChoice> {
         let later = self.incidents().filter_map(|incident| match incident {
             Incident::SetStrategy(strategy) => Some(strategy),
             _ => None,
@@ -229,7 +247,7 @@ impl Scenario {
             }
             None => topology.build(
                 *num_nodes,
-                NODES_DEFAULT,
+                self.default_nodes,
                 spreading,
                 latencies,
                 self.seeds(seed).graph,
@@ -260,10 +278,10 @@ impl Scenario {
             return Err(ScenarioError::AddWithGlobalPartners);
         }
 
-        Ok(Experiment {
+        let mut experiment = Experiment {
             seeds: self.seeds(seed),
             messages: self.messages,
-            warm_up: self.warm_up,
+            warm_up: self.warm_up(),
             from: self.from,
             interval: self.interval,
             relays: self.relays,
@@ -275,6 +293,14 @@ impl Scenario {
             incidents,
             until: self.until,
             within: limit,
-        })
+        };
+        experiment.fit_rounds(self.longest_rtt(&experiment));
+        Ok(experiment)
+    }
+
+    /// The longest RTT in a run of this scenario.
+    pub(super) fn longest_rtt(&self, experiment: &Experiment) -> Duration {
+        let of_regions = self.workload.matrix().map(|matrix| matrix.range().1);
+        experiment.longest_rtt(of_regions, self.workload.node_options.batch)
     }
 }

@@ -8,7 +8,7 @@ use gossip_sim::analysis::run_metrics::RunMetrics;
 use gossip_sim::simulator::experiment::{Ending, IdleWindow, Outcome, Running};
 use gossip_sim::simulator::{Simulation, Violation};
 
-use super::case::{Case, PlannedRun, Run, Shortfall};
+use super::case::{Case, PlannedRun, Run, Shortfall, refusal};
 use super::error::Error;
 use super::observer::{Observer, unless_cancelled};
 
@@ -52,6 +52,7 @@ pub(super) fn run(
     }
 
     let mut accounting = running.accounting();
+    refusal::check_drops(case, &accounting)?;
     let idle_window = case.idle_window(planned.seed, &experiment, &workload);
     let mut simulation = running.into_simulation();
     if let Some(window) = idle_window.filter(|_| outcome.ending == Ending::Quiet) {
@@ -124,8 +125,11 @@ pub(crate) fn shortfall(outcome: &Outcome) -> Option<Shortfall> {
             id: message.id,
             reached: message.reached,
             nodes: message.nodes,
+            is_cut_off: outcome.ending == Ending::Quiet && outcome.unsent == 0,
         },
         None if outcome.unsent > 0 => Shortfall::Unsent { after, messages: outcome.unsent },
+        // A node that had every message has restarted, and is cut off now.
+        None if outcome.ending == Ending::Quiet => return None,
         None => Shortfall::Unrecovered { after },
     })
 }

@@ -12,20 +12,21 @@ use serde::de::value::{Error as DeError, MapDeserializer};
 use super::case::{Backend, Case};
 use super::error::{Error, FileError, InputKind, Limit};
 use super::inputs::{self, Input, Inputs};
-use super::scenario::{NODES_DEFAULT, Scenario};
+use super::scenario::{PROCESSES_DEFAULT, Scenario};
 use super::timeline::Entry;
 use super::topology::BuiltTopology;
 use super::workload::{RegionSource, TableOptions};
 use super::{gaps, memory};
 
 /// The keys that [`Scenario::build_topology`] depends on.
-const TOPOLOGY_KEYS: [&str; 12] = [
+const TOPOLOGY_KEYS: [&str; 13] = [
     "topology",
     "num-nodes",
     "undirected",
     "largest-piece",
     "separator",
     "columns",
+    "map-column",
     "header",
     "encoding",
     "partners",
@@ -246,6 +247,9 @@ impl Sweep {
                     scenario.messages = script::message_count(&self.script);
                     scenario.workload.script = Arc::clone(&self.script);
                 }
+                if self.backends.contains(&Backend::Processes) {
+                    scenario.default_nodes = PROCESSES_DEFAULT;
+                }
                 Ok(Combination { scenario, values, topology_key })
             }
             Err(error) => Err(FileError::Conflict { values, reason: error.to_string() }),
@@ -267,7 +271,7 @@ fn generated_nodes(combinations: &[Combination<'_>]) -> u64 {
     let mut generated = BTreeMap::new();
     for Combination { scenario, topology_key, .. } in combinations {
         if !scenario.topology.is_file() {
-            let nodes = scenario.num_nodes.unwrap_or(NODES_DEFAULT);
+            let nodes = scenario.num_nodes.unwrap_or(scenario.default_nodes);
             generated.insert(topology_key, u64::from(nodes));
         }
     }

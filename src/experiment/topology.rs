@@ -8,14 +8,13 @@ use std::path::Path;
 use gossip_protocol::{NodeRanges, PartnerChoice};
 use gossip_sim::topology::file::link_traits::{HostBandwidth, LinkTraits};
 use gossip_sim::topology::file::{
-    self, Columns, Dialect, Encoding, Gap, GraphError, ImportError, ImportOptions, Imported, Limit,
-    Particulars, Separator, Told, Warning,
+    self, ColumnMap, Columns, Dialect, Encoding, Gap, GraphError, ImportError, ImportOptions,
+    Imported, Limit, Particulars, Release, Separator, Told, Warning,
 };
 use gossip_sim::topology::{self, Adapted, Graph, Kind};
 use serde::Deserialize;
 
 use super::error::{FileReading, TopologyError};
-use super::release::Release;
 use super::spreading::SpreadingSpec;
 use super::workload::latency_matrix::TableOptions;
 use crate::settings::value::{self, ValueError, deserializers};
@@ -45,6 +44,9 @@ pub(crate) struct TopologySpec {
     /// The columns of an edge list that hold the nodes.
     #[serde(deserialize_with = "columns")]
     pub(crate) columns: Option<Columns>,
+    /// What the columns or attributes of a file hold, if their names do not say so.
+    #[serde(deserialize_with = "map_column")]
+    pub(crate) map_column: Option<ColumnMap>,
     /// Whether an edge list has a header.
     #[serde(deserialize_with = "header")]
     pub(crate) header: Option<bool>,
@@ -57,6 +59,7 @@ deserializers! {
     boolean -> bool = value::boolean;
     separator -> Option<Separator> = |text| text.parse().map(Some);
     columns -> Option<Columns> = |text| text.parse().map(Some);
+    map_column -> Option<ColumnMap> = |text| text.parse().map(Some);
     header -> Option<bool> = |text| yes_or_no(text).map(Some);
     encoding -> Option<Encoding> = |text| text.parse().map(Some);
     words -> Vec<String> = |text| {
@@ -92,6 +95,8 @@ pub(crate) struct BuiltTopology {
     pub(crate) watched: Kind,
     /// What the user should know about how it was made.
     pub(crate) notes: Vec<Note>,
+    /// The contents of its file, if earlier releases read them differently.
+    pub(crate) contents: Option<Vec<u8>>,
 }
 
 /// A remark on a topology. `file` is the path as given, or `stdin`.
@@ -175,7 +180,17 @@ impl TopologySpec {
 
         let kind = kind.for_nodes(nodes);
         let particulars = Particulars::default();
-        Ok(BuiltTopology { kind, graph, particulars, hosts: Vec::new(), partners, watched, notes })
+        let hosts = Vec::new();
+        Ok(BuiltTopology {
+            kind,
+            graph,
+            particulars,
+            hosts,
+            partners,
+            watched,
+            notes,
+            contents: None,
+        })
     }
 
     /// Builds the topology from the contents of the file at `path`.
@@ -191,9 +206,9 @@ impl TopologySpec {
         let partners = spreading.partners(Kind::FromFile, 0);
         let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into());
         let options = self.import_options(nodes, latencies);
-        let imported = match options.is_legacy {
+        let imported = match options.release <= Release::V0_1_9 {
             true => import_as_stored(bytes, &name, options).map_err(|error| (error, None)),
-            false => import(bytes, &name, options),
+            false => import_sized(bytes, &name, options, nodes),
         };
         let Imported { graph, particulars, hosts, dialect, changes, warnings, gaps, .. } = imported
             .map_err(|(error, reading)| TopologyError::Parse {
@@ -202,6 +217,7 @@ impl TopologySpec {
                 reading,
             })?;
 
+        let contents = (dialect.since == Release::Current).then(|| bytes.to_vec());
         let mut notes = vec![Note::Read { file: file.clone(), dialect }];
         let changed = |change| Note::Changed { file: file.clone(), change };
         notes.extend(changes.into_iter().map(changed));
@@ -210,8 +226,16 @@ impl TopologySpec {
         notes.extend(gaps.into_iter().map(|gap| Note::Gap { file: file.clone(), gap }));
 
         let kind = Kind::FromFile;
-        let topology =
-            BuiltTopology { kind, graph, particulars, hosts, partners, watched: kind, notes };
+        let topology = BuiltTopology {
+            kind,
+            graph,
+            particulars,
+            hosts,
+            partners,
+            watched: kind,
+            notes,
+            contents,
+        };
         let found = topology.nodes();
         match nodes {
             Some(requested) if requested != found => {
@@ -224,8 +248,16 @@ impl TopologySpec {
     /// The options for reading a topology file that are set, each with its value. That of a flag is
     /// empty.
     pub(crate) fn file_options(&self) -> Vec<(&'static str, String)> {
-        let Self { words: _, undirected, largest_piece, separator, columns, header, encoding } =
-            self;
+        let Self {
+            words: _,
+            undirected,
+            largest_piece,
+            separator,
+            columns,
+            map_column,
+            header,
+            encoding,
+        } = self;
         let options = [
             ("undirected", undirected.then(String::new)),
             ("largest-piece", largest_piece.then(String::new)),
@@ -236,6 +268,7 @@ impl TopologySpec {
                     .as_ref()
                     .map(|it| format!("{},{}", it.ends()[0], it.ends()[1]).replace('`', "")),
             ),
+            ("map-column", map_column.as_ref().map(ColumnMap::to_string)),
             ("header", header.map(|it| if it { "yes" } else { "no" }.into())),
             ("encoding", encoding.map(|it| it.to_string())),
         ];
@@ -248,15 +281,31 @@ impl TopologySpec {
         options.largest_piece = self.largest_piece;
         options.separator = self.separator;
         options.columns = self.columns.clone();
+        options.map = self.map_column.clone().unwrap_or_default();
         options.header = self.header;
         options.encoding = self.encoding;
         options.latency_column = latencies.column.clone();
         options.latency_unit = latencies.unit;
         options.round_trip = latencies.round_trip;
         options.is_size_known = nodes.is_some();
-        options.is_legacy = latencies.release < Release::Current;
+        options.release = latencies.release;
         options
     }
+}
+
+/// Like [`import`]. If the number of `nodes` says so, names in another letter case are other nodes.
+fn import_sized(
+    bytes: &[u8],
+    name: &str,
+    options: ImportOptions,
+    nodes: Option<u32>,
+) -> Result<Imported, (ImportError, Option<Box<FileReading>>)> {
+    let exact = nodes.and_then(|nodes| {
+        let mut options = options.clone();
+        options.is_case_sensitive = true;
+        import(bytes, name, options).ok().filter(|it| it.graph.node_count() == nodes as usize)
+    });
+    exact.map_or_else(|| import(bytes, name, options), Ok)
 }
 
 /// Imports a file. If its graph is refused, the error comes with how the file was read.
@@ -327,13 +376,21 @@ impl BuiltTopology {
             partners: spreading.partners(Kind::FromFile, 0),
             watched: Kind::FromFile,
             notes: Vec::new(),
+            contents: None,
         }
+    }
+
+    /// How its file was read, if it has one.
+    pub(crate) fn dialect(&self) -> Option<&Dialect> {
+        self.notes.iter().find_map(|note| match note {
+            Note::Read { dialect, .. } => Some(dialect),
+            _ => None,
+        })
     }
 
     /// Whether the latencies are in an attribute that releases 0.1.x did not apply, such as `delay`.
     pub(super) fn has_new_latencies(&self) -> bool {
-        let is_new = |note: &Note| matches!(note, Note::Read { dialect, .. } if dialect.latency_source.is_some());
-        self.notes.iter().any(is_new)
+        self.dialect().is_some_and(|dialect| dialect.since == Release::V0_2_0)
     }
 
     /// The topology as it is if the latencies of its file are not applied.
@@ -344,7 +401,14 @@ impl BuiltTopology {
             *link != LinkTraits::default()
         });
         let graph = self.graph.clone();
-        Self { graph, particulars, hosts: self.hosts.clone(), notes: Vec::new(), ..*self }
+        Self {
+            graph,
+            particulars,
+            hosts: self.hosts.clone(),
+            notes: Vec::new(),
+            contents: None,
+            ..*self
+        }
     }
 
     /// The number of nodes, unless the topology is [unknown](Self::unknown).
@@ -359,7 +423,8 @@ impl BuiltTopology {
 
     /// Whether there are links, and a file gives each its latency.
     pub(crate) fn has_all_latencies(&self) -> bool {
-        let given = self.particulars.links.iter().filter(|(_, link)| link.latency.is_some());
+        let given =
+            self.particulars.links.iter().filter(|((a, b), link)| a < b && link.latency.is_some());
         given.count() >= self.graph.edge_count().max(1)
     }
 

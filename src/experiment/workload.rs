@@ -36,11 +36,12 @@ pub(crate) static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     OWN_KEYS.into_iter().chain(node_options::without_disk().map(|key| key.name)).collect()
 });
 /// The [`KEYS`] that are not node options.
-pub(crate) const OWN_KEYS: [&str; 16] = [
+pub(crate) const OWN_KEYS: [&str; 17] = [
     "size",
     "hosts",
     "uplink",
     "downlink",
+    "queue",
     "regions",
     "round-trip",
     "latency-unit",
@@ -93,6 +94,8 @@ pub(crate) struct WorkloadSpec {
     pub(crate) hosts: Option<Hosting>,
     pub(crate) uplink: Option<Bandwidths>,
     pub(crate) downlink: Option<Bandwidths>,
+    /// How much traffic the queues of these links hold; `None` is that of an access link.
+    pub(crate) queue: Option<Duration>,
     pub(crate) regions: Option<RegionSource>,
     /// How to read the table of `regions`.
     pub(crate) table_options: TableOptions,
@@ -132,6 +135,7 @@ impl WorkloadSpec {
             "hosts" => self.hosts = Some(value::keyword(text, &HOSTINGS)?),
             "uplink" => self.uplink = Some(syntax::bandwidths(text)?),
             "downlink" => self.downlink = Some(syntax::bandwidths(text)?),
+            "queue" => self.queue = Some(value::delay(text)?),
             "regions" => self.regions = Some(syntax::regions(text)?),
             "round-trip" => self.table_options.round_trip = Some(yes_or_no(text)?),
             "latency-unit" => self.table_options.unit = Some(syntax::latency_unit(text)?),
@@ -294,10 +298,12 @@ impl WorkloadSpec {
             }
         }
 
-        if let (Some(LatencyMatrix { names, .. }), Some(placement)) = (self.matrix(), placement) {
-            if let Some(class) = placement.iter().find(|class| !names.contains(&class.value)) {
+        if let (Some(matrix), Some(placement)) = (self.matrix(), placement) {
+            if let Some(class) =
+                placement.iter().find(|class| matrix.region(&class.value).is_none())
+            {
                 let name = class.value.clone();
-                let known = names.clone();
+                let known = matrix.names.clone();
                 return Err(WorkloadError::UnknownRegion { name, known });
             }
             if !placement.covers(nodes) {
@@ -339,7 +345,7 @@ impl WorkloadSpec {
 
         if let (Some(matrix), Some(classes)) = (self.matrix(), self.region_classes()) {
             let index = |name: Option<&String>| {
-                matrix.names.iter().position(|it| Some(it) == name).expect("each node is placed")
+                name.and_then(|name| matrix.region(name)).expect("each node is placed")
             };
             let of_nodes = classes.assign(nodes, seed ^ REGION_STREAM).into_iter().map(index);
             workload.regions =
@@ -360,7 +366,11 @@ impl WorkloadSpec {
 
     /// The hosts of the topology file, except in the directions that the options set.
     fn hosts(&self, topology: &BuiltTopology, nodes: u32, seed: u64) -> Hosts {
-        let shaper = |bits: Option<NonZeroU64>| bits.map(|bits| Shaper::access_link(bits.get()));
+        let shaper = |bits: Option<NonZeroU64>| {
+            let shaper = Shaper::access_link(bits?.get());
+            Some(self.queue.map_or(shaper, |time| shaper.with_queue_of(time)))
+        };
+
         let mut all = vec![Host::default(); nodes as usize];
         for (node, bandwidth) in &topology.hosts {
             let host = &mut all[*node as usize - 1];

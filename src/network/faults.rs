@@ -6,6 +6,7 @@
 //! The record also stores when each fault was active and when nodes were paused or down, so that a
 //! trace can show the network as it was when the message spread.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use gossip_node::control::Request;
@@ -188,13 +189,12 @@ pub(super) fn of_sender(rules: &[FaultRule], node: NodeId) -> Vec<FaultRule> {
 /// Converts link properties to rules, with one rule for all links of a node that are alike.
 pub(super) fn link_rules(particulars: &Particulars) -> Vec<FaultRule> {
     let mut rules: Vec<FaultRule> = Vec::new();
-    let mut both_ways: Vec<(u32, u32, LinkTraits)> = Vec::new();
-    for ((a, b), properties) in &particulars.links {
-        both_ways.extend([(*a, *b, *properties), (*b, *a, *properties)]);
-    }
-    both_ways.sort_by_key(|(from, to, _)| (*from, *to));
+    let links = || particulars.links.iter().copied();
+    // A direction that has properties of its own replaces those of the opposite one.
+    let opposite = links().map(|((a, b), properties)| ((b, a), properties));
+    let both_ways: BTreeMap<(u32, u32), LinkTraits> = opposite.chain(links()).collect();
 
-    for (from, to, LinkTraits { latency, jitter, loss, bandwidth }) in both_ways {
+    for ((from, to), LinkTraits { latency, jitter, loss, bandwidth }) in both_ways {
         let delay = latency.unwrap_or_default();
         let effect = Effect { loss, delay, jitter, bandwidth, ..Effect::default() };
         let of_sender = rules.iter_mut().rev().take_while(|rule| rule.from == [(from, from)]);

@@ -112,6 +112,10 @@ impl Live {
         program: PathBuf,
         layout: Layout,
     ) -> Self {
+        let mut feed = Feed::new(layout);
+        let mut poller = Poller::default();
+        poller.open(&mut feed, record);
+
         let name = &record.name;
         Self {
             state,
@@ -119,8 +123,8 @@ impl Live {
             started_at: record.started_at,
             selector: if is_named { vec!["--network".into(), name.into()] } else { Vec::new() },
             program,
-            feed: Feed::new(layout),
-            poller: Poller::default(),
+            feed,
+            poller,
             nodes_allowed: 0,
             slow_motion: SlowMotion::default(),
             waiting: Vec::new(),

@@ -3,12 +3,20 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 
 use crate::harness::{Lab, finish};
 
-const NEW: &str = env!("CARGO_PKG_VERSION");
+/// The version that this build records with its runs.
+fn new_version() -> String {
+    let lab = Lab::new();
+    fs::write(lab.directory().join("a.toml"), "num-nodes = 4\nseeds = 1").unwrap();
+    lab.json("run-experiment a.toml")["versions"][0]["version"].as_str().unwrap().into()
+}
+
+static NEW: LazyLock<String> = LazyLock::new(new_version);
 
 /// A lab with a copy of the contents of a directory in `stored`.
 fn lab_with(name: &str) -> Lab {
@@ -47,7 +55,7 @@ fn lab_with_shards(experiment: &str, input: &str, version: &str) -> Lab {
     }
     for path in ["part-1/runs.csv", "part-2/runs.csv"].map(|it| lab.directory().join(it)) {
         let runs = fs::read_to_string(&path).unwrap();
-        fs::write(path, runs.replace(&format!(",{NEW}\n"), &format!(",{version}\n"))).unwrap();
+        fs::write(path, runs.replace(&format!(",{}\n", *NEW), &format!(",{version}\n"))).unwrap();
     }
     lab
 }
@@ -85,7 +93,7 @@ fn folder_with_rejected_inputs_merges() {
         let cases = results["cases"].as_array().unwrap();
         assert!(cases.iter().all(|case| case["figures"]["coverage"]["mean"] == 1.0), "{results}");
         let is_unknown = |case: &Value| case["description"].to_string().contains("unknown");
-        assert_eq!(cases.iter().map(is_unknown).collect::<Vec<_>>(), [true, true, true, false]);
+        assert_eq!(cases.iter().map(is_unknown).collect::<Vec<_>>(), [true, false, true, false]);
     }
     // New runs do need the inputs.
     lab.run("run-experiment results/experiment.toml --out new").fails_usage("run-experiment");
@@ -132,7 +140,12 @@ fn each_changed_default_keeps_runs_apart() {
         ("", "overlay", "/spreading/overlay", json!("healing")),
         ("overlay = 'fixed'\nsize = '5kB'", "hosts", "/workload/hosts", json!("shared")),
         ("overlay = 'fixed'\nbatch = '5ms'", "hosts", "/workload/hosts", json!("shared")),
-        ("churn = '1%/s'\nfrom = 1", "lead-in", "/workload/churn/lead_in_us", json!(0)),
+        (
+            "churn = '1%/s'\nfrom = 1\noverlay = 'healing'",
+            "lead-in",
+            "/workload/churn/lead_in_us",
+            json!(0),
+        ),
         ("overlay = 'fixed'\nmessages = 3\ninterval = '40s'", "time limit", "/run_count", json!(2)),
     ] {
         let lab = lab_with_shards(&format!("num-nodes = 4\n{keys}"), "", "0.1.9");
@@ -152,23 +165,24 @@ fn changed_reading_keeps_runs_apart() {
 
 #[test]
 fn unchanged_cases_combine_and_each_run_keeps_its_version() {
-    let lab = lab_with_shards("num-nodes = 8\nmessages = 3\nkill = 3", "", "0.1.9");
+    let lab =
+        lab_with_shards("num-nodes = 8\nmessages = 3\nkill = 3\noverlay = 'healing'", "", "0.1.9");
     let read = |name: String| fs::read_to_string(lab.directory().join(name)).unwrap();
 
     let resume = "run-experiment a.toml";
     for (line, out) in
         [("merge-results part-1 new", "all"), ("merge-results all", "again"), (resume, "part-1")]
     {
-        let results = warned(&lab, &format!("{line} --out {out}"), &["0.1.9", NEW]);
-        assert_eq!(results["versions"][1]["version"], NEW);
+        let results = warned(&lab, &format!("{line} --out {out}"), &["0.1.9", &NEW]);
+        assert_eq!(results["versions"][1]["version"], *NEW);
         for report in ["report.md", "report.html"] {
             let text = read(format!("{out}/{report}"));
-            assert!(text.contains("0.1.9") && text.contains(NEW), "{text}");
+            assert!(text.contains("0.1.9") && text.contains(&*NEW), "{text}");
         }
 
         let runs = read(format!("{out}/runs.csv"));
         let versions: Vec<&str> = runs.lines().filter_map(|row| row.rsplit(',').next()).collect();
-        assert_eq!(versions, ["version", "0.1.9", NEW]);
+        assert_eq!(versions, ["version", "0.1.9", &NEW]);
     }
 }
 
@@ -248,7 +262,7 @@ fn conditions_follow_the_version_of_the_runs() {
         fs::write(path("old/inputs.json"), manifest.replace(&from, &to)).unwrap();
         fs::write(path("old/inputs/1/input"), input).unwrap();
         let runs = fs::read_to_string(path("old/runs.csv")).unwrap();
-        fs::write(path("old/runs.csv"), runs.replace(NEW, version)).unwrap();
+        fs::write(path("old/runs.csv"), runs.replace(&*NEW, version)).unwrap();
         let description = lab.json("merge-results old --out new")["description"].to_string();
         assert!(description.contains(stated), "{version}: {description}");
     }
@@ -256,10 +270,42 @@ fn conditions_follow_the_version_of_the_runs() {
 
 #[test]
 #[ignore = "slow"]
-fn empty_experiment_runs_the_defaults() {
-    for text in ["", "# nothing yet\n"] {
-        let lab = Lab::new();
-        fs::write(lab.directory().join("a.toml"), text).unwrap();
-        assert_eq!(warned(&lab, "run-experiment a.toml --seeds 1", &["empty"])["run_count"], 1);
+fn each_default_of_0_2_0_keeps_runs_apart() {
+    for (keys, cause, stated) in [
+        ("kill = 3", "overlay", "healing overlay"),
+        ("partners = 'everybody'", "overlay", "fixed overlay"),
+        ("strategy = 'tree'", "warm-up", "1 message on 4 nodes"),
+        ("strategy = 'push-pull'\ndelay = '50ms'", "round", "round=100ms"),
+    ] {
+        let lab = lab_with_shards(&format!("num-nodes = 4\n{keys}"), "", "0.2.0");
+        assert_kept_apart(&lab, cause);
+
+        let merged = lab.json("merge-results part-1 part-2 --out all");
+        assert!(merged["description"].to_string().contains(stated), "{merged}");
+        assert_eq!(merged["run_count"], 2);
+    }
+}
+
+/// Release 0.2.0 made these folders, from inputs that are now refused or read differently.
+#[test]
+#[ignore = "slow"]
+fn folders_of_0_2_0_keep_their_figures() {
+    let lab = lab_with("inputs-54e73e1d");
+    for (name, last_delivery_ms, stated) in [
+        ("columns", 2.0, "1.0 ms per hop"),
+        ("shape", 2.0, "on 5 nodes"),
+        ("latency", 80.0, "80.0 ms per hop"),
+        ("capitals", 50.0, "unknown"),
+        ("empty", 12.0, "on 1000 nodes"),
+    ] {
+        for line in [
+            format!("merge-results {name} --out merged-{name}"),
+            format!("run-experiment {name}/experiment.toml --out {name}"),
+        ] {
+            let results = warned(&lab, &line, &["0.2.0"]);
+            let last_delivery = &results["cases"][0]["figures"]["last_delivery_us"]["mean"];
+            assert_eq!(*last_delivery, last_delivery_ms * 1e3, "{line}");
+            assert!(results["description"].to_string().contains(stated), "{line}: {results}");
+        }
     }
 }

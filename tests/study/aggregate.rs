@@ -137,3 +137,14 @@ fn errors_give_cause_and_advice() {
         assert_eq!(lab.run(args).code, Some(2), "{args}");
     }
 }
+
+#[test]
+fn default_round_lasts_two_rtts() {
+    let lab = Lab::new();
+    let run = |round| {
+        let line = "aggregate-network average --simulated full -n 101 --delay 40ms --seed 1";
+        lab.ok(&format!("{line} {round}"))
+    };
+    assert_eq!(run(""), run("--round 160ms"));
+    assert!(run("").contains("theory") && !run("--round 50ms").contains("theory"));
+}

@@ -113,7 +113,7 @@ fn payload_count_matches_the_captured_bytes() {
         for conditions in ["--repair off", "--interval 20ms", "--partition 50% --heal --at 3s"] {
             let json = lab.json(&format!(
                 "simulate random 6 -n 30 -m 10 --size {SIZE} --delay 40ms --uplink 50Mbit --seed 1 \
-                 --strategy {strategy} {conditions} --capture all.pcapng"
+                 --queue 10s --warm-up 0 --strategy {strategy} {conditions} --capture all.pcapng"
             ));
 
             let capture = fs::read(lab.directory().join("all.pcapng")).unwrap();

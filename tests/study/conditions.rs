@@ -296,11 +296,9 @@ fn runs_of_other_versions_are_described_by_their_options_only() {
     let unchanged = "overlay = 'fixed'\nhosts = 'separate'";
     write(&lab, "a.toml", &format!("{text}\nwarm-up = 1\nseeds = 1\n{unchanged}"));
     let new = description(&lab.json("run-experiment a.toml --out a"));
-    write(
-        &lab,
-        "a/runs.csv",
-        &read(&lab, "a/runs.csv").replace(env!("CARGO_PKG_VERSION"), "0.1.4"),
-    );
+    let runs = read(&lab, "a/runs.csv");
+    let version = runs.trim_end().rsplit(',').next().unwrap();
+    write(&lab, "a/runs.csv", &runs.replace(version, "0.1.4"));
     assert!(new.len() > 1, "{new:?}");
     for line in ["merge-results a --out b", "run-experiment a.toml --out a"] {
         assert_eq!(description(&lab.json(line)), new[..1]);

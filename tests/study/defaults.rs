@@ -165,24 +165,96 @@ fn crash_makes_no_shortcut_past_the_latencies_of_a_file() {
 }
 
 #[test]
-fn overlay_heals_only_if_nodes_fail_or_join() {
+fn overlay_is_fixed_whatever_the_faults() {
     for (options, expected) in [
         ("loss=10%", "fixed"),
-        ("kill=0%", "fixed"),
+        ("kill=3", "fixed"),
+        ("remove=3", "fixed"),
+        ("pause=3", "fixed"),
+        ("partition=3", "fixed"),
+        ("add=1", "fixed"),
+        ("non-relaying=3", "fixed"),
+        ("churn=1%/s", "fixed"),
         ("overlay=healing", "healing"),
-        ("kill=3 overlay=fixed", "fixed"),
-        ("kill=3", "healing"),
-        ("remove=3", "healing"),
-        ("pause=3", "healing"),
-        ("partition=3", "healing"),
-        ("add=1", "healing"),
-        ("non-relaying=3", "healing"),
-        ("churn=1%/s", "healing"),
+        ("strategy=push partners=everybody", "healing"),
     ] {
         let results = measure(&format!("num-nodes=6 repair=off {options}"), 2);
         assert_eq!(results["spreading"]["overlay"], expected, "{options}");
         assert!(results["description"][0].as_str().unwrap().contains(expected), "{options}");
     }
+}
+
+#[test]
+fn crash_does_not_shorten_a_ring() {
+    let results = measure("topology=circular num-nodes=400 from=1 delay=20ms kill=201", 2);
+    assert_eq!(mean(&results, "last_delivery_hop"), 199.0);
+    assert_eq!(mean(&results, "last_delivery_us"), 3_980_000.0);
+}
+
+#[test]
+fn nodes_that_are_cut_off_are_a_result() {
+    for (fault, coverage) in [("kill=3", 2.0 / 5.0), ("partition=4-6", 3.0 / 6.0)] {
+        let results = measure(&format!("topology=line num-nodes=6 from=1 {fault}"), 2);
+        assert_eq!(mean(&results, "coverage"), coverage, "{fault}");
+        assert!((coverage + mean(&results, "missed_cut_off") - 1.0).abs() < 1e-9, "{fault}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn processes_that_are_cut_off_are_a_result() {
+    let lab = Study::new("topology=line num-nodes=4 from=1 kill=3 world=processes", 1).lab;
+    let results = lab.json(&format!("run-experiment a.toml --ports-origin {}", lab.ports_origin()));
+    assert_eq!(mean(&results["cases"][0], "coverage"), 2.0 / 3.0);
+}
+
+/// A restarted process has forgotten when it first had the message.
+#[test]
+#[ignore = "slow"]
+fn restarted_processes_report_no_latency() {
+    let options = "topology=full num-nodes=3 from=1 kill=2@500ms start=2@1s world=processes";
+    let lab = Study::new(&format!("{options} partners=neighbours"), 1).lab;
+    let results = lab.json(&format!("run-experiment a.toml --ports-origin {}", lab.ports_origin()));
+    let case = &results["cases"][0];
+    assert_eq!(mean(case, "coverage"), 1.0);
+    assert_eq!(case["figures"]["last_delivery_us"]["mean"], Value::Null, "{case}");
+}
+
+#[test]
+fn healing_among_the_latencies_of_a_file_needs_a_delay() {
+    let options = "topology=file:line.csv from=1 kill=2 overlay=healing";
+    assert_refused(options, "--delay");
+    assert_eq!(mean(&measure(&format!("{options} delay=100ms"), 2), "coverage"), 1.0);
+}
+
+#[test]
+fn commands_and_files_give_the_same_figures() {
+    for strategy in ["flood", "push", "mongering", "push-pull", "tree", "mesh"] {
+        let study = Study::new(&format!("topology=random:6 num-nodes=20 strategy={strategy}"), 2);
+        let line = format!("compare-strategies random:6 -n 20 --strategies {strategy}");
+        let compared = study.lab.json(&format!("{line} --runs 2 --seed 1"));
+        let [single, by_file] =
+            study.runs().map(|run| serde_json::from_str::<Value>(&run.ok(strategy)).unwrap());
+
+        for metric in ["relative_message_redundancy", "last_delivery_us", "bytes_per_message"] {
+            let means = [&compared["cases"][0], &by_file["cases"][0]].map(|it| mean(it, metric));
+            assert_eq!(means, [mean(&single, metric); 2], "{metric} of {strategy}");
+        }
+        assert!(strategy != "tree" || mean(&single, "relative_message_redundancy") == 0.0);
+    }
+}
+
+#[test]
+fn hop_limit_ends_the_spread() {
+    let ring = "topology=circular num-nodes=20 repair=off";
+    for options in ["flood:ttl=3", "push:fanout=2,ttl=3", "flood:ttl=3 size=50kB"] {
+        let results = measure(&format!("{ring} strategy={options}"), 2);
+        assert_eq!(mean(&results, "coverage"), 7.0 / 20.0, "{options}");
+        assert_eq!(mean(&results, "last_delivery_hop"), 3.0, "{options}");
+    }
+
+    let repaired = measure("topology=circular num-nodes=20 strategy=flood:ttl=3", 2);
+    assert_eq!(mean(&repaired, "coverage"), 1.0);
 }
 
 #[test]
@@ -232,19 +304,48 @@ fn pushing_is_refused_where_it_is_no_model() {
 }
 
 #[test]
-fn aligned_feedback_must_fit_its_round() {
-    let base = "topology=full num-nodes=20 round-phase=aligned repair=off delay=100ms";
-    assert_refused(&format!("{base} strategy=mongering"), "round=400ms");
-    assert_refused(&format!("{base} strategy=mongering:round=200ms"), "round=400ms");
-    measure(&format!("{base} strategy=mongering:round=400ms"), 2);
+fn pushing_into_a_full_queue_is_refused() {
+    let base = "topology=random:8 num-nodes=12 size=50kB strategy=mesh:large=push repair=off";
+    for run in Study::new(&format!("{base} uplink=10Mbit"), 2).runs() {
+        assert!(run.code == Some(2) && run.stderr.contains("--queue"), "{run:?}");
+    }
+    for options in ["uplink=1Gbit", "uplink=10Mbit queue=10s"] {
+        assert_eq!(mean(&measure(&format!("{base} {options}"), 2), "coverage"), 1.0);
+    }
 }
 
 #[test]
-fn rounds_below_the_rtt_have_no_theory() {
-    for (delay, has_theory) in [("10ms", true), ("50ms", false)] {
-        let base = "topology=full num-nodes=101 strategy=mongering repair=off";
+fn default_round_lasts_two_rtts() {
+    let base = "topology=full num-nodes=20 round-phase=aligned repair=off";
+    for (links, round) in
+        [("delay=1ms", 100), ("delay=100ms", 400), ("delay=90ms jitter=10ms", 400)]
+    {
+        for strategy in ["mongering", "push-pull"] {
+            let [default, stated] = [String::new(), format!(":round={round}ms")]
+                .map(|round| measure(&format!("{base} {links} strategy={strategy}{round}"), 2));
+            assert_eq!(default["figures"], stated["figures"], "{strategy}, {links}");
+        }
+    }
+
+    let of_file = measure("topology=file:line.csv strategy=mongering", 2);
+    assert!(of_file["description"].to_string().contains("round=400ms"), "{of_file}");
+}
+
+/// The model leaves a residue of 20 %. Rounds of half an RTT would leave 4 %.
+#[test]
+#[ignore = "slow"]
+fn slow_links_do_not_raise_the_coverage_of_mongering() {
+    let results =
+        measure("topology=full num-nodes=300 strategy=mongering repair=off delay=100ms", 5);
+    assert!((0.72..0.87).contains(&mean(&results, "coverage")), "{results}");
+}
+
+#[test]
+fn short_rounds_have_no_theory() {
+    for (delay, has_theory) in [("25ms", true), ("26ms", false)] {
+        let base = "topology=full num-nodes=101 strategy=mongering:round=100ms repair=off";
         let lab = Study::new(&format!("{base} delay={delay}"), 1).lab;
-        let compare = "compare-strategies full -n 101 --strategies mongering --repair off --runs 1";
+        let compare = "compare-strategies full -n 101 --strategies mongering:round=100ms --repair off --runs 1";
 
         for line in [&format!("{compare} --delay {delay}"), "run-experiment a.toml"] {
             let theory = &lab.json(line)["cases"][0]["figures"]["coverage"]["theory"];
@@ -272,4 +373,27 @@ fn repair_reaches_the_nodes_that_were_down_at_the_start() {
     let results = measure("topology=random:4 num-nodes=20 from=1 churn=10%/s", 2);
     assert_eq!(mean(&results, "coverage"), 1.0);
     assert!(mean(&results, "last_delivery_us") > 1e6, "{results}");
+}
+
+#[test]
+fn empty_experiment_is_refused() {
+    let lab = Lab::new();
+    for text in ["", "# topology = 'line'\n\n"] {
+        fs::write(lab.directory().join("a.toml"), text).unwrap();
+        lab.run("run-experiment a.toml").fails_usage(text);
+    }
+}
+
+#[test]
+fn input_is_found_only_beside_its_experiment() {
+    let lab = Study::new("topology=file:line.csv from=1", 1).lab;
+    let path = |name| lab.directory().join(name);
+    fs::create_dir(path("other")).unwrap();
+    fs::copy(path("a.toml"), path("other/a.toml")).unwrap();
+    let missing = lab.run("run-experiment other/a.toml --check");
+    assert!(missing.code != Some(0) && missing.stderr.contains("line.csv"), "{missing:?}");
+
+    fs::write(path("other/line.csv"), LINE.replace("100ms", "10ms")).unwrap();
+    let results = lab.json("run-experiment other/a.toml --out out");
+    assert_eq!(mean(&results["cases"][0], "last_delivery_us"), 30_000.0);
 }

@@ -163,9 +163,10 @@ fn fails_without_survivors_even_without_repair() {
 #[test]
 fn repaired_large_message_counts_once() {
     let json = Lab::new().json(
-        "simulate star -n 7 --from 1 --size 50kB --uplink 10Mbit --strategy mesh:large=push --seed 1",
+        "simulate star -n 7 --from 1 --size 50kB --strategy mesh:large=push --warm-up 0 --seed 1 \
+         --partition 2-3 --heal --at 1s",
     );
-    // Six pushed payloads, and one more for each that the queue dropped.
+    // Six pushed payloads, and one more for each that the partition dropped.
     let repairs = json["repairs"].as_u64().unwrap();
     assert!(repairs > 0 && json["with_text"] == 6 + repairs, "{json}");
     assert_eq!(json["copies"], json["with_text"]);

@@ -30,7 +30,8 @@ fn push_matches_theory_at_any_age() {
 #[test]
 #[ignore = "slow"]
 fn overlay_heals_after_a_mass_crash_at_the_start() {
-    let command = "simulate random 5 -n 500 --repair off --kill 80% -m 30 --interval 1s --seeds 3";
+    let command = "simulate random 5 -n 500 --repair off --kill 80% -m 30 --interval 1s --seeds 3 \
+                   --overlay healing";
     for extra in ["", "--warm-up 1", "--settle 5s"] {
         let coverage = coverage(&Lab::new().json(&format!("{command} --seed 1 {extra}")));
         assert!((0.80..0.90).contains(&coverage), "{extra}: {coverage}");
@@ -167,7 +168,7 @@ fn message_does_not_wait_for_the_mesh_to_form() {
 #[ignore = "slow"]
 fn first_samples_follow_their_limit() {
     let command = "simulate random 3 -n 300 --kill 95% --repair off -m 10 --interval 30s \
-                   --time-limit 400s --seed 1 --seeds 5 --limit sample-max";
+                   --overlay healing --time-limit 400s --seed 1 --seeds 5 --limit sample-max";
     let [small, large] =
         [16, 64].map(|size| coverage(&Lab::new().json(&format!("{command}={size}"))));
     assert!(small < 0.7 && large > 0.8, "{small} and {large}");

@@ -100,7 +100,7 @@ fn predict(site: &Site, overlay: Overlay, rates: [Rates; HOSTS], delay_ms: u32) 
     let Overlay { topology, options } = overlay;
     let line = format!(
         "simulate {topology} {options} -n {HOSTS} --graph-seed {SEED} --from 1 --size {BYTES} \
-         --uplink {uplink} --downlink {downlink} --delay {delay_us}us --seed 1 \
+         --uplink {uplink} --downlink {downlink} --delay {delay_us}us --warm-up 0 --seed 1 \
          --seeds {SIMULATED_RUNS} --json"
     );
     let json: Value = serde_json::from_slice(&succeed(&mut gossip_network::command(site, &line))?)?;

@@ -111,6 +111,17 @@ impl RunMetrics {
         Self { values, messages: Vec::new() }
     }
 
+    /// Marks as unknown when and over how many hops the messages arrived.
+    #[doc(hidden)]
+    pub fn forget_arrivals(&mut self) {
+        for (figure, value) in metrics().zip(&mut self.values) {
+            let is_of_arrivals =
+                ["time_to_", "delivery_"].iter().any(|it| figure.name.contains(it));
+            *value = value.filter(|_| !is_of_arrivals && figure.name != "rounds");
+        }
+        self.messages.iter_mut().for_each(|message| message.reached_after.fill(None));
+    }
+
     /// Returns the named metric, or `None` if it is unknown or undefined for this run, such as the
     /// time to 100 % when some nodes were never reached.
     #[must_use]

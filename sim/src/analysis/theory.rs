@@ -55,16 +55,17 @@ pub struct Shape {
 pub fn laws(experiment: &Experiment, shape: &Shape) -> Vec<Law> {
     let effect = &experiment.effect;
     // All models assume a run that continues until spreading ends, on identical links, with no
-    // scheduled events and without duplication or corruption.
+    // scheduled events and without duplication, corruption or a hop limit.
+    let strategy_text = experiment.spreading.strategy.to_string();
     let is_modelled = experiment.until == Until::Quiet
         && experiment.incidents.is_empty()
         && experiment.links.is_empty()
+        && parameter(&strategy_text, "ttl").is_none()
         && (effect.duplicate, effect.corrupt) == (0.0, 0.0);
     if !is_modelled || experiment.has_short_rounds() {
         return Vec::new();
     }
 
-    let strategy_text = experiment.spreading.strategy.to_string();
     match strategy_text.split(':').next() {
         Some("flood") => flood_predictions(experiment, shape),
         Some("push") => push_predictions(experiment, shape, &strategy_text),
@@ -359,6 +360,8 @@ mod tests {
         assert_near(&predict("mongering:mode=pull", |_| {}), &[]);
         assert_near(&predict("mongering:fanout=2", |_| {}), &[]);
         assert_near(&predict("tree", |_| {}), &[]);
+        assert_near(&predict("push:ttl=3", |_| {}), &[]);
+        assert_near(&predict("flood:ttl=3", neighbours), &[]);
     }
 
     #[test]

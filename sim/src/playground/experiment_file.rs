@@ -24,7 +24,7 @@ pub(super) fn text(run: &Run) -> Result<String, Error> {
         ("delay", json!(format!("{}ms", run.delay_ms))),
     ];
     keys.extend(run.options().into_iter().map(|(name, value)| (name, json!(value))));
-    // The default of an experiment depends on its actions.
+    // Stated even if it is the default, so that the file does not depend on that.
     keys.extend(run.healing.then(|| ("overlay", json!("healing"))));
     keys.extend([
         ("time-limit", json!(format!("{}ms", last.at_ms + SETTLE_MS))),

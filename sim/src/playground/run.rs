@@ -14,8 +14,8 @@ use super::Error;
 use super::event::Layout;
 use crate::analysis::theory::{self, Law, Shape};
 use crate::simulator::Simulation;
-use crate::simulator::experiment::script::{self, DELAY_MS_MAX, Step, StrategyText};
-use crate::simulator::experiment::{Experiment, Seeds, Workload};
+use crate::simulator::experiment::script::{self, DELAY_MS_MAX, Operation, Step, StrategyText};
+use crate::simulator::experiment::{Experiment, RTTS_PER_ROUND, Seeds, Workload};
 use crate::topology::file::Particulars;
 use crate::topology::{self, Graph, Kind};
 
@@ -26,13 +26,18 @@ pub const LINKS_MAX: usize = 2_016;
 /// The most simulated time of a run.
 pub(super) const DURATION_MAX: Duration = Duration::from_secs(600);
 /// The options for reading a topology file.
-const FILE_OPTIONS: [&str; 6] =
-    ["undirected", "largest-piece", "separator", "columns", "header", "encoding"];
+const FILE_OPTIONS: [&str; 7] =
+    ["undirected", "largest-piece", "separator", "columns", "map-column", "header", "encoding"];
+/// The current [`Run::format`].
+const FORMAT: u32 = 2;
 
 /// Everything that determines the events of a playground.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Run {
+    /// The version of this JSON. Format 1 does not state it, and its default round is 100 ms.
+    #[serde(default = "first_format")]
+    pub format: u32,
     /// The topology as it is typed, such as `random:3`. It is ignored if there is a `file`.
     pub topology: String,
     /// The graph, if it came from a file.
@@ -70,9 +75,14 @@ pub struct TopologyFile {
     pub options: BTreeMap<String, String>,
 }
 
+fn first_format() -> u32 {
+    1
+}
+
 impl Default for Run {
     fn default() -> Self {
         Self {
+            format: FORMAT,
             topology: "random".into(),
             file: None,
             nodes: 16,
@@ -97,8 +107,35 @@ impl Run {
         Self { topology: "random:5".into(), nodes: 32, ..Self::default() }
     }
 
-    /// Validates the run, and builds its graph.
-    pub(super) fn graph(&self) -> Result<Graph, Error> {
+    /// The same run in the current format.
+    pub(super) fn upgraded(self) -> Result<Self, Error> {
+        match self.format {
+            1 => Ok(Self { format: FORMAT, ..self.with_rounds_of(Duration::ZERO) }),
+            FORMAT => Ok(self),
+            _ => Err(Error::Invalid("the run has a newer format than this release reads".into())),
+        }
+    }
+
+    /// The same run, with the length of every round stated.
+    pub(super) fn with_rounds(&self) -> Result<Self, Error> {
+        self.check()?;
+        let rtt = self.experiment()?.longest_rtt(None, Duration::ZERO);
+        Ok(self.clone().with_rounds_of(RTTS_PER_ROUND * rtt))
+    }
+
+    fn with_rounds_of(mut self, at_least: Duration) -> Self {
+        let later = self.actions.iter_mut().filter_map(|step| match &mut step.operation {
+            Operation::SetStrategy { strategy } => Some(strategy),
+            _ => None,
+        });
+        for StrategyText(strategy) in later.chain([&mut self.strategy]) {
+            *strategy = strategy.with_default_round(at_least);
+        }
+        self
+    }
+
+    /// Validates all but the graph.
+    fn check(&self) -> Result<(), Error> {
         require(
             (1..=NODES_MAX).contains(&self.nodes),
             format!("the number of nodes must be from 1 to {NODES_MAX}"),
@@ -108,6 +145,12 @@ impl Run {
             format!("the delay must be from 1 to {DELAY_MS_MAX} ms"),
         )?;
         script::check(&self.actions, self.nodes, DURATION_MAX)?;
+        self.file.as_ref().map_or(Ok(()), TopologyFile::check)
+    }
+
+    /// Validates the run, and builds its graph.
+    pub(super) fn graph(&self) -> Result<Graph, Error> {
+        self.check()?;
 
         let seed = self.seed()?;
         let graph = match &self.file {
@@ -223,8 +266,8 @@ impl Run {
 }
 
 impl TopologyFile {
-    /// Validates the values, which may come from an untrusted URL, and builds the graph.
-    fn graph(&self, nodes: u32) -> Result<Graph, Error> {
+    /// Validates the values, which may come from an untrusted URL.
+    fn check(&self) -> Result<(), Error> {
         let delay_max = Duration::from_millis(DELAY_MS_MAX.into());
         let are_properties_valid = self.particulars.links.iter().all(|(_, link)| {
             (0.0..=1.0).contains(&link.loss)
@@ -233,8 +276,10 @@ impl TopologyFile {
         require(are_properties_valid, "a link's loss or delay is out of range".into())?;
         let is_known = |name: &String| FILE_OPTIONS.contains(&name.as_str());
         require(self.options.keys().all(is_known), "unknown option of a topology file".into())?;
-        check_link_count(self.links.len())?;
+        check_link_count(self.links.len())
+    }
 
+    fn graph(&self, nodes: u32) -> Result<Graph, Error> {
         let mut graph = Graph::default();
         let indices: Vec<_> = (1..=nodes).map(|node| graph.add_node(node)).collect();
         for &(a, b) in &self.links {

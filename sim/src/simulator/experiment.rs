@@ -21,10 +21,12 @@ use crate::topology::Graph;
 use crate::topology::file::link_traits::LinkTraits;
 
 mod churn;
+mod cut_off;
 mod deliveries;
 mod idle_window;
 mod incidents;
 mod outcome;
+mod rounds;
 mod running;
 #[doc(hidden)]
 pub mod script;
@@ -34,6 +36,7 @@ pub use crate::analysis::metrics::STEPS;
 pub use idle_window::IdleWindow;
 pub use incidents::{Chosen, Incident, LeadIn, Plan};
 pub use outcome::{Course, Outcome, REACHED};
+pub use rounds::RTTS_PER_ROUND;
 pub use running::{Ending, Running};
 pub(super) use workload::sized;
 pub use workload::{Churn, Workload};
@@ -54,14 +57,15 @@ pub struct Experiment {
     pub interval: Duration,
     /// The maximum number of copies of a message that a node may send on each link.
     pub relays: u8,
-    /// The broadcast settings of every node, such as the strategy and whether repair is on.
+    /// The broadcast settings of every node, such as the strategy and whether repair is on. A
+    /// `round` that the strategy leaves open lasts at least twice the longest RTT.
     pub spreading: Spreading,
     /// The one-way latency of a link, before faults.
     pub latency: Duration,
     /// Measured hop latencies to use instead of `latency`, unless empty: one sorted list per real
     /// message. Each simulated message picks a list, and its datagrams sample from that list.
     pub hop_times: Arc<[Vec<Duration>]>,
-    /// Per-link properties, keyed by node pair with the lower number first.
+    /// Per-link properties, keyed as in [`Particulars::links`](crate::topology::file::Particulars::links).
     pub links: Vec<((u32, u32), LinkTraits)>,
     /// The faults applied to every datagram.
     pub effect: Effect,
@@ -103,8 +107,8 @@ const TABLES_FILL_TIME: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
     /// Every live node has every message and no copies or acknowledgements are outstanding, so all
-    /// costs are counted. Without repair, it does not wait for nodes that were missed. It does
-    /// wait until the neighbours of each crashed node have declared it dead.
+    /// costs are counted. It does not wait for nodes that are cut off or, without repair, were
+    /// missed. It does wait until the neighbours of each crashed node have declared it dead.
     #[default]
     Quiet,
     /// Every live node has every message. Copies not yet sent are not counted.
@@ -136,7 +140,6 @@ impl Experiment {
     /// Whether the warm-up has to come from the random senders that are measured, because each has
     /// a tree of its own. Not a stable API.
     #[doc(hidden)]
-    #[doc(hidden)]
     #[must_use]
     pub fn warms_up_each_sender(&self) -> bool {
         let strategy = self.spreading.strategy;
@@ -154,13 +157,6 @@ impl Experiment {
         }
         let room = self.within.as_nanos().div_ceil(self.interval.as_nanos()).max(1);
         room.min(self.messages.into()) as u32
-    }
-
-    /// Whether the strategy has rounds that are no longer than the RTT of a link, so that an answer
-    /// may arrive in a later round than its question.
-    pub(crate) fn has_short_rounds(&self) -> bool {
-        let rtt = 2 * (self.latency + self.effect.delay + self.effect.jitter);
-        self.spreading.strategy.round().is_some_and(|round| round <= rtt)
     }
 
     /// Runs the experiment to completion.
@@ -200,6 +196,11 @@ impl Experiment {
 
     /// `is_scripted` also holds for the playground's script while that is still empty.
     pub(crate) fn prepare(&self, graph: &Graph, workload: &Workload, is_scripted: bool) -> Running {
+        let (experiment, workload) = self.with_rounds(workload);
+        experiment.set_up(graph, &workload, is_scripted)
+    }
+
+    fn set_up(&self, graph: &Graph, workload: &Workload, is_scripted: bool) -> Running {
         let degree_max = graph.node_indices().map(|node| graph.neighbors(node).count()).max();
         let mut options = Options::new(graph, self.seeds.noise);
         options.latency = self.latency;

@@ -97,7 +97,7 @@ pub(super) struct Network {
     /// For each node, the arrival time of the last datagram with a measured hop time, in
     /// nanoseconds.
     last_arrivals: BTreeMap<NodeId, u64>,
-    /// The properties of individual links, keyed by node pair with the lower number first.
+    /// The properties of individual links, keyed as in a topology file's `Particulars::links`.
     links: BTreeMap<(u32, u32), LinkTraits>,
     /// The queues of links with a bandwidth limit, keyed by sender and receiver.
     queues: BTreeMap<(NodeId, NodeId), LinkQueue>,
@@ -200,8 +200,10 @@ impl Network {
         link.and_then(|it| it.latency).or_else(|| self.regions.as_ref()?.latency(from.0, to.0))
     }
 
-    pub(super) fn link(&self, a: NodeId, b: NodeId) -> Option<&LinkTraits> {
-        self.links.get(&(a.0.min(b.0), a.0.max(b.0)))
+    /// The properties of a link in this direction.
+    pub(super) fn link(&self, from: NodeId, to: NodeId) -> Option<&LinkTraits> {
+        let shared = || self.links.get(&(to.0, from.0)).filter(|_| to < from);
+        self.links.get(&(from.0, to.0)).or_else(shared)
     }
 
     /// A path's latency, and the most that jitter adds. Of measured times, it takes the median.

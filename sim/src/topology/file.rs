@@ -40,8 +40,10 @@ mod label;
 pub mod latency_name;
 mod limits;
 pub mod link_traits;
+mod mapping;
 mod notice;
 mod options;
+mod release;
 mod spelling;
 mod xml;
 
@@ -50,10 +52,15 @@ pub use error::{Ambiguity, GraphError, ImportError, PropertyError};
 pub use format::{Dialect, FileFormat, Table};
 use interpreter::Interpreter;
 pub use label::Labels;
+#[doc(hidden)]
+pub use label::{fold, same_name};
 pub use limits::{BYTES_MAX, Limit, STREAM_BYTES_MAX};
 use link_traits::{HostBandwidth, LinkTraits};
-pub use notice::{Count, Gap, LinkPlace, Told, Warning};
+pub use mapping::ColumnMap;
+pub use notice::{Count, Gap, LinkPlace, Told, UnusedColumn, Warning};
 pub use options::{Column, Columns, Encoding, ImportOptions, OptionError, Separator};
+#[doc(hidden)]
+pub use release::Release;
 
 /// The result of [`import`].
 #[derive(Clone, Debug)]
@@ -82,7 +89,8 @@ pub struct Particulars {
     pub file: String,
     /// The node labels.
     pub labels: Labels,
-    /// Per-link properties, keyed by node pair with the lower number first.
+    /// Per-link properties, keyed by node pair with the lower number first. They apply in both
+    /// directions, unless a second entry, with the higher number first, gives those from that node.
     pub links: Vec<((u32, u32), LinkTraits)>,
 }
 
@@ -108,10 +116,10 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         detected => detected?,
     };
 
-    let (mut builder, mut table) = read(text, format, options.latency_column.as_deref(), options)?;
+    let (mut builder, mut table) = read(text, format, None, options)?;
     if let Some(source) = builder.attributes.find_source()? {
         drop(builder);
-        (builder, table) = read(text, format, Some(&source), options)?;
+        (builder, table) = read(text, format, Some(source), options)?;
     }
 
     let dialect = Dialect {
@@ -119,7 +127,8 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
         is_gzip: decoded.is_gzip,
         encoding: Some(decoded.encoding).filter(|it| it.0 != encoding_rs::UTF_8),
         table,
-        latency_source: builder.attributes.source().map(label::excerpt),
+        properties: builder.attributes.applied.clone(),
+        since: builder.attributes.since(),
         is_round_trip: builder.attributes.halves_latencies(),
         ignored: builder.attributes.unused(),
     };
@@ -135,10 +144,12 @@ pub fn import(bytes: &[u8], name: &str, options: &ImportOptions) -> Result<Impor
 fn read(
     text: &str,
     format: FileFormat,
-    latency_source: Option<&str>,
+    latency_source: Option<String>,
     options: &ImportOptions,
 ) -> Result<(Builder, Option<Table>), ImportError> {
-    let mut builder = Builder::new(Interpreter::new(latency_source, options)?);
+    let ignores_case =
+        format == FileFormat::EdgeList && options.is_current() && !options.is_case_sensitive;
+    let mut builder = Builder::new(Interpreter::new(latency_source, options), ignores_case);
     let keys = options.columns.as_ref().and_then(Columns::names);
     let table = match format {
         FileFormat::EdgeList => edge_list::read(text, options, &mut builder),

@@ -35,8 +35,8 @@ pub(crate) struct Switches {
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     repair: OnOff,
-    /// Whether nodes replace lost neighbours [default: healing; in a simulation, fixed unless nodes
-    /// fail, join or do not relay]
+    /// Whether nodes replace lost neighbours [default: healing; in a study, fixed unless partners
+    /// are everybody]
     #[arg(long, value_name = "healing|fixed", value_enum)]
     overlay: Option<Overlay>,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full

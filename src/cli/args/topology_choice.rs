@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use gossip_sim::topology::Kind;
-use gossip_sim::topology::file::{Columns, Encoding, Separator, Warning};
+use gossip_sim::topology::file::{ColumnMap, Columns, Encoding, Separator, Warning};
 use gossip_sim::topology::kind::{ALL, Entry, Parameter};
 
 use super::latency_table;
@@ -39,6 +39,10 @@ pub(crate) struct TopologyWords {
     /// or by number from 1; in JSON, the two keys of a link [default: detected]
     #[arg(long, value_name = "A,B")]
     columns: Option<Columns>,
+    /// What columns or attributes of the topology file hold, such as time=latency_ms,id=unused:
+    /// latency, rtt, jitter, packet_loss or bandwidth, with a unit, or unused; * is all others
+    #[arg(long, value_name = "COLUMN=PROPERTY,…")]
+    map_column: Option<ColumnMap>,
     /// Whether an edge list has a header row [default: detected]
     #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
     header: Option<bool>,
@@ -60,14 +64,23 @@ impl TopologyWords {
 
     /// These arguments as the experiment engine takes them.
     pub(crate) fn spec(&self) -> TopologySpec {
-        let Self { topology, undirected, largest_piece, separator, columns, header, encoding } =
-            self.clone();
+        let Self {
+            topology,
+            undirected,
+            largest_piece,
+            separator,
+            columns,
+            map_column,
+            header,
+            encoding,
+        } = self.clone();
         TopologySpec {
             words: topology,
             undirected,
             largest_piece,
             separator,
             columns,
+            map_column,
             header,
             encoding,
         }

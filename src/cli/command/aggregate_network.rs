@@ -1,14 +1,18 @@
 //! `aggregate-network`: computes an aggregate of the nodes' values by gossip.
 
+use std::time::Duration;
+
 use clap::Arg;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use gossip_protocol::{
     Aggregate, AggregationTask, Mixing, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, parse_duration,
 };
+use nodes::Nodes;
 use processes::Processes;
 use serde::de::DeserializeOwned;
 use simulated::{Simulated, SimulationOptions};
 
+use crate::cli::render::time::exact;
 use crate::cli::{Error, Global, interrupt, output};
 
 mod convergence;
@@ -17,6 +21,9 @@ mod nodes;
 pub(crate) mod processes;
 mod simulated;
 mod values;
+
+/// The length of a round on fast links.
+const ROUND_MS_DEFAULT: u32 = 50;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -32,9 +39,9 @@ once per node, with the node's number in GOSSIP_NODE, and the node keeps the num
 prints. Simulated nodes get random values from 0 to 100.
 
 `variance` is the variance of the estimates, relative to the first round. The theoretical value is
-shown if there are many nodes, any node can be a partner, and there are no faults. Lost and
-duplicated datagrams do not change the result. A node that crashes takes its part of the total
-(its mass) with it, and the command reports that loss.
+shown if there are many nodes, any node can be a partner, a round lasts two RTTs, and there are no
+faults. Lost and duplicated datagrams do not change the result. A node that crashes takes its part
+of the total (its mass) with it, and the command reports that loss.
 
 Exits with code 1 if the nodes disagree after the last round, or if the command is interrupted.";
 
@@ -53,9 +60,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", default_value_t = ROUNDS_MAX)]
     #[arg(value_parser = crate::cli::args::integer::<u32>(1..=ROUNDS_MAX))]
     rounds: u32,
-    /// Length of a round, 10ms to 1s; should be several RTTs
-    #[arg(long, value_name = "TIME", default_value = "50ms", value_parser = round_ms)]
-    round: u32,
+    /// Length of a round, 10ms to 1s [default: twice the longest RTT, but at least 50ms]
+    #[arg(long, value_name = "TIME", value_parser = round_ms)]
+    round: Option<u32>,
     /// Set each node's value to the number that this shell command prints for it
     #[arg(long, value_name = "COMMAND")]
     value_from: Option<String>,
@@ -70,6 +77,18 @@ impl Args {
     /// Whether the command works without a running network.
     pub(crate) fn is_simulated(&self) -> bool {
         self.simulated
+    }
+
+    /// The task for a network on which a round should last `round_needed`.
+    fn task(&self, round_needed: Duration) -> AggregationTask {
+        let needed_ms = round_needed.as_nanos().div_ceil(1_000_000).min(ROUND_MS_MAX.into()) as u32;
+        let round_ms = self.round.unwrap_or(needed_ms.max(ROUND_MS_DEFAULT));
+        AggregationTask {
+            aggregate: self.figure,
+            mixing: self.mixing,
+            round_ms,
+            rounds: self.rounds,
+        }
     }
 }
 
@@ -97,9 +116,6 @@ fn round_ms(text: &str) -> Result<u32, String> {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let interrupt = interrupt::watch()?;
-    let round_ms = args.round;
-    let rounds = args.rounds;
-    let task = AggregationTask { aggregate: args.figure, mixing: args.mixing, round_ms, rounds };
     let value_from = args.value_from.as_deref().map(|command| {
         let interrupt = &interrupt;
         move |node| values::from_command(command, node, interrupt)
@@ -107,9 +123,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     let convergence = if args.simulated {
         let mut nodes = Simulated::new(&args.simulation, value_from)?;
-        driver::run(&mut nodes, task, &interrupt)?
+        let needed = nodes.setup().round_needed;
+        if args.round.is_none() && needed > Duration::from_millis(ROUND_MS_MAX.into()) {
+            return Err(Error::usage(
+                "the links are too slow for a round of an aggregation",
+                format!("two RTTs take {}, and a round lasts at most 1 s", exact(needed)),
+                "lower --delay, or accept shorter rounds with --round 1s",
+            ));
+        }
+        driver::run(&mut nodes, args.task(needed), &interrupt)?
     } else {
         let mut nodes = Processes::new(&global.network, value_from, &interrupt)?;
+        let task = args.task(nodes.setup().round_needed);
         driver::run(&mut nodes, task, &interrupt)?
     };
 

@@ -15,8 +15,10 @@ use crate::cli::study::scenario_options::ScenarioOptions;
 use crate::cli::study::setup::Setup;
 use crate::cli::{Error, Global, args, interrupt, output};
 use crate::experiment::folder::runs_csv;
+use crate::experiment::scenario::PROCESSES_DEFAULT;
 use crate::experiment::{
-    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_MAX, Scenario, check_seeds,
+    Backend, Case, Comparison, PlannedRun, Run, Runner, SEEDS_DEFAULT, SEEDS_MAX, Scenario,
+    check_seeds,
 };
 use crate::picture::results_page::{Block, Page};
 use crate::settings::value;
@@ -48,7 +50,6 @@ such as acknowledgements and announcements, and repair. Heartbeats and a strateg
 requests are idle traffic, which is shown separately, per node and second.";
 
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("warm_up", |arg| arg.default_value("1")))]
 pub(crate) struct Args {
     #[command(flatten)]
     scenario: ScenarioOptions,
@@ -63,7 +64,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "P")]
     ports_origin: Option<u16>,
     /// Number of runs per strategy
-    #[arg(long, value_name = "K", default_value_t = 30)]
+    #[arg(long, value_name = "K", default_value_t = SEEDS_DEFAULT)]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=SEEDS_MAX))]
     runs: u32,
     /// Random seed that reproduces a comparison [default: random, and printed]
@@ -94,9 +95,6 @@ impl Worlds {
         }
     }
 }
-
-/// The default number of nodes on processes.
-const PROCESSES_DEFAULT: u32 = 32;
 
 /// Distinct strategies, each with the text that named it.
 #[derive(Clone, Debug)]
@@ -173,14 +171,15 @@ fn check_stdout(global: &Global, args: &Args) -> Result<(), Error> {
 fn cases(args: &Args, first: u64) -> Result<Vec<Case>, Error> {
     let mut cases = Vec::new();
     let mut common = args.scenario.scenario(StrategyChoice::default());
+    common.workload.table_options.encoding = common.topology.encoding;
     common.workload.read_regions()?;
+    if args.world != Worlds::Simulated {
+        common.default_nodes = PROCESSES_DEFAULT;
+    }
 
     for (name, strategy) in &args.strategies.0 {
         let name = strategy_options::as_run(name);
-        let mut scenario = Scenario { strategy: *strategy, ..common.clone() };
-        if args.world != Worlds::Simulated && !scenario.topology.is_file() {
-            scenario.num_nodes.get_or_insert(PROCESSES_DEFAULT);
-        }
+        let scenario = Scenario { strategy: *strategy, ..common.clone() };
         for backend in args.world.backends() {
             let mut values = vec![name.clone()];
             values.extend((args.world == Worlds::Both).then(|| backend.to_string()));
@@ -252,9 +251,9 @@ fn verdict(cases: &[Case], runs: &[Run], planned: usize) -> Result<(), Error> {
     check_survivors(runs)?;
     for Run { planned, shortfall, .. } in runs {
         let case = &cases[planned.case];
-        if let Some(shortfall) = shortfall.filter(|_| case.scenario.promises_delivery()) {
+        if let Some(shortfall) = shortfall.filter(|shortfall| case.fails_by(shortfall)) {
             let context = format!("with {} and seed {}, ", case.values[0], planned.seed);
-            return Err(undelivered(&context, case, shortfall));
+            return Err(undelivered(&context, shortfall));
         }
     }
     check_finished(cases, runs)

@@ -86,6 +86,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     let spreading = args.spreading.given(topology.partners);
     let run = Run {
+        format: default.format,
         topology: topology.watched.to_string(),
         file: (topology.kind == Kind::FromFile).then(|| file(&topology, &args.topology.spec())),
         nodes: topology.nodes(),

@@ -55,9 +55,8 @@ values, and several lists make one case per combination:
   at-least = \"90%\"
   where = { loss = \"0%\" }
 
-With topology = \"file:my graph.csv\", the file is looked for in the working directory, and then
-beside the experiment file. So is regions = \"latencies.csv\"; a string of several lines is the
-latency matrix itself.";
+With topology = \"file:my graph.csv\", the path is relative to the experiment file. So is
+regions = \"latencies.csv\"; a string of several lines is the latency matrix itself.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {

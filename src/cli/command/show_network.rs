@@ -71,7 +71,8 @@ fn remarks(record: &Record) -> String {
             strategy_options::text(&record.settings.spreading)
         ));
     }
-    if let links @ 1.. = record.particulars.links.len() as u64 {
+    if let links @ 1.. = record.particulars.links.iter().filter(|((a, b), _)| a < b).count() as u64
+    {
         let links = count(links, "link");
         text.push_str(&format!(
             "links     {links} with custom latency, jitter, loss or bandwidth\n"

@@ -72,11 +72,11 @@ a percentage per s, min or h.
 the rest the third. Several classes without nodes share the rest equally. The same percentages
 select the same nodes in both directions. With --size, --batch or a bandwidth, each node is on its
 own host, with datagrams of up to 1,200 bytes. A link with a limited bandwidth queues up to 100 ms
-of traffic.
+of traffic, or that of --queue.
 
-By default, nodes keep the links of the topology (--overlay fixed). If nodes fail, join or do not
-relay, they replace lost links instead (--overlay healing), unless a topology file gives
-latencies.
+By default, nodes keep the links of the topology (--overlay fixed), so failures may cut some off.
+With --overlay healing, they replace lost links. A strategy that learns routes, or a --size above
+1,200 bytes, gets one unmeasured message first; see --warm-up.
 
 Coverage is the fraction of nodes that have a message. The last delivery hop is the depth of the
 tree of first copies. Relative message redundancy is m / (n - 1) - 1 for m copies with a payload
@@ -86,19 +86,21 @@ and n nodes reached; it is 0 for a perfect tree.
 messages, and the noise: partners, timers, losses and delays. Use --graph-seed or --noise-seed to
 fix one of them while the rest varies.
 
-Exits with code 1 if a node lacks a message although repair is on and all nodes relay, if no node is
-left, if the default time limit cuts the spreading short, or if the run is interrupted.";
+Exits with code 1 if a node that is not cut off lacks a message although repair is on and all nodes
+relay, if no node is left, if the default time limit cuts the spreading short, or if the run is
+interrupted.";
 
 /// The most nodes that `--dot` and `--html` draw.
 const DRAWN_MAX: u32 = 10_000;
 
 /// The options that conflict with `--replay`, because the trace determines them.
-const REPLAYED: [&str; 39] = [
+const REPLAYED: [&str; 40] = [
     "topology",
     "undirected",
     "largest_piece",
     "separator",
     "columns",
+    "map_column",
     "header",
     "encoding",
     "num_nodes",
@@ -221,10 +223,6 @@ fn run_once(
     let Setup { topology, experiment, .. } = &setup;
     let csv = args.csv.as_deref().map(|path| PlotFile::open(path, "the CSV")).transpose()?;
 
-    if let Some(bytes) = experiment::memory::doubtful_bytes(&case.scenario, &case.topology) {
-        observer.on_low_memory(bytes);
-    }
-
     let workload = case.workload(experiment);
     let (figures, mut running) = {
         let topology = Arc::clone(&case.topology);
@@ -251,6 +249,8 @@ fn run_once(
         capture.as_mut().map_or(Ok(()), |capture| capture.write(&running.take_captured()))
     })?;
     drop(progress);
+    experiment::refusal::check_drops(case, &running.accounting())
+        .map_err(experiment::Error::from)?;
     no_effect::warn_after_run(case, &outcome)?;
 
     let by_node = || node_results::of(case, &workload, &running);
@@ -291,8 +291,8 @@ fn run_once(
     if sent.is_extinct() {
         return Err(extinct(""));
     }
-    match simulator::shortfall(&outcome).filter(|_| case.scenario.promises_delivery()) {
-        Some(shortfall) => Err(undelivered("", case, shortfall)),
+    match simulator::shortfall(&outcome).filter(|shortfall| case.fails_by(shortfall)) {
+        Some(shortfall) => Err(undelivered("", shortfall)),
         None if sent.is_unfinished() && case.scenario.time_limit.is_none() => Err(unfinished("")),
         None => Ok(()),
     }
@@ -315,11 +315,9 @@ fn run_seeds(
         return Err(interrupted(&format!("after {} of {count} runs", runs.len())));
     }
     check_survivors(&runs)?;
-    let failed = runs.iter().find_map(|run| Some((run.planned.seed, run.shortfall?)));
-    match failed.filter(|_| cases[0].scenario.promises_delivery()) {
-        Some((seed, shortfall)) => {
-            Err(undelivered(&format!("with seed {seed}, "), &cases[0], shortfall))
-        }
+    let mut shortfalls = runs.iter().filter_map(|run| Some((run.planned.seed, run.shortfall?)));
+    match shortfalls.find(|(_, shortfall)| cases[0].fails_by(shortfall)) {
+        Some((seed, shortfall)) => Err(undelivered(&format!("with seed {seed}, "), shortfall)),
         None => check_finished(cases, &runs),
     }
 }

@@ -3,9 +3,10 @@
 
 use gossip_sim::topology::Error as E;
 use gossip_sim::topology::file::decode::DecodeError;
+use gossip_sim::topology::file::latency_name::{ROUND_TRIP_WORDS, has_word, words};
 use gossip_sim::topology::file::link_traits::Property;
 use gossip_sim::topology::file::{
-    Ambiguity, FileFormat, Gap, GraphError, ImportError, Limit, PropertyError,
+    Ambiguity, FileFormat, Gap, GraphError, ImportError, Limit, PropertyError, UnusedColumn,
 };
 use gossip_sim::topology::kind::{ALL, Entry, KindError};
 use gossip_sim::topology::{self, Bounds, DEGREE_DEFAULT, NoBounds};
@@ -199,24 +200,28 @@ fn file_advice(error: &ImportError) -> String {
     }
 }
 
-/// Only studies without `--regions` have options for the latencies of links, so editing comes first.
 fn property_advice(error: &PropertyError) -> String {
     match error {
         PropertyError::Invalid(Property::Latency, _) => {
-            "correct that value; if the numbers are microseconds, name the column `latency_us`".into()
-        }
-        PropertyError::Conflict(..) => {
-            "keep one value for each pair of nodes; a table for --regions may have one per direction"
+            "correct that value: a bare 0 may be a failed measurement, so write 0ms; if the numbers \
+             are microseconds, name the column `latency_us`"
                 .into()
         }
-        PropertyError::SeveralLatencies(names) => format!(
-            "keep only one, or choose it in a study without --regions, such as {}",
-            option("latency-column", &names[0])
-        ),
-        PropertyError::NoLatencies(_) => "correct --latency-column".into(),
+        PropertyError::Conflict(..) => {
+            "keep one value for each direction, or in an undirected graph for each link".into()
+        }
+        PropertyError::SeveralLatencies(names) => {
+            let name = &names[0];
+            let is_round_trip = has_word(&words(name), &ROUND_TRIP_WORDS);
+            let property = if is_round_trip { "rtt" } else { "latency" };
+            let choice = option("map-column", &format!("{name}={property},*=unused"));
+            format!("keep only one, or choose it, such as with {choice}")
+        }
+        PropertyError::NoValues(_) => "correct --map-column or --latency-column".into(),
+        PropertyError::DecimalMarks => "use one decimal mark, and no thousands separator".into(),
         PropertyError::Unit(_) => format!(
             "put the unit in the name, as in `latency_s` or `latency_ms`, or in a study without \
-             --regions add --latency-unit ms or {}",
+             --regions add --latency-unit ms, --latency-unit us or {}",
             option("latency-unit", "s")
         ),
         PropertyError::RoundTrip(_) => "name round trips `rtt`, or in a study without --regions \
@@ -234,31 +239,71 @@ fn gap_advice(gap: &Gap) -> String {
             option("delay", "10ms")
         ),
         Gap::BandwidthUnit(_) => format!(
-            "add the unit to the values or to the name, as in `bandwidth_mbps`, or {}",
+            "give the unit, such as with {}, or {}",
+            option("map-column", "bandwidth=bandwidth_mbps"),
             without_limit()
         ),
-        Gap::Lookalike { property: Property::Latency, .. } => format!(
-            "give the links an attribute `latency`, choose theirs with --latency-column, or run \
-             without it by adding a delay, such as {}",
-            option("delay", "1ms")
-        ),
-        Gap::Lookalike { property: Property::Jitter, .. } => format!(
-            "give the links an attribute `jitter`, or run without it by adding {}",
-            option("jitter", "0ms")
-        ),
-        Gap::Lookalike { property: Property::Loss, .. } => format!(
-            "give the links an attribute `packet_loss` or `packet_loss_pct`, or run without it by \
-             adding {}",
-            option("loss", "0%")
-        ),
-        Gap::Lookalike { property: Property::Bandwidth, .. } => format!(
-            "give the links an attribute such as `bandwidth_mbps` or `bandwidth_bps`, or {}",
-            without_limit()
-        ),
+        Gap::Lookalike { property, .. } => {
+            let (name, value) = match property {
+                Property::Latency => ("delay", "1ms"),
+                Property::Jitter => ("jitter", "0ms"),
+                Property::Loss => ("loss", "0%"),
+                Property::Bandwidth => ("uplink", "unlimited"),
+            };
+            format!(
+                "if links have it, apply it with --map-column NAME={}; or run without it by adding {}",
+                with_unit(*property, ""),
+                option(name, value)
+            )
+        }
+        Gap::Columns(columns) => columns_advice(columns),
         Gap::HostBandwidth { is_up, .. } => format!(
             "correct that value, or replace all of them, such as with {}",
             option(if *is_up { "uplink" } else { "downlink" }, "100Mbit")
         ),
+    }
+}
+
+/// The most columns that the advice maps one by one.
+const MAPPED_MAX: usize = 8;
+
+/// Shows `--map-column`, filled in with what the names suggest.
+fn columns_advice(columns: &[UnusedColumn]) -> String {
+    let key = |column: &UnusedColumn| {
+        let is_usable =
+            !column.name.contains([',', '…', '*']) && column.name.parse::<f64>().is_err();
+        if is_usable { column.name.clone() } else { column.number.to_string() }
+    };
+
+    let mut mapped = Vec::new();
+    let mut entries = Vec::new();
+    for column in columns.iter().take(MAPPED_MAX) {
+        let property = column.resembles.filter(|property| !mapped.contains(property));
+        mapped.extend(property);
+        let meaning = property.map_or("unused".into(), |it| with_unit(it, &column.name));
+        entries.push(format!("{}={meaning}", key(column)));
+    }
+    entries.extend((columns.len() > MAPPED_MAX).then(|| "*=unused".into()));
+
+    format!(
+        "say what each holds, such as with {}; a column may be latency_ms, rtt_s, jitter_us, \
+         packet_loss, packet_loss_pct, bandwidth_mbps or unused; --latency-column also chooses the \
+         latencies, and --delay sets them if there are none",
+        option("map-column", &entries.join(","))
+    )
+}
+
+/// The name of a property in `--map-column`, with the unit that ends `column` or else a common one.
+fn with_unit(property: Property, column: &str) -> String {
+    let column = words(&column.replace('%', " pct")).to_lowercase();
+    let named = column.rsplit(' ').next().filter(|unit| property.has_unit(unit));
+    match named.or(match property {
+        Property::Latency | Property::Jitter => Some("ms"),
+        Property::Bandwidth => Some("mbps"),
+        Property::Loss => None,
+    }) {
+        Some(unit) => format!("{}_{unit}", property.name()),
+        None => property.name().into(),
     }
 }
 
@@ -275,23 +320,23 @@ fn ambiguity_advice(cause: &Ambiguity) -> String {
         Ambiguity::RowNumbers => {
             format!("add --columns 1,2 for nodes, or {} for row numbers", option("columns", "2,3"))
         }
-        Ambiguity::Resembles(_) if cause.is_matrix() => format!(
-            "pass a matrix of latencies to --regions, or else {CONVERT}; if each row is one link, \
-             name its columns, such as {first_two}"
+        Ambiguity::Resembles(_) | Ambiguity::Shape(_) => format!(
+            "if each row is one link, name its columns, such as {first_two}; pass a matrix of \
+             latencies to --regions; or else {CONVERT}"
         ),
-        // Its second column is the relation between the nodes.
-        Ambiguity::Resembles("Cytoscape SIF") => {
-            format!("{CONVERT}; if each row is one link, add {}", option("columns", "1,3"))
-        }
-        Ambiguity::Resembles(_) => {
-            format!("{CONVERT}; if each row is one link, name its columns, such as {first_two}")
-        }
         Ambiguity::ExtraColumns(_) => {
             format!(
                 "put such values in double quotes, or name the node columns, such as {first_two}"
             )
         }
-        _ => format!("name them or give their numbers, such as {first_two}"),
+        // The middle one may say how the others are related.
+        Ambiguity::Columns(names) if names.len() == 3 => format!(
+            "add --columns 1,2, --columns 2,3 or {}, or set the --separator",
+            option("columns", "1,3")
+        ),
+        _ => {
+            format!("name them or give their numbers, such as {first_two}, or set the --separator")
+        }
     }
 }
 

@@ -62,7 +62,8 @@ pub(super) enum Place {
 
 /// The clauses of each case, for `runs` runs of it.
 pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
-    let strategies = || cases.iter().map(|case| case.scenario.strategy);
+    let strategies: Vec<StrategyChoice> = cases.iter().map(Case::strategy).collect();
+    let strategies = || strategies.iter().copied();
     let rounds = range(strategies().filter_map(|it| it.round()), exact);
     let has_default = |partners| cases.iter().any(|case| case.default_partners() == Some(partners));
     let has_aligned = |pulls| {
@@ -80,7 +81,7 @@ pub(super) fn of(cases: &[Case], runs: u32) -> Result<Vec<Vec<Clause>>, Error> {
         runs,
         is_single: runs == 1 && cases.len() == 1,
         floods: strategies().any(|it| it == StrategyChoice::default()),
-        rounds: rounds.filter(|_| strategies().any(|it| it != cases[0].scenario.strategy)),
+        rounds: rounds.filter(|_| strategies().any(|it| Some(it) != strategies().next())),
     };
 
     let of_case = |case: &Case| -> Result<_, Error> {
@@ -132,13 +133,15 @@ impl Writer<'_> {
         let case = self.case;
         let study = self.study;
         let Scenario {
-            strategy,
             topology,
-            // The topology has the number of nodes, and the experiment has the sorted timeline.
+            // The topology has the number of nodes.
             num_nodes: _,
+            default_nodes: _,
+            // The experiment has these with their defaults resolved.
+            strategy: _,
             timeline: _,
+            warm_up: _,
             messages,
-            warm_up,
             from,
             interval,
             relays,
@@ -158,14 +161,14 @@ impl Writer<'_> {
         let has_intervals = *messages > 1 && workload.script.is_empty();
         let interval = has_intervals.then(|| format!("at {} intervals", exact(*interval)));
         self.add(Place::Messages, "interval", interval);
-        self.warm_up(*warm_up);
+        self.warm_up(self.experiment.warm_up);
         let nodes = count(case.topology.nodes(), "node");
         self.add(Place::Messages, "num-nodes", format!("on {nodes}"));
 
         self.links();
         self.workload(workload);
 
-        self.add(Place::Strategy, "strategy", format!("by {strategy}"));
+        self.add(Place::Strategy, "strategy", format!("by {}", self.measured_strategies()));
         self.switches(spreading);
         self.partners_by_default()?;
         self.add(Place::Settings, "", study.rounds.as_ref().map(|it| format!("rounds of {it}")));
@@ -193,6 +196,23 @@ impl Writer<'_> {
         }
 
         self.events()
+    }
+
+    /// The strategies that the messages are sent with: a script may change the first one.
+    fn measured_strategies(&self) -> String {
+        let first = self.experiment.spreading.strategy;
+        let mut current = first;
+        let mut measured = Vec::new();
+        for step in self.case.scenario.workload.script.iter() {
+            match step.operation {
+                Operation::SetStrategy { strategy } => current = strategy.0,
+                Operation::Send { .. } => measured.push(current.to_string()),
+                _ => {}
+            }
+        }
+
+        measured.dedup();
+        if measured.is_empty() { first.to_string() } else { measured.join(", then ") }
     }
 
     fn time_limit(&mut self, limit: Option<Duration>) {
@@ -224,10 +244,17 @@ impl Writer<'_> {
         for (option, value) in spec.file_options().into_iter().filter(applies) {
             self.add(Place::Topology, option, format!("--{option} {value}").trim_end().to_owned());
         }
+
+        // The user has accounted for the columns of a table, but not for these.
+        let dialect = self.case.topology.dialect().filter(|dialect| dialect.table.is_none());
+        let unused = dialect.and_then(|dialect| dialect.ignored.as_ref());
+        self.add(Place::Line, "", unused.map(|it| format!("unused attributes of the links: {it}")));
     }
 
     fn warm_up(&mut self, messages: u32) {
-        self.add(Place::Messages, "warm-up", (messages > 0).then(|| "after a warm-up".into()));
+        let is_sent =
+            messages > 0 && self.case.workload(self.experiment).sends_warm_up(self.experiment);
+        self.add(Place::Messages, "warm-up", is_sent.then(|| "after a warm-up".into()));
         if self.case.has_other_versions {
             let text = (messages > 1).then(|| format!("the warm-up is set to {messages} messages"));
             self.add(Place::Line, "warm-up", text);
@@ -243,7 +270,7 @@ impl Writer<'_> {
                 format!("the warm-up comes from each measured sender{least}"),
             );
         } else if messages > 1 {
-            let text = match self.case.workload(self.experiment).sends_warm_up(self.experiment) {
+            let text = match is_sent {
                 true => format!("the warm-up sends {messages} messages"),
                 false => format!("the warm-up skips its {messages} messages"),
             };
@@ -385,7 +412,8 @@ impl Writer<'_> {
     ) -> Option<String> {
         let values = || self.experiment.links.iter().filter_map(|(_, link)| property(link));
         let range = range(values(), write)?;
-        let having = values().count();
+        let pairs = self.experiment.links.iter().filter(|((a, b), _)| a < b);
+        let having = pairs.filter_map(|(_, link)| property(link)).count();
         let links = self.case.topology.graph.edge_count();
         let part =
             if having < links { format!(" on {having} of {links} links") } else { "".into() };
@@ -398,6 +426,7 @@ impl Writer<'_> {
             hosts: _,
             uplink,
             downlink,
+            queue,
             // Stated with the links.
             regions: _,
             // The matrix has the reading that resulted from these.
@@ -430,6 +459,8 @@ impl Writer<'_> {
             let each = several.map(|it| workload::classes(option, it, |it| workload::rate(*it)));
             self.add(Place::Line, option, each);
         }
+
+        self.add(Place::Network, "queue", queue.map(|it| format!("queues of {}", exact(it))));
 
         let reading = spec.matrix().map(|matrix| format!("latency table: {}", matrix.reading));
         self.add(Place::Line, "", reading);
@@ -496,7 +527,7 @@ impl Writer<'_> {
             true if strategy.pushes_payloads() => {
                 "are pushed whole, so one lost packet loses a copy"
             }
-            true if strategy.name() == "flood" => {
+            true if *strategy == StrategyChoice::default() => {
                 "are pushed by their origin; relays announce them, and each node fetches them once"
             }
             true if strategy.name() == "tree"
@@ -521,16 +552,22 @@ impl Writer<'_> {
         self.add(Place::Line, "", format!("{scope}{subject} {how}"));
     }
 
-    /// The events: as they happened in a single run, and otherwise as scheduled.
+    /// The events: as they happened if that is the same in all runs, and otherwise as scheduled.
     fn events(&mut self) -> Result<(), Error> {
         let case = self.case;
         let experiment = self.experiment;
-        let faults = self.study.is_single.then(|| case.faults(case.first_seed)).transpose()?;
+        let is_random = |(_, it): &(_, Incident)| matches!(it.chosen(), Some(Chosen::Share(_)));
+        let are_alike =
+            case.scenario.workload.churn().is_none() && !experiment.incidents.iter().any(is_random);
+        let faults = (self.study.is_single || are_alike)
+            .then(|| case.faults(case.first_seed))
+            .transpose()?;
         let events = faults.as_ref().map_or(&experiment.incidents, |faults| &faults.events);
 
         let has_own_latencies = experiment.links.iter().any(|(_, link)| link.latency.is_some());
         let mut latency = experiment.latency;
-        for (after, incident) in events {
+        let is_void = |incident: &Incident| incident.chosen() == Some(&Chosen::Nodes(Vec::new()));
+        for (after, incident) in events.iter().filter(|(_, incident)| !is_void(incident)) {
             let text = incidents::text(*after, incident, &mut latency, has_own_latencies);
             self.add(Place::Line, incidents::option(incident).unwrap_or_default(), text);
         }

@@ -1,5 +1,6 @@
 //! A comparison as tables and as JSON: one row per case.
 
+use gossip_protocol::Spreading;
 use gossip_sim::analysis::run_metrics::{Figure, Summary, metrics};
 use gossip_sim::simulator::experiment::Until;
 
@@ -240,7 +241,7 @@ impl Comparison<'_> {
             };
 
             let Case { scenario, topology, .. } = case;
-            let spreading = scenario.spreading(topology);
+            let spreading = Spreading { strategy: case.strategy(), ..scenario.spreading(topology) };
             Ok(api::Case {
                 values: self.axes.iter().cloned().zip(case.values.iter().cloned()).collect(),
                 spreading: strategy_options::json(&spreading),

@@ -30,7 +30,10 @@ impl From<experiment::Error> for Error {
             E::Table { path, line, error } => table_error(&path, line, &error),
             E::InputNotFound { kind, path, beside } => Self::failed(
                 format!("cannot {} {}", kind.action(), path.display()),
-                format!("no such file in the working directory, nor at {}", beside.display()),
+                format!(
+                    "paths are relative to the experiment file, and {} does not exist",
+                    beside.display()
+                ),
                 "put the file beside the experiment file, or correct its path",
             ),
             E::InputsTooLarge { kind, path, bytes_max } => Self::usage(
@@ -177,6 +180,7 @@ fn file_error(error: FileError) -> (String, &'static str) {
             next = "save the file as UTF-8";
             error.to_string()
         }
+        FileError::Empty => "it is empty, or has only comments".into(),
         FileError::Toml(message) => message,
         FileError::UnknownKey { key, known } => {
             format!("unknown key '{key}'; the keys are {}", listing(&known))
@@ -325,9 +329,9 @@ pub(crate) fn unfinished(context: &str) -> Error {
 }
 
 /// A message was not delivered although repair is on. `context` prefixes the reason.
-pub(crate) fn undelivered(context: &str, case: &Case, shortfall: Shortfall) -> Error {
+pub(crate) fn undelivered(context: &str, shortfall: Shortfall) -> Error {
     let (after, detail) = match shortfall {
-        Shortfall::Unreached { after, id, reached, nodes } => {
+        Shortfall::Unreached { after, id, reached, nodes, .. } => {
             (after, format!("message {id} had reached {reached} of {nodes} nodes"))
         }
         Shortfall::Unsent { after, messages } => {
@@ -338,18 +342,11 @@ pub(crate) fn undelivered(context: &str, case: &Case, shortfall: Shortfall) -> E
         }
     };
     let after = after.map_or(String::new(), |after| format!("after {} ", span(after)));
-    let may_be_cut_off =
-        case.scenario.has_outages() && !case.scenario.spreading(&case.topology).healing;
-    let advice = match may_be_cut_off {
-        true => "the overlay is fixed, so failures may cut nodes off; --overlay healing adds links",
-        false => {
-            "raise --time-limit, unless all nodes that had the message crashed first, which loses it"
-        }
-    };
     Error::failed(
         "not every node has every message",
         format!("{context}{after}{detail}"),
-        format!("{advice}; with --repair off, partial coverage is not an error"),
+        "resume paused nodes or raise --time-limit, unless all nodes that had the message crashed \
+         first, which loses it; with --repair off, partial coverage is not an error",
     )
 }
 

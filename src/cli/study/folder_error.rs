@@ -108,7 +108,15 @@ pub(super) fn folder_error(folder: &Path, error: &FolderError) -> Error {
 fn change_text(change: Change) -> &'static str {
     match change {
         Change::Inputs => "this release reads their topology file or latency table differently",
-        Change::Overlay => "had overlay = \"healing\", which is no longer their default",
+        Change::Overlay { healed: true } => {
+            "had overlay = \"healing\", which is no longer their default"
+        }
+        Change::Overlay { healed: false } => {
+            "had overlay = \"fixed\", which is no longer their default"
+        }
+        Change::WarmUp => "had warm-up = 0, which is no longer the default",
+        Change::Rounds => "had round=100ms, which is no longer the default on such slow links",
+        Change::ProcessCount => "had num-nodes = 1000, which is no longer the default on processes",
         Change::Hosts => "had hosts = \"shared\", which is no longer their default",
         Change::Churn => "had lead-in = \"0s\" for churn, which is no longer the default",
         Change::TimeLimit => "their time limit cut them short in a way that it no longer does",

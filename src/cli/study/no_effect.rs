@@ -90,8 +90,12 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
     check(
         "relays",
         &|it| it.relays > 1,
-        |case| uses_other_than(case, &["push", "mongering", "push-pull", "tree", "mesh"]),
-        "it applies to flood only",
+        |case| {
+            case.scenario
+                .strategies()
+                .any(|it| it == StrategyChoice::default() || !it.is_built_in())
+        },
+        "it applies only to flood without a ttl",
     );
     check(
         "round-phase",
@@ -101,7 +105,7 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
     );
     check(
         "a warm-up of several messages",
-        &|it| it.warm_up > 1,
+        &|it| it.warm_up() > 1,
         |case| {
             let experiment = case.experiment(case.first_seed).ok();
             experiment.is_none_or(|it| case.workload(&it).sends_warm_up(&it))
@@ -141,7 +145,10 @@ fn inapplicable(cases: &[Case]) -> Vec<String> {
 
     let lacks_latency = |case: &Case| !case.topology.has_all_latencies();
     let why = "it gives each link a latency";
-    check("on the links of the file, delay", &|it| it.timeline.has_delay(), lacks_latency, why);
+    let has_other_links = |case: &Case| {
+        !case.topology.has_all_latencies() || case.scenario.spreading(&case.topology).healing
+    };
+    check("on the links of the file, delay", &|it| it.timeline.has_delay(), has_other_links, why);
     check(
         "on the links of the file, regions",
         &|it| it.workload.regions.is_some(),
@@ -178,6 +185,9 @@ fn empty_classes(case: &Case, experiment: &Experiment) -> Vec<String> {
         for (rate, share) in classes.iter().flat_map(|classes| empty(classes, nodes)) {
             warnings.push(warning(format!("{option} {}", workload::rate(*rate)), share));
         }
+    }
+    if spec.queue.is_some() && spec.bandwidth_source(&case.topology).is_none() {
+        warnings.push("queue has no effect without --uplink or --downlink".into());
     }
     if let Some(class) = spec.non_relaying_class() {
         warnings.extend(empty(&class, nodes).map(|(_, it)| warning("non-relaying".into(), it)));

@@ -16,11 +16,6 @@ pub(crate) fn print(notices: &[Notice]) {
 
 fn text(notice: &Notice) -> String {
     match notice {
-        Notice::EmptyExperiment { path } => format!(
-            "{} is empty or has only comments, so all defaults apply; `gossip help experiments` \
-             has an example",
-            path.display()
-        ),
         Notice::RejectedInput { file, reason } => format!(
             "this release cannot read {file} ({reason}); the runs that used it are merged without \
              their conditions and theory"
@@ -28,11 +23,6 @@ fn text(notice: &Notice) -> String {
         Notice::OldReading { file, reason } => format!(
             "a new study would refuse {file} ({reason}); this folder keeps the reading of the \
              release that made it"
-        ),
-        Notice::Shadowed { used, ignored } => format!(
-            "using {} from the working directory, not the different file {}",
-            used.display(),
-            ignored.display()
         ),
         Notice::Unverified { folder, files } => format!(
             "{} has no record of its inputs; assuming that its runs used the current {}",

@@ -47,7 +47,7 @@ impl From<Refusal> for Error {
             ),
             Refusal::LinksWithoutLatency => Self::usage(
                 "cannot give a latency to links that are not in the file",
-                "adding nodes, rewiring and --partners everybody use such links",
+                "healing, adding nodes, rewiring and --partners everybody use such links",
                 "set their latency with --delay (in an experiment: delay)",
             ),
             Refusal::PushedUnderLoss => Self::usage(
@@ -58,13 +58,14 @@ impl From<Refusal> for Error {
                     "remove the loss, use large=auto, or lower --size to {PACKET_PAYLOAD_BYTES} bytes"
                 ),
             ),
-            Refusal::ShortRounds { round, rtt } => Self::usage(
-                format!("cannot align rounds of {} for mongering", exact(round)),
+            Refusal::PushedIntoQueue(drops) => Self::usage(
+                "cannot model large=push or large=idontwant on links this narrow",
                 format!(
-                    "its feedback takes up to {}, and must arrive before the round ends",
-                    exact(rtt)
+                    "full queues dropped {}, and pushed copies are not retransmitted, unlike in \
+                     gossipsub",
+                    count(drops, "datagram")
                 ),
-                format!("add round={}ms to the strategy, or lower --delay", (2 * rtt).as_millis()),
+                "let copies wait as they would in TCP, such as with --queue 10s; or use large=auto",
             ),
         }
     }

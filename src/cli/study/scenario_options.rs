@@ -22,21 +22,23 @@ pub(crate) struct ScenarioOptions {
     #[arg(short, long, value_name = "N", value_parser = |text: &str| value::integer(text, NODES))]
     num_nodes: Option<u32>,
     /// Number of messages to send
-    #[arg(short, long, value_name = "M", default_value_t = 1)]
+    #[arg(short, long, value_name = "M", default_value_t = Scenario::default().messages)]
     #[arg(value_parser = |text: &str| value::integer(text, MESSAGES))]
     messages: u32,
-    /// Number of unmeasured messages to send first, one at a time, for strategies that learn routes
-    #[arg(long, value_name = "W", default_value_t = 0)]
+    /// Number of unmeasured messages to send first, if they let a tree form or congestion windows
+    /// open [default: 1]
+    #[arg(long, value_name = "W")]
     #[arg(value_parser = |text: &str| value::integer(text, WARM_UP))]
-    warm_up: u32,
+    warm_up: Option<u32>,
     /// Node that sends all messages [default: a random node for each]
     #[arg(long, value_name = "N", value_parser = |text: &str| value::integer(text, 1..=u32::MAX))]
     from: Option<u32>,
     /// Time between messages
-    #[arg(long, value_name = "TIME", default_value = "10ms", value_parser = value::event_time)]
+    #[arg(long, value_name = "TIME", value_parser = value::event_time)]
+    #[arg(default_value = format!("{:?}", Scenario::default().interval))]
     interval: Duration,
     /// Maximum copies of a message that a node sends on each link, 1 to 16 (flood only)
-    #[arg(short, long, value_name = "R", default_value_t = 1)]
+    #[arg(short, long, value_name = "R", default_value_t = Scenario::default().relays)]
     #[arg(value_parser = |text: &str| value::integer(text, 1..=RELAYS_MAX))]
     relays: u8,
     #[command(flatten)]
@@ -88,6 +90,7 @@ impl ScenarioOptions {
             noise_seed: self.noise_seed,
             workload: self.workload.spec.clone(),
             timeline: self.faults.timeline.clone(),
+            ..Scenario::default()
         }
     }
 }
@@ -131,7 +134,7 @@ mod tests {
                      --interval 1.5s --strategy push --repair off --overlay fixed --until covered \
                      --partners everybody --round-phase aligned --time-limit 2min --graph-seed 7 \
                      --noise-seed 8 --size 50kB --uplink 1Mbit:1-4,2Mbit --downlink 3Mbit \
-                     --regions a.csv --placement a,b --churn 1%/s --downtime 2s \
+                     --regions a.csv --placement a,b --churn 1%/s --downtime 2s --queue 1s \
                      --settle 3s --batch 5ms --hosts separate --lead-in 4s \
                      --non-relaying 10% --limit paths-max=2 --timing probes=3 --slow-peers skip \
                      --round-trip --latency-unit s --latency-column 4 \
@@ -158,6 +161,7 @@ mod tests {
             size = "50kB"
             uplink = "1Mbit:1-4,2Mbit"
             downlink = "3Mbit"
+            queue = "1s"
             regions = "a.csv"
             round-trip = true
             latency-unit = "s"

@@ -32,12 +32,4 @@ impl Observer for Interrupt {
         let runs = count(runs as u64, "run");
         output::note(&format!("resuming: {} already holds {runs}", folder.display()));
     }
-
-    fn on_low_memory(&self, needed_bytes: u64) {
-        output::warn(&format!(
-            "a run may need up to {} MB of memory, more than is available; if it is killed, lower \
-             --num-nodes or --size, or use a sparser topology",
-            needed_bytes >> 20
-        ));
-    }
 }

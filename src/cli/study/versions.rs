@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::api;
 use crate::cli::output;
 use crate::cli::render::{count, listing};
-use crate::experiment::Run;
+use crate::experiment::{Run, VERSION};
 
 /// The most versions that a warning names.
 const NAMED_MAX: usize = 10;
@@ -40,7 +40,7 @@ pub(super) fn warning(runs: &[Run]) -> Option<String> {
     Some(format!(
         "this is gossip {}, but the results have {}; versions may read inputs and measure \
          differently, so repeat the experiment in a new folder for comparable figures",
-        env!("CARGO_PKG_VERSION"),
+        VERSION,
         listing(&parts)
     ))
 }

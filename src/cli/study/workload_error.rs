@@ -29,9 +29,10 @@ impl Error {
             MatrixError::LongName { .. } => "shorten that name",
             MatrixError::TooLarge => "keep one line for each pair, and remove unused columns",
             MatrixError::Unit { .. } => {
-                "add --latency-unit s or --latency-unit ms, and --round-trip if they are \
+                "add --latency-unit s, ms or us, and --round-trip if they are \
                  round-trip times (in an experiment: latency-unit = \"s\", round-trip = true)"
             }
+            MatrixError::DecimalMarks { .. } => "use one decimal mark, and no thousands separator",
             MatrixError::Direction { .. } => {
                 "add --round-trip for round-trip times, as from ping, or --round-trip=no for one-way \
                  times (in an experiment: round-trip = true or false)"

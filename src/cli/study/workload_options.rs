@@ -28,6 +28,9 @@ fn help(key: &str) -> (&'static str, &'static str) {
              10Mbit:20%,1Gbit:1-8,50Mbit [default: unlimited]",
         ),
         "downlink" => ("RATE", "Download bandwidth of each node, written like --uplink"),
+        "queue" => {
+            ("TIME", "Traffic that each uplink and downlink queues, up to 60s [default: 100ms]")
+        }
         "regions" => ("FILE.csv", "Table of latencies between regions, instead of --delay"),
         "round-trip" => (
             "yes|no",

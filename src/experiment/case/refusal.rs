@@ -2,15 +2,15 @@
 //!
 //! Only new runs are checked. Stored results open whatever their case.
 
-use std::time::Duration;
-
-use gossip_protocol::{PartnerChoice, RoundPhase, StrategyChoice};
+use gossip_protocol::{PartnerChoice, StrategyChoice};
+use gossip_sim::analysis::accounting::Accounting;
 use gossip_sim::simulator::experiment::script::{Operation, Step};
 use gossip_sim::simulator::experiment::{Churn, Experiment, Incident};
 
 use super::Case;
 use crate::experiment::error::{Error, Refusal};
 use crate::experiment::scenario::{Scenario, defaults};
+use crate::experiment::timeline::Entry;
 use crate::experiment::workload::{Hosting, PACKET_PAYLOAD_BYTES, PUSHED_BYTES_MAX, with_added};
 use crate::settings::value::SIMULATED_MAX;
 
@@ -25,8 +25,17 @@ pub(super) fn check(case: &Case) -> Result<(), Error> {
     check_crashes(case, &experiment)?;
     check_partners(case)?;
     check_new_links(case)?;
-    check_pushing(case)?;
-    Ok(check_rounds(&case.scenario, &experiment)?)
+    Ok(check_pushing(case)?)
+}
+
+/// Fails if full queues have lost pushed copies in a run. That cannot be known before it.
+pub(crate) fn check_drops(case: &Case, accounting: &Accounting) -> Result<(), Refusal> {
+    match accounting.queue_drops {
+        Some(drops @ 1..) if pushed_bytes(case) > PACKET_PAYLOAD_BYTES => {
+            Err(Refusal::PushedIntoQueue(drops))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Fails if the cases would differ in their partners only because they differ in size.
@@ -75,7 +84,7 @@ fn check_partners(case: &Case) -> Result<(), Refusal> {
 
     let is_ambiguous = |strategy: &StrategyChoice| match default {
         PartnerChoice::Everybody => {
-            is_rewired || (scenario.has_outages() && strategy.name() != "flood")
+            is_rewired || (scenario.has_outages() && *strategy != StrategyChoice::default())
         }
         // The playground writes scripts, and always means the neighbours unless it says otherwise.
         PartnerChoice::Neighbours => {
@@ -88,15 +97,16 @@ fn check_partners(case: &Case) -> Result<(), Refusal> {
 
 /// A link that is not in a file with latencies would be a shortcut, with the default delay.
 fn check_new_links(Case { scenario, topology, .. }: &Case) -> Result<(), Refusal> {
-    let has_latencies = topology.particulars.links.iter().any(|(_, link)| link.latency.is_some());
     let makes_links = topology.partners == PartnerChoice::Everybody
+        || scenario.spreading(topology).healing
         || scenario
             .timeline
             .incidents()
             .any(|it| matches!(it, Incident::Add(1..) | Incident::Rewire(_)));
-    let has_delay = scenario.timeline.has_delay() || scenario.workload.regions.is_some();
+    let has_delay = scenario.timeline.starts_with(|entry| matches!(entry, Entry::Delay(_)))
+        || scenario.workload.regions.is_some();
 
-    if has_latencies && makes_links && !has_delay {
+    if topology.has_latencies() && makes_links && !has_delay {
         Err(Refusal::LinksWithoutLatency)
     } else {
         Ok(())
@@ -105,16 +115,17 @@ fn check_new_links(Case { scenario, topology, .. }: &Case) -> Result<(), Refusal
 
 /// A pushed copy is one frame, which has a limit and is not retransmitted in parts.
 fn check_pushing(case: &Case) -> Result<(), Refusal> {
-    let pushes = |strategy: StrategyChoice| strategy.is_built_in() && strategy.pushes_payloads();
-    if !case.scenario.strategies().any(pushes) {
-        return Ok(());
-    }
-
-    match case.scenario.workload.size.unwrap_or(0) {
+    match pushed_bytes(case) {
         bytes if bytes > PUSHED_BYTES_MAX => Err(Refusal::PushedTooLarge(bytes)),
         bytes if bytes > PACKET_PAYLOAD_BYTES && has_loss(case) => Err(Refusal::PushedUnderLoss),
         _ => Ok(()),
     }
+}
+
+/// The size of the payloads that a mesh pushes whole, or 0.
+fn pushed_bytes(Case { scenario, .. }: &Case) -> usize {
+    let pushes = |strategy: StrategyChoice| strategy.is_built_in() && strategy.pushes_payloads();
+    scenario.workload.size.filter(|_| scenario.strategies().any(pushes)).unwrap_or(0)
 }
 
 fn has_loss(Case { scenario, topology, .. }: &Case) -> bool {
@@ -123,23 +134,4 @@ fn has_loss(Case { scenario, topology, .. }: &Case) -> bool {
     scenario.timeline.has_loss()
         || scenario.workload.script.iter().any(adds_loss)
         || topology.particulars.links.iter().any(|(_, link)| link.loss > 0.0)
-}
-
-/// In aligned rounds, rumour mongering decides at the end of each whether to stop. Without the
-/// round's feedback, a node spreads for longer than its stop rule says.
-fn check_rounds(scenario: &Scenario, experiment: &Experiment) -> Result<(), Refusal> {
-    let strategy = scenario.strategy;
-    let needs_feedback = strategy.name() == "mongering"
-        && format!("{strategy:#}").contains("feedback=yes")
-        && scenario.spreading.round_phase == RoundPhase::Aligned
-        && scenario.workload.script.is_empty();
-    let Some(round) = strategy.round().filter(|_| needs_feedback) else { return Ok(()) };
-
-    let of_regions = scenario.workload.matrix().map(|matrix| matrix.range().1);
-    let of_links = experiment.links.iter().filter_map(|(_, link)| link.latency);
-    let latency = of_links.fold(of_regions.unwrap_or(experiment.latency), Duration::max);
-    match 2 * (latency + experiment.effect.jitter) {
-        rtt if round <= rtt => Err(Refusal::ShortRounds { round, rtt }),
-        _ => Ok(()),
-    }
 }

@@ -16,7 +16,7 @@ use crate::experiment::case::{Case, PlannedRun, Run};
 use crate::experiment::error::{CellError, Error};
 use crate::experiment::file::ExperimentFile;
 
-pub(super) const NAME: &str = "runs.csv";
+pub(super) const NAME: &str = crate::experiment::file::RUNS;
 const VERSION: &str = "version";
 const VERSION_BYTES_MAX: usize = 64;
 

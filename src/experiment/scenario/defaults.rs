@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use gossip_protocol::PartnerChoice;
-use gossip_sim::simulator::experiment::script::{Operation, Step};
-use gossip_sim::topology::Kind;
 
 use super::Scenario;
 use crate::experiment::topology::BuiltTopology;
@@ -12,26 +10,14 @@ use crate::experiment::topology::BuiltTopology;
 /// How long a run may continue after the last thing that it plans.
 pub(crate) const TIME_AFTER_PLAN: Duration = Duration::from_secs(60);
 
-/// Whether nodes replace lost neighbours. A study stays on its graph, unless nodes fail or join,
-/// which is what healing is for.
+/// Whether nodes replace lost neighbours. No fault decides that, or the cases of a sweep over faults
+/// would differ in their overlays too.
 pub(super) fn heals(scenario: &Scenario, topology: &BuiltTopology) -> bool {
-    // A full topology has every link, and heals only the set of nodes that each one monitors.
-    if topology.kind == Kind::Full && topology.partners == PartnerChoice::Everybody {
-        return true;
-    }
-    // The playground numbers datagrams in a healing network, unless it says otherwise.
-    let names_datagram = |step: &Step| matches!(step.operation, Operation::Drop { .. });
-    if scenario.workload.script.iter().any(names_datagram) {
-        return true;
-    }
-    // The file has no latency for a new link, which would therefore be a shortcut.
-    if topology.has_latencies() {
-        return false;
-    }
-
-    scenario.has_outages()
-        || scenario.timeline.adds_nodes()
-        || scenario.workload.non_relaying.is_some()
+    // Copies go to any node then, and healing only replaces the nodes that each one monitors.
+    let ignores_links = topology.partners == PartnerChoice::Everybody;
+    // The playground heals, unless a new link would bypass the latencies of a file.
+    let is_of_playground = !scenario.workload.script.is_empty() && !topology.has_latencies();
+    ignores_links || is_of_playground || scenario.names_datagram()
 }
 
 pub(crate) fn time_limit(scenario: &Scenario) -> Duration {

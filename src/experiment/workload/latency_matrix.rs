@@ -1,7 +1,7 @@
 //! One-way latencies between regions, read from a table.
 //!
 //! ```text
-//! region,  Europe, America        from,   to,      latency        10  45
+//! one-way, Europe, America        from,   to,      one-way        10  45
 //! Europe,  10ms,   45ms           Europe, America, 45             45  20
 //! America, 45ms,   20ms
 //! ```
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_sim::topology::file::link_traits::parse_latency;
+use gossip_sim::topology::file::{Release, same_name};
 
-use crate::experiment::release::Release;
 use crate::experiment::text::{self, Text};
 
 mod column;
@@ -56,17 +56,17 @@ pub(crate) struct LatencyMatrix {
 impl LatencyMatrix {
     /// Parses a file. Fails if it is ambiguous, unless the options name an earlier release.
     pub(crate) fn decode(bytes: &[u8], options: &TableOptions) -> Result<Self, MatrixError> {
-        if options.release < Release::Current {
+        if options.release <= Release::V0_1_9 {
             return Self::parse(&Text::decode(bytes.to_vec()).content, options);
         }
 
         // Ambiguity is checked last, or else `parse` would go on to a layout that fits by chance.
         let mut matrix = Self::parse(&text::decode(bytes, options.encoding, BYTES_MAX)?, options)?;
-        matrix.reading.ambiguity.take().map_or(Ok(matrix), Err)
+        let ambiguity = matrix.reading.ambiguity.take();
+        ambiguity.filter(|_| options.release == Release::Current).map_or(Ok(matrix), Err)
     }
 
-    /// Parses a table of any form, with any common separator. Names are compared without regard to
-    /// ASCII case.
+    /// Parses a table of any form, with any common separator.
     fn parse(text: &str, options: &TableOptions) -> Result<Self, MatrixError> {
         if !rows::fits(text) {
             return Err(MatrixError::TooLarge);
@@ -76,7 +76,8 @@ impl LatencyMatrix {
         // A lone region needs no latency, but names that contain a separator can resemble one.
         let mut without_latencies = None;
         for separator in rows::SEPARATORS {
-            let rows = rows::split(text, separator);
+            let mut rows = rows::split(text, separator);
+            layout::put_names_first(&mut rows);
             // The most distinctive form is first.
             let pairs = pairs::find(&rows, separator == b' ', options);
             let matrices = [layout::find_matrix, layout::find_square].into_iter();
@@ -102,6 +103,11 @@ impl LatencyMatrix {
         without_latencies.ok_or(first_error.unwrap_or(MatrixError::NoTable))
     }
 
+    /// The index of the region with this name.
+    pub(crate) fn region(&self, name: &str) -> Option<usize> {
+        self.names.iter().position(|it| same_name(it, name))
+    }
+
     /// The lowest and the highest latency.
     pub(crate) fn range(&self) -> (Duration, Duration) {
         let all = || self.latencies.iter().flatten().copied();
@@ -110,7 +116,7 @@ impl LatencyMatrix {
 
     fn from_layout(layout: Layout<'_>, options: &TableOptions) -> Result<Self, MatrixError> {
         let long = layout.names.iter().zip(&layout.lines).find(|it| it.0.len() > NAME_BYTES_MAX);
-        if let Some((name, &line)) = long.filter(|_| options.release == Release::Current) {
+        if let Some((name, &line)) = long.filter(|_| options.release > Release::V0_1_9) {
             return Err(MatrixError::LongName { line, name: quoted(name) });
         }
         if options.column.is_some() && layout.column.is_none() {
@@ -120,7 +126,7 @@ impl LatencyMatrix {
 
         let mut reading = Reading::of(&layout, options);
         let mut given = one_way_latencies(&layout, &reading)?;
-        if options.release == Release::Current {
+        if options.release > Release::V0_1_9 {
             clear_triangle_of_zeros(&mut given);
             reading.ambiguity = reading.ambiguity.or_else(|| unclear_zero(&layout, &given));
         }
@@ -130,7 +136,6 @@ impl LatencyMatrix {
             let others = given[from].iter().enumerate().filter(move |(to, _)| *to != from);
             others.filter_map(|(_, latency)| *latency)
         });
-        reading.zeros = between.clone().filter(Duration::is_zero).count();
         let diagonal = between.fold(DIAGONAL_DEFAULT, Duration::min);
         reading.diagonal = (0..count).any(|it| given[it][it].is_none()).then_some(diagonal);
 

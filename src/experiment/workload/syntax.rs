@@ -15,20 +15,8 @@ const BANDWIDTH_MAX: u64 = 1_000_000_000_000;
 
 /// Parses a payload size such as `500`, `50kB` or `4MiB`.
 pub(crate) fn size(text: &str) -> Result<usize, ValueError> {
-    let (number, unit) =
-        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    let bytes_per_unit = match unit.trim_start().to_ascii_lowercase().as_str() {
-        "" | "b" if !number.contains('.') => 1.0,
-        "kb" => 1e3,
-        "mb" => 1e6,
-        "gb" => 1e9,
-        "kib" => 1_024.0,
-        "mib" => 1_048_576.0,
-        "gib" => 1_073_741_824.0,
-        _ => return Err(ValueError::Size),
-    };
-    match (number.parse::<f64>().map_err(|_| ValueError::Size)? * bytes_per_unit).round() as usize {
-        0 => Err(ValueError::Size),
+    match usize::try_from(value::bytes(text)?).unwrap_or(usize::MAX) {
+        0 => Err(ValueError::PositiveInteger),
         bytes if bytes > MESSAGE_BYTES_MAX => Err(ValueError::TooLarge("16MiB".into())),
         bytes => Ok(bytes),
     }

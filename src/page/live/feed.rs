@@ -20,6 +20,8 @@ const RING_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug)]
 pub(super) struct Feed {
     began: Monotonic,
+    /// How long before `began` the time line starts.
+    pub(super) lead: Duration,
     layout: Layout,
     /// Increases with each change of the layout, from 1.
     layout_version: u64,
@@ -55,6 +57,7 @@ impl Feed {
     pub(super) fn new(layout: Layout) -> Self {
         Self {
             began: clock::monotonic(),
+            lead: Duration::ZERO,
             layout,
             layout_version: 1,
             idle: Ring::default(),
@@ -67,7 +70,7 @@ impl Feed {
 
     /// The time of an event that happens now.
     pub(super) fn elapsed(&self) -> Duration {
-        clock::monotonic().since(self.began)
+        self.lead + clock::monotonic().since(self.began)
     }
 
     pub(super) fn push(&mut self, at: Duration, change: Change) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use gossip_node::control::Token;
 use gossip_node::control::{Activity, ActivityCursor};
 use gossip_node::runtime::clock;
-use gossip_protocol::{MessageId, NodeId, Wall};
+use gossip_protocol::{MessageId, NodeId, StrategyChoice, Wall};
 use gossip_sim::playground::event::{self, Change, Event, NodeState};
 use gossip_sim::simulator::experiment::script::StrategyText;
 
@@ -56,6 +56,31 @@ struct Watched {
 }
 
 impl Poller {
+    /// Starts the time line at the latest message that the nodes have, so that the first round shows
+    /// how it spread. Call it once, before that round.
+    pub(super) fn open(&mut self, feed: &mut Feed, record: &Record) {
+        let mut latest = None;
+        for node in record.nodes.iter().filter(|node| record.is_up(node)) {
+            let watched = self.nodes.entry(node.node).or_insert(Watched::new(node, Duration::ZERO));
+            if !record.is_paused(node) && feed.elapsed() < CONNECT_WITHIN {
+                let arrivals = watched.ask(record, node).into_iter().flat_map(|it| it.arrivals);
+                latest = latest.max(arrivals.map(|it| (it.sent_at, it.id)).max());
+                watched.cursor = None;
+            }
+        }
+
+        let Some((sent_at, id)) = latest else { return };
+        let age = Duration::from_nanos(clock::now().wall.0.saturating_sub(sent_at.0));
+        feed.lead = age.saturating_sub(feed.elapsed());
+        self.shown.push_front((id, Duration::ZERO));
+
+        for node in self.nodes.keys() {
+            feed.push(Duration::ZERO, Change::Node { node: *node, state: NodeState::Up });
+        }
+        // Nodes record their datagrams only while they are watched.
+        feed.push(Duration::ZERO, Change::Missed { datagrams: 1, receipts: 0 });
+    }
+
     /// Polls all nodes once, unless `interrupted` becomes true, and returns the time until the next
     /// round. This one `began` before `record` was read. `slow_motion` is its position among the
     /// faults and its delay.
@@ -114,12 +139,12 @@ impl Poller {
         for (replaced, strategy) in history.iter().skip(self.strategy_changes) {
             let until = now.saturating_sub(Duration::from_nanos(wall.0.saturating_sub(replaced.0)));
             if since < until {
-                feed.push(since, Change::Strategy { strategy: StrategyText(*strategy).into() });
+                feed.push(since, Change::Strategy { strategy: strategy_text(*strategy) });
                 since = until;
             }
         }
         self.strategy_changes = history.len();
-        let strategy = StrategyText(record.settings.spreading.strategy).into();
+        let strategy = strategy_text(record.settings.spreading.strategy);
         feed.push(since, Change::Strategy { strategy });
     }
 
@@ -207,6 +232,11 @@ impl Poller {
         feed.push(self.round_began, Change::Links { node: id, peers: activity.links });
         NodeState::Up
     }
+}
+
+/// A strategy with the round that it has on processes, which the page counts.
+fn strategy_text(strategy: StrategyChoice) -> String {
+    StrategyText(strategy.with_default_round(Duration::ZERO)).into()
 }
 
 impl Watched {

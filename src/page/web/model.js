@@ -156,7 +156,8 @@ export class Model {
     if (event.event === "missed") {
       if (event.datagrams > 0) this.missedAt.datagrams = event.at;
       if (event.receipts > 0) this.missedAt.receipts = event.at;
-      this.missedAt.counted = event.at;
+      // The time line starts with a message from before the page was opened, which needs no remark.
+      if (event.at > 0) this.missedAt.counted = event.at;
       return;
     }
     // A process takes its latest reports with it.

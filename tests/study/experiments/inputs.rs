@@ -98,10 +98,10 @@ fn paths_resolve_beside_the_experiment_file() {
     // The triangle's case sends two messages (`-m 2`), and the hexagon's case one.
     assert_eq!(column(&lab, "the results/messages.csv", "nodes"), ["3", "3", "6"]);
     assert_eq!(read(&lab, "the results/inputs/2/a net.txt"), HEXAGON);
-    // A file in the working directory takes precedence, with a warning.
+    // A file in the working directory is not looked at.
     write(&lab, "a net.txt", TRIANGLE);
-    assert_mentions(&run("shadowed").stderr, &["warning", "my study/a net.txt"]);
-    assert_eq!(column(&lab, "shadowed/messages.csv", "nodes"), ["3"; 3]);
+    run("shadowed").ok("beside the file");
+    assert_eq!(column(&lab, "shadowed/messages.csv", "nodes"), ["3", "3", "6"]);
 }
 
 #[test]

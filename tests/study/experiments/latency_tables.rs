@@ -43,7 +43,7 @@ fn table_formats_are_read_and_reported() {
         (&footer, "--round-trip", 35.0, &["halved"]),
         (&footer, "--round-trip=no", 70.0, &["one-way"]),
         (markdown, "--round-trip=no", 35.0, &["matrix"]),
-        (pairs, "", 35.0, &["pair"]),
+        (pairs, "--round-trip=no", 35.0, &["pair"]),
         (LINK_STATS, "--placement eu,ap", 100.0, &["3 regions", "halved", "bitrate_bps"]),
         (PERCENTILES, "--latency-column p50_rtt_ms", 45.0, &["p90_rtt_ms"]),
         (PERCENTILES, "--latency-column 4", 50.0, &["halved"]),
@@ -70,8 +70,8 @@ fn latency_word_or_option_wins_and_the_column_is_named() {
     for (column, options, millis) in [
         ("rtt_64_bytes", "", 45.0),
         ("rtt_64_bytes", "--latency-column rtt_64_bytes", 45.0),
-        ("latency_1kb", "", 90.0),
-        ("latency_no_loss", "", 90.0),
+        ("latency_1kb", "--round-trip=no", 90.0),
+        ("latency_no_loss", "--round-trip=no", 90.0),
         ("cost", "--latency-unit ms --round-trip=no", 90.0),
         ("rtt_stddev", "--latency-column rtt_stddev", 45.0),
         ("mbps", "--latency-column mbps --round-trip=no", 90.0),
@@ -186,10 +186,11 @@ fn advice_skips_an_unknown_arrow() {
 fn topology_names_its_ignored_columns() {
     let lab = Lab::new();
     write(&lab, "links", LINK_STATS);
-    let (_, stderr) = simulate(&lab, "simulate file:links --seed 1");
+    let (_, stderr) = simulate(&lab, "simulate file:links --map-column *=unused --seed 1");
     assert_mentions(&stderr, &["latency from `avgrtt`", "halved", "ignoring `bitrate_bps`"]);
     write(&lab, "links", "from,to,Dauer,owner\na,b,5,x\n");
-    assert_mentions(&simulate(&lab, "simulate file:links --seed 1").1, &["Dauer", "owner"]);
+    let (_, stderr) = simulate(&lab, "simulate file:links --map-column dauer=unused --seed 1");
+    assert_mentions(&stderr, &["Dauer", "owner"]);
 }
 
 #[test]

@@ -121,29 +121,20 @@ fn stored_floods_need_no_memory_for_copies() {
 
 #[test]
 #[ignore = "slow, and needs ulimit -v"]
-fn flood_that_may_fit_runs_with_a_warning() {
+fn faults_do_not_admit_a_flood_that_may_not_fit() {
     let lab = Lab::new();
-    for seeds in [1, 2] {
-        let args = format!("simulate full -n 500 --size 1kB --non-relaying 95% --seeds {seeds}");
-        let run = run_with_setup(&lab, SMALL_HOST, &format!("{args} --seed 1"));
-        assert_mentions(&run.stderr, &["memory"]);
-        run.ok(&args);
+    write(&lab, "flood.toml", "topology = 'full'\nnum-nodes = 500\nsize = '1kB'\nkill = 2");
+    for args in [
+        "simulate full -n 500 --size 1kB --kill 2",
+        "simulate full -n 500 --size 1kB --non-relaying 95% --seeds 2",
+        "run-experiment flood.toml",
+        "run-experiment flood.toml --check",
+    ] {
+        assert_mentions(&run_with_setup(&lab, SMALL_HOST, args).fails(args), &["memory"]);
     }
 
-    let small = "simulate full -n 50 --size 1kB --non-relaying 95% --seed 1";
-    assert!(!run_with_setup(&lab, SMALL_HOST, small).stderr.contains("memory"));
-}
-
-#[test]
-#[ignore = "slow, and needs ulimit -v"]
-fn check_warns_once_of_floods_that_may_fit() {
-    let lab = Lab::new();
-    let file = "topology = 'full'\nnum-nodes = 500\nsize = '1kB'\nnon-relaying = '99%'\nseeds = 4";
-    write(&lab, "flood.toml", file);
-
-    let run = run_with_setup(&lab, SMALL_HOST, "run-experiment flood.toml --check");
-    assert_eq!(run.stderr.lines().filter(|line| line.contains("memory")).count(), 1, "{run:?}");
-    run.ok("the check");
+    let small = "simulate full -n 50 --size 1kB --kill 2";
+    run_with_setup(&lab, SMALL_HOST, small).ok(small);
 }
 
 /// The check times every second one of these cases, which skips the large one.

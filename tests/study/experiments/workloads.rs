@@ -330,8 +330,12 @@ fn processes_apply_churn() {
          --timing suspect-after=500ms",
     );
     assert_eq!(means(&json, "coverage"), [1.0; 2]);
-    // Some messages wait for a restart.
-    assert!(means(&json, "time_to_100_us").iter().all(|time| *time > 50e3), "{json}");
+
+    // Some messages wait for a restart. Restarted processes have forgotten their first deliveries.
+    let cases = json["cases"].as_array().unwrap().iter();
+    let times: Vec<_> =
+        cases.filter_map(|it| it["figures"]["time_to_100_us"]["mean"].as_f64()).collect();
+    assert!(matches!(times[..], [simulated] if simulated > 50e3), "{json}");
 }
 
 #[test]

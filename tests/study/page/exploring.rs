@@ -1,6 +1,7 @@
 //! Sessions in the playground that do not depend on how the page reaches its engine, and so run only
 //! against the served page.
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use gossip_protocol::StrategyChoice;
 use serde_json::{Value, json};
 
@@ -134,5 +135,13 @@ pub(crate) fn opens_a_released_link(page: &Page) {
     page.go(released["link"].as_str().unwrap());
     page.seek(8_000);
     page.until_text(".coverage", "8 of 8");
-    assert_eq!(page.fragment(), released["link"]);
+
+    // The address now has the current format, with the same network and steps.
+    let [old, new] = [released["link"].as_str().unwrap(), &page.fragment()].map(|link| {
+        let json = BASE64_URL_SAFE_NO_PAD.decode(link.strip_prefix("#v1.").unwrap()).unwrap();
+        serde_json::from_slice::<Value>(&json).unwrap()[0].take()
+    });
+    for (key, value) in old.as_object().unwrap() {
+        assert_eq!(new[key].to_string().replace(",round=100ms", ""), value.to_string(), "{key}");
+    }
 }

@@ -416,3 +416,55 @@ fn strategy_changes_between_two_polls_keep_their_times() {
     assert!(names.eq(["fig", "push", "plum", "flood"]), "{found:?}");
     served.interrupt();
 }
+
+#[test]
+fn page_opens_with_the_last_message() {
+    let lab = Lab::new();
+    lab.start("circular -n 4");
+    for line in ["send-message 1 fig", "send-message 2 plum", "wait-message last"] {
+        lab.ok(line);
+    }
+
+    let served = Served::start(&lab, "open-network");
+    let received = follow(&served).filter(|it| it["event"] == "received" && it["id"] == "2.1");
+    let mut nodes: Vec<_> = received.take(4).map(|it| it["node"].as_u64().unwrap()).collect();
+    nodes.sort_unstable();
+    assert_eq!(nodes, [1, 2, 3, 4]);
+    served.interrupt();
+}
+
+/// The default network has 100 ms per hop. Links of the first format had rounds of 100 ms there.
+#[test]
+fn default_round_lasts_two_rtts_except_in_earlier_links() {
+    let lab = Lab::new();
+    let served = Served::start(&lab, "open-playground");
+    let mut run = served.ask(&json!({ "ask": "hello" }))["run"].take();
+    run["actions"] = json!([{ "at-ms": 100, "do": "send", "node": 1, "text": "fig" }]);
+    let deliveries = |format: u32, strategy: &str| {
+        let mut run = run.clone();
+        (run["format"], run["strategy"]) = (format.into(), strategy.into());
+        let answer = served.ask(&json!({ "ask": "events", "run": run, "until": 5_000_000 }));
+        let events = answer["events"].as_array().unwrap().iter();
+        events.filter(|it| it["event"] == "received").cloned().collect::<Vec<_>>()
+    };
+
+    assert_eq!(deliveries(2, "mongering"), deliveries(2, "mongering:round=400ms"));
+    assert_eq!(deliveries(1, "mongering"), deliveries(2, "mongering:round=100ms"));
+    assert_ne!(deliveries(1, "mongering"), deliveries(2, "mongering"));
+}
+
+#[test]
+fn saved_run_is_headed_by_the_strategy_of_its_message() {
+    let lab = Lab::new();
+    let served = Served::start(&lab, "open-playground circular -n 6");
+    let mut run = served.ask(&json!({ "ask": "hello" }))["run"].take();
+    run["actions"] = json!([
+        { "at-ms": 100, "do": "set-strategy", "strategy": "push:ttl=2" },
+        { "at-ms": 200, "do": "send", "node": 1, "text": "fig" },
+    ]);
+    let saved = served.ask(&json!({ "ask": "experiment", "run": run }));
+    fs::write(lab.directory().join("saved.toml"), saved["text"].as_str().unwrap()).unwrap();
+
+    let heading = lab.json("run-experiment saved.toml")["cases"][0]["description"][0].to_string();
+    assert!(heading.contains("push:fanout=3,ttl=2") && !heading.contains("flood"), "{heading}");
+}

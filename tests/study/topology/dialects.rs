@@ -128,7 +128,7 @@ fn names_may_resemble_keywords() {
 
 #[test]
 fn weights_are_not_mistaken_for_nodes() {
-    assert_read(&["1 2 1\n2 3 2\n3 4 3\n4 1 4\n", "1 2\n2 3 0.5\n3 4\n4 1 7\n"], "1-2 1-4 2-3 3-4");
+    assert_read(&["1 2 1\n2 3 2\n3 4 3\n4 1 4\n"], "1-2 1-4 2-3 3-4");
     assert_read(&["1 2 3\n2 3 1\n3 1 8\n"], "1-2 1-3 2-3");
 }
 
@@ -205,7 +205,7 @@ fn bare_times_are_milliseconds() {
 
 #[test]
 fn short_weighted_lists_are_not_matrices() {
-    assert_read(&["1 2 7\n2 3 1\n3 1 2\n", "1 2 9 50\n2 3 9 51\n3 1 9 52\n"], "1-2 1-3 2-3");
+    assert_read(&["1 2 7\n2 3 1\n3 1 2\n"], "1-2 1-3 2-3");
     assert_read(&["Links:\n  1 2\n  2 3\n"], "1-2 2-3");
     // One link is listed in both directions.
     let imported = read("1,2,0.5\n2,1,0.5\n2,3,7\n");
@@ -233,7 +233,11 @@ fn latency_has_the_names_of_latency_tables() {
     ] {
         let imported = read(file);
         assert_eq!(latencies(&imported), [3_000], "{file}");
-        assert_eq!((imported.warnings, imported.gaps), (vec![], vec![]), "{file}");
+        assert_eq!(imported.warnings, [], "{file}");
+        // Only the files with a second column of numbers leave something open.
+        let has_more =
+            ["ping_count", "rtt_stddev", "rtt,latency"].iter().any(|it| file.contains(it));
+        assert_eq!(imported.gaps.len(), usize::from(has_more), "{file}");
     }
 }
 
@@ -247,9 +251,12 @@ fn unapplied_properties_are_gaps() {
         ("from,to,Mbit/s\na,b,3\n", Property::Bandwidth),
     ] {
         let gaps = read(file).gaps;
-        let is_expected =
-            matches!(gaps[..], [Gap::Lookalike { property, .. }] if property == expected);
-        assert!(is_expected, "{file}: {gaps:?}");
+        let resembled = match &gaps[..] {
+            [Gap::Lookalike { property, .. }] => Some(*property),
+            [Gap::Columns(columns)] => columns[0].resembles,
+            _ => None,
+        };
+        assert_eq!(resembled, Some(expected), "{file}: {gaps:?}");
     }
 }
 
@@ -259,7 +266,7 @@ fn bad_properties_report_their_link() {
     for (file, expected) in [
         ("a b latency=1ms\nb c latency=-1\n", Property::Latency),
         ("a b latency=1ms\nb c latency=7m\n", Property::Latency),
-        ("a b delay=1ms\nb a delay=2ms\n", Property::Latency),
+        ("a b delay=1ms\na b delay=2ms\n", Property::Latency),
         ("graph {\n a -- b [jitter=soon] }", Property::Jitter),
         ("graph [\n edge [ source 1 target 2 packet_loss 5 ] ]", Property::Loss),
         ("<graph>\n<edge source='a' target='b' bandwidth='1 GB'/></graph>", Property::Bandwidth),
@@ -349,24 +356,16 @@ fn lookalike_formats_are_rejected_by_name() {
         (",0,1,2\n0,0.0,1.0,1.0\n1,1.0,0.0,0.0\n2,1.0,0.0,0.0\n", "matrix"),
         ("V1 V2 V3\n0 1 1\n1 0 0\n1 0 0\n", "matrix"),
         ("0\t0.7\t0.3\t0.9\n0.6\t0\t0.2\t0.5\n0.3\t0.1\t0.02\t0.8\n0.9\t0.4\t0.7\t0\n", "matrix"),
-        ("4\n1 2 3 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
-        ("0 1 2 3\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
-        ("A ring\n\n4\n1 2 3 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
-        ("A ring,,,\n,,,\n1,2,3,4\n0,1,0,1\n1,0,1,0\n0,1,0,1\n1,0,1,0\n", "matrix"),
         ("A ring\n3\n10 20 30\n0 5 7\n5 0 2\n7 2 0\n", "matrix"),
         ("3\n10,20,30\n0,5,7\n5,0,2\n7,2,0\n", "matrix"),
-        ("4 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n", "matrix"),
         ("3\n1 2 3\n1 0 1 1\n2 1 0 0\n3 1 0 0\n", "matrix"),
+        ("1 2 3\n0 1 1\n1 0 1\n1 1 0\n", "matrix"),
         ("4,30,70\n31,6,30\n72,33,5\n", "matrix"),
         ("9 30 30\n30 9 30\n30 30 9\nall in milliseconds\n", "matrix"),
         ("2ms,30ms,70ms\n31ms,NA,30ms\n72ms,33ms,5ms\n", "matrix"),
         ("eu,4,30,70\nus,31,6,30\nau,72,33,5\n", "matrix"),
         ("region,eu,us\neu,4ms,30ms\nus,31ms,-\n", "matrix"),
-        ("5\tpd\t6\n5\tpp\t7\n", "SIF"),
-        ("a binds b\nb blocks c\n", "SIF"),
-        ("1 2 3 4\n2 3\n3\n4\n", "adjacency list"),
         ("1 2 4\n2 1 3\n3 2 4\n4 1 3\n", "adjacency list"),
-        ("a: b, c\nb: c\n", "adjacency list"),
         ("#x.py\n# GMT Mon\n# \n1 1\n2 {}\n2 0\n", "adjacency list"),
         ("# a\nb 1.5\nc 2\n# b\nc 1\n", "LGL"),
         ("1 Bern\n2 Zug\n#\n1 2\n", "Trivial Graph Format"),
@@ -378,15 +377,31 @@ fn lookalike_formats_are_rejected_by_name() {
     }
 }
 
+#[test]
+fn other_shapes_are_ambiguous_without_a_header() {
+    for file in [
+        "4\n1 2 3 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n",
+        "0 1 2 3\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n",
+        "A ring\n\n4\n1 2 3 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n",
+        "A ring,,,\n,,,\n1,2,3,4\n0,1,0,1\n1,0,1,0\n0,1,0,1\n1,0,1,0\n",
+        "4 4\n0 1 0 1\n1 0 1 0\n0 1 0 1\n1 0 1 0\n",
+        "5\tpd\t6\n5\tpp\t7\n",
+        "a binds b\nb blocks c\n",
+        "1 2 3 4\n2 3\n3\n4\n",
+        "San Jose Reno {}\nReno Elko {}\n",
+        "Reno Elko\nSan Jose Reno\n",
+        "1 2\n2 3 0.5\n3 4\n4 1 7\n",
+        "1 2 9 50\n2 3 9 51\n3 1 9 52\n",
+        "New York Reno\nNew York Elko\n",
+    ] {
+        assert_matches!(import_error(file), ImportError::Ambiguous { .. }, "{file}");
+    }
+}
+
 /// In each file, a name or a number contains the separator, so a row has too many columns.
 #[test]
 fn unquoted_separators_are_rejected() {
-    for file in [
-        "San Jose Reno {}\nReno Elko {}\n",
-        "Reno Elko\nSan Jose Reno\n",
-        "from,to\nReno,Elko\nElko,Ely, NV\n",
-        "from,to,latency_ms\n5,6,2,5\n6,7,3,5\n",
-    ] {
+    for file in ["from,to\nReno,Elko\nElko,Ely, NV\n", "from,to,latency_ms\n5,6,2,5\n6,7,3,5\n"] {
         let error = import_error(file);
         let blames_extra_columns =
             matches!(error, ImportError::Ambiguous { cause: Ambiguity::ExtraColumns(_), .. });
@@ -398,8 +413,10 @@ fn unquoted_separators_are_rejected() {
 fn broken_row_reports_its_line() {
     for file in [
         "5 6\n\n7\n7 9\n",
+        "%%MatrixMarket matrix array real general\n2 2\n0.5\n0.5\n1\n1\n",
         "5,6\r6,7\r7,\r7,9\r",
         "from,to\n5,6\n6,NA\n",
+        "\n\n,6\n6,7\n7,9\n",
         "from,to\n5,6\n#REF!,7\n",
         "5,6\n6,7\n7,\"5\n7,9\n",
         "5,6\n6,7\n7,\"5\n7,\"9\n",

@@ -2,6 +2,11 @@
 
 use std::fs;
 
+use gossip_sim::topology::file::ColumnMap;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+
 use super::imported::gzip;
 use crate::harness::Lab;
 
@@ -14,11 +19,12 @@ const LIGHTNING: &[u8] = br#"{
 
 /// Each entry has an ambiguous file, the option and value that resolve it, and the number of nodes
 /// in the resulting graph's largest connected component (`--largest-piece`).
-const AMBIGUOUS: [(&[u8], &str, &str, u64); 8] = [
+const AMBIGUOUS: [(&[u8], &str, &str, u64); 9] = [
+    (b"Ax,+N1 By,+N2 4\nBy,+N2 Cz,+S3 7\nCz,+S3 Dw,+F4 6\n", "separator", "space", 4),
     (b"a,b;c,d\n", "separator", "semicolon", 2),
     (b"Person,Friend\nAda,Bo\nBo,Cy\n", "header", "yes", 3),
     (b"0,5,6\n1,6,7\n2,7,5\n3,7,9\n", "columns", "2,3", 4),
-    (b"season,home,away\n1999,5,6\n1999,6,7\n", "columns", "home,away", 3),
+    (b"season,home,away\nspring,5,6\nspring,6,7\n", "columns", "home,away", 3),
     (b"5 pp 6\n6 pp 7\n", "columns", "1,3", 3),
     // Two Russian names in Windows-1251.
     (b"\xd3\xf4\xe0;\xca\xe5\xec\xfc\n", "encoding", "windows-1251", 2),
@@ -71,29 +77,36 @@ fn reports_format_and_applies_properties() {
 fn misread_file_is_refused_with_its_reading() {
     let lab = Lab::new();
     let write = |text: &str| fs::write(lab.directory().join("links"), text).unwrap();
-    for (text, reading, option) in [
-        (
-            "Ax,+N1 By,+N2 4\nBy,+N2 Cz,+S3 7\nCz,+S3 Dw,+F4 6\nDw,+F4 Ax,+N1 8\nAx,+N1 Cz,+S3 5\n",
-            ["comma-separated", "columns 1 and 2", "`+N1 By`", "--separator space"],
-            "--separator space",
-        ),
-        (
-            "1;5;2\n2;5;3\n3;6;4\n4;7;1\n1;8;3\n",
-            ["semicolon-separated", "columns 1 and 2", "`5`", "--columns"],
-            "--columns 1,3",
-        ),
-    ] {
-        write(text);
-        let error = lab.run("simulate file:links").fails_usage(text);
-        let (before, _) = error.split_once("--largest-piece").expect(&error);
-        assert!(reading.iter().all(|part| before.contains(part)), "{error}");
-        assert_eq!(lab.run("simulate file:links --largest-piece").fails_usage(text), error);
-        let confirmation = error[before.len()..].split_whitespace().collect::<Vec<_>>().join(" ");
-        lab.ok(&format!("simulate file:links {confirmation}"));
-        let right = lab.run(&format!("simulate file:links {option}"));
-        assert!(right.code == Some(0) && right.stderr.contains("4 nodes, 5 links"), "{right:?}");
-    }
+    let text = "1;5;2\n2;5;3\n3;6;4\n4;7;1\n1;8;3\n";
+    write(text);
+    let error = lab.run("simulate file:links").fails_usage(text);
+    let (before, _) = error.split_once("--largest-piece").expect(&error);
+    let reading = ["semicolon-separated", "columns 1 and 2", "`5`", "--columns"];
+    assert!(reading.iter().all(|part| before.contains(part)), "{error}");
+    assert_eq!(lab.run("simulate file:links --largest-piece").fails_usage(text), error);
+
+    let confirmation = error[before.len()..].split_whitespace().collect::<Vec<_>>().join(" ");
+    lab.ok(&format!("simulate file:links {confirmation}"));
+    let right = lab.run("simulate file:links --columns 1,3");
+    assert!(right.code == Some(0) && right.stderr.contains("4 nodes, 5 links"), "{right:?}");
+
     write("1 2\n2 3\n7 8\n");
     let error = lab.run("simulate file:links").fails_usage("a stray link");
     assert!(error.contains("`1` to `2`") && !error.contains("--separator"), "{error}");
+}
+
+#[test]
+fn column_map_is_refused_or_read_back() {
+    let parts = ["a", "É", "3", "*", "=", "=", ",", " ", "unused", "rtt_s", "jitter", "latency_ms"];
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+    let mut accepted = 0;
+    for _ in 0..20_000 {
+        let length = rng.random_range(0..8);
+        let text: String = (0..length).map(|_| *parts.choose(&mut rng).unwrap()).collect();
+        if let Ok(map) = text.parse::<ColumnMap>() {
+            assert_eq!(map.to_string().parse(), Ok(map), "{text}");
+            accepted += 1;
+        }
+    }
+    assert!(accepted > 100, "{accepted}");
 }

@@ -117,7 +117,7 @@ fn later_delay_fills_no_gap() {
 
 #[test]
 fn invalid_or_conflicting_latency_is_refused() {
-    for rows in ["a,b,20\nb,c,timeout\n", "a,b,20\nb,a,80\n"] {
+    for rows in ["a,b,20\nb,c,timeout\n", "a,b,20\na,b,80\n"] {
         Study::of_links(format!("from,to,latency_ms\n{rows}"))
             .is_refused(&[("delay", "1ms")], &["latency", "line 3"]);
     }
@@ -126,12 +126,13 @@ fn invalid_or_conflicting_latency_is_refused() {
 #[test]
 fn unclear_latency_column_needs_its_option() {
     Study::of_links("from,to,min_rtt,max_rtt\na,b,20,60\n")
-        .is_refused(&[], &["min_rtt", "max_rtt", "--latency-column"])
+        .is_refused(&[], &["min_rtt", "max_rtt", "--map-column"])
         .is_refused(&[("latency-column", "rtt")], &["`rtt`", "--latency-column"])
-        .takes(&[("latency-column", "max_rtt")], 30)
-        .takes(&[("latency-column", "3")], 10);
+        .takes(&[("map-column", "max_rtt=rtt,*=unused")], 30)
+        .takes(&[("latency-column", "3"), ("map-column", "4=unused")], 10);
     Study::of_links("a,b,20 ms\n")
-        .is_refused(&[], &["column 3", "--latency-column", "--delay"])
+        .is_refused(&[], &["column 3", "--map-column", "--delay"])
+        .takes(&[("map-column", "3=latency")], 20)
         .takes(&[("latency-column", "3")], 20)
         .takes(&[("delay", "5ms")], 5);
     Study::of_links("from,to,half_rtt\na,b,20\n")
@@ -143,7 +144,7 @@ fn unclear_latency_column_needs_its_option() {
 fn numbers_that_may_be_seconds_need_a_unit() {
     for study in [
         Study::of_links("from,to,delay\na,b,0.25\n"),
-        Study::of_links("from,to,latency,unit\na,b,0.25,s\nb,c,0,s\n"),
+        Study::of_links("from,to,latency,unit\na,b,0.125,s\nb,c,0.125,s\n"),
         Study::of_regions("one-way,eu,ap\neu,0,0.25\nap,0.25,0\n"),
     ] {
         study.is_refused(&[], &["--latency-unit s"]).takes(&[("latency-unit", "s")], 250);
@@ -153,12 +154,10 @@ fn numbers_that_may_be_seconds_need_a_unit() {
 
 #[test]
 fn unclear_bandwidth_is_refused_if_messages_have_a_size() {
-    for column in ["bandwidth", "capacity_mbps"] {
-        Study::of_links(format!("from,to,latency_ms,{column}\na,b,20,10\n"))
-            .is_refused(&[("size", "1MB")], &["bandwidth_mbps", "--uplink unlimited"])
-            .takes(&[("size", "100"), ("uplink", "unlimited")], 20)
-            .takes(&[], 20);
-    }
+    Study::of_links("from,to,latency_ms,bandwidth\na,b,20,10\n")
+        .is_refused(&[("size", "1MB")], &["bandwidth_mbps", "--uplink unlimited"])
+        .takes(&[("size", "100"), ("uplink", "unlimited")], 20)
+        .takes(&[], 20);
     Study::of_links(
         "graph [ node [ id 1 host_bandwidth_up 10 ] node [ id 2 ] edge [ source 1 target 2 ] ]",
     )
@@ -169,7 +168,7 @@ fn unclear_bandwidth_is_refused_if_messages_have_a_size() {
 #[test]
 fn unapplied_loss_needs_the_option() {
     Study::of_links("from,to,loss\na,b,0.5\n")
-        .is_refused(&[], &["`loss`", "--loss 0%"])
+        .is_refused(&[], &["`loss`", "--map-column loss=packet_loss"])
         .takes(&[("loss", "0%")], 1);
 }
 
@@ -198,9 +197,96 @@ fn directions_need_undirected() {
 
 #[test]
 fn similar_names_need_the_number_of_nodes() {
-    Study::of_links("Bern,Zug\nZug,bern\n")
-        .is_refused(&[], &["`Bern`", "`bern`", "--num-nodes 3"])
+    Study::of_links("Bern,Zug\nZug,Bern.\n")
+        .is_refused(&[], &["`Bern`", "`Bern.`", "--num-nodes 3"])
         .takes(&[("num-nodes", "3")], 2);
+}
+
+#[test]
+fn names_match_in_any_case_and_form() {
+    Study::of_links("FROM,TO,LATENCY_MS\nBern,Zürich,20\nZU\u{308}RICH,Chur,30\n").takes(&[], 50);
+    Study::of_links("Bern,Zug\nZug,bern\n").takes(&[], 1).takes(&[("num-nodes", "3")], 2);
+    Study::of_regions("One-way,EU,Ap\neu,2,90\nAP,90,2\n").takes(&[], 90);
+    // 100 kB take 80 ms, and their headers a few more.
+    for header in ["from,to,bandwidth_mbps", "FROM,TO,BANDWIDTH_MBPS"] {
+        Study::of_links(format!("{header}\na,b,10\n")).takes(&[("size", "100kB")], 86);
+    }
+}
+
+#[test]
+fn table_without_a_header_must_have_a_plain_shape() {
+    for file in ["NODE a\nNODE b\nNODE c\nEDGE a b\nEDGE b c\n", "1 2\n2 3 0.5\n3 4\n"] {
+        Study::of_links(file).is_refused(&[], &["--columns"]);
+    }
+    Study::of_links("a,b,1,2020\nb,c,1,2021\n")
+        .is_refused(&[], &["--columns"])
+        .takes(&[("columns", "1,2")], 2);
+    Study::of_links("a binds b\nb blocks c\n")
+        .is_refused(&[], &["--columns"])
+        .takes(&[("columns", "1,3")], 2);
+
+    for file in ["a b\nb c colour=red\n", "a,b,0.5\nb,c,2\n", "a;b;friend\nb;c;kin\n"] {
+        Study::of_links(file).takes(&[], 2);
+    }
+}
+
+#[test]
+fn each_column_of_data_is_applied_or_called_unused() {
+    Study::of_links("from,to,Time (s)\na,b,0.02\nb,c,0.03\n")
+        .is_refused(&[], &["--map-column 'Time (s)=latency_s'"])
+        .takes(&[("map-column", "3=latency_s")], 50)
+        .takes(&[("map-column", "3=unused")], 2);
+    Study::of_links("from,to,Dauer,connected\na,b,40,true\nb,c,60,true\n")
+        .is_refused(&[], &["`Dauer`", "`connected`", "--map-column"])
+        .is_refused(&[("map-column", "dauer=rtt_ms")], &["connected=unused"])
+        .is_refused(&[("map-column", "time=rtt_ms,*=unused")], &["`time`"])
+        .takes(&[("map-column", "dauer=rtt_ms,*=unused")], 50);
+    Study::of_links(",Id,Source,Target,Weight,Kind\n0,7,a,b,2.5,fibre\n1,8,b,c,1,radio\n")
+        .takes(&[], 2);
+}
+
+#[test]
+fn mapped_loss_is_applied() {
+    let study = Study::of_links("from,to,loss_pct\na,b,0\nb,c,100\n");
+    study.is_refused(&[], &["--map-column loss_pct=packet_loss_pct"]);
+    for run in study.run(&[("map-column", "loss_pct=packet_loss_pct"), ("repair", "off")]) {
+        let results: Value = serde_json::from_str(&run.ok("a study")).unwrap();
+        let mean = results["cases"][0]["figures"]["coverage"]["mean"].as_f64();
+        assert_eq!(results["coverage"].as_f64().or(mean), Some(2.0 / 3.0));
+    }
+}
+
+#[test]
+fn graph_formats_name_their_unused_attributes() {
+    let study = Study::of_links("graph { a -- b [metres=70] }");
+    for run in study.run(&[]) {
+        let results: Value = serde_json::from_str(&run.ok("a study")).unwrap();
+        let conditions = [&results["description"], &results["cases"][0]["description"]];
+        assert!(conditions.iter().any(|it| it.to_string().contains("metres")), "{results}");
+    }
+}
+
+#[test]
+fn link_keeps_the_latency_of_each_direction() {
+    Study::of_links("from,to,latency_ms\na,b,20\nb,a,80\nc,b,7\nb,c,30\n").takes(&[], 50);
+    Study::of_links("from,to,latency_ms\n2,1,20\n1,2,80\n").takes(&[], 80);
+}
+
+#[test]
+fn unclear_numbers_are_refused() {
+    Study::of_links("from;to;latency_us\na;b;950,5\nb;c;45.000\n").is_refused(&[], &["decimal"]);
+    Study::of_regions("one-way us;eu;ap\neu;0;950,5\nap;45.000;0\n").is_refused(&[], &["decimal"]);
+    Study::of_links("from,to,latency_ms\na,b,20\nb,c,0\n").is_refused(&[], &["line 3", "0 ms"]);
+    Study::of_links("from,to,latency\na,b,20000\nb,c,30000\n")
+        .is_refused(&[], &["--latency-unit"])
+        .takes(&[("latency-unit", "us")], 50);
+}
+
+#[test]
+fn matrix_may_order_its_columns_differently() {
+    for table in ["one-way,ap,eu\neu,70,2\nap,2,90\n", "one-way\nap,eu\neu,70,2\nap,2,90\n"] {
+        Study::of_regions(table).takes(&[], 90);
+    }
 }
 
 #[test]
@@ -213,11 +299,13 @@ fn addresses_with_ports_need_columns() {
 }
 
 #[test]
-fn uncaptioned_table_needs_round_trip() {
-    Study::of_regions(",eu,ap\neu,2,90\nap,90,2\n")
-        .is_refused(&[], &["--round-trip ", "--round-trip=no"])
-        .takes(&[("round-trip", "yes")], 45)
-        .takes(&[("round-trip", "no")], 90);
+fn table_without_a_direction_needs_round_trip() {
+    for corner in ["", "Latency (ms)", "delay"] {
+        Study::of_regions(format!("{corner},eu,ap\neu,2,90\nap,90,2\n"))
+            .is_refused(&[], &["--round-trip ", "--round-trip=no"])
+            .takes(&[("round-trip", "yes")], 45)
+            .takes(&[("round-trip", "no")], 90);
+    }
 }
 
 #[test]

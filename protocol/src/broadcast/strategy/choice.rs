@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::registry::{self, Entry};
-use super::settings::{Parameter, Settings, Values, millis};
+use super::settings::{Parameter, ROUND_DEFAULT, ROUND_MAX, Settings, UNSET, Values, millis};
 use super::{Context, CopyKind, Message, Strategy};
 use crate::config::{PARAMETERS_MAX, RoundPhase, StrategyChoice};
 use crate::datagram::extension::StrategyTag;
@@ -140,10 +140,34 @@ impl StrategyChoice {
     /// Returns the round length, if the strategy has a `round` parameter.
     #[must_use]
     pub fn round(&self) -> Option<Duration> {
-        let is_round =
-            |it: &Parameter| it.name == "round" && matches!(it.values, Values::Durations(..));
+        if self.default_round_index().is_some() {
+            return Some(ROUND_DEFAULT);
+        }
+
+        let is_round = |it: &Parameter| {
+            it.name == "round" && (self.is_built_in() || matches!(it.values, Values::Durations(..)))
+        };
         let (_, value) = self.settings().find(|(parameter, _)| is_round(parameter))?;
         (value > 0).then(|| millis(value))
+    }
+
+    /// Replaces a built-in strategy's `round=auto` with 100 ms, or with `at_least` if that is
+    /// longer, up to a minute. A node does not know the longest RTT of its network, and takes
+    /// 100 ms. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_default_round(mut self, at_least: Duration) -> Self {
+        if let Some(index) = self.default_round_index() {
+            let round = at_least.clamp(ROUND_DEFAULT, ROUND_MAX);
+            self.values[index] = round.as_nanos().div_ceil(1_000_000) as u32;
+        }
+        self
+    }
+
+    /// Returns the position of `round`, if it is `auto` in a built-in strategy.
+    fn default_round_index(&self) -> Option<usize> {
+        let index = self.settings().position(|(it, value)| it.name == "round" && value == UNSET);
+        index.filter(|_| self.is_built_in())
     }
 
     /// Describes each parameter, for example `fanout from 1 to 1000 (default 3)`.
@@ -273,7 +297,7 @@ impl FromStr for StrategyChoice {
 
 impl fmt::Display for StrategyChoice {
     /// Writes the specification in a form that parses back. It has every parameter except the
-    /// defaults that an earlier release would reject: `auto`, and `fanout=1` of `mongering`. The
+    /// defaults that an earlier release would reject: `auto`, `none`, and `fanout=1` of `mongering`. The
     /// alternate form, `{:#}`, includes those.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.is_available() {
@@ -351,6 +375,10 @@ mod tests {
             ("flood", "flood"),
             ("push", "push:fanout=3"),
             ("push:", "push:fanout=3"),
+            ("flood:ttl=none", "flood"),
+            ("flood:ttl=4", "flood:ttl=4"),
+            ("push:ttl=4", "push:fanout=3,ttl=4"),
+            ("push-pull", "push-pull:counter=3"),
             ("push:fanout=8", "push:fanout=8"),
             ("mongering:k=2,mode=pull,round=2000ms", &mongering),
             ("mongering:k=2,mode=pull,round=2s,fanout=1", &mongering),
@@ -396,6 +424,19 @@ mod tests {
     }
 
     #[test]
+    fn only_a_default_round_is_lengthened() {
+        let round = |text: &str, micros| {
+            let choice: StrategyChoice = text.parse().unwrap();
+            Some(choice.with_default_round(Duration::from_micros(micros)).round()?.as_millis())
+        };
+        assert_eq!(round("mongering", 4_000), Some(100));
+        assert_eq!(round("push-pull", 400_001), Some(401));
+        assert_eq!(round("push-pull", 90_000_000), Some(60_000));
+        assert_eq!(round("mongering:round=100ms", 400_000), Some(100));
+        assert_eq!(round("push", 400_000), None);
+    }
+
+    #[test]
     fn unavailable_strategy_keeps_text() {
         for text in ["shout", "shout:volume=11,p=0.5", "push:depth=2"] {
             let choice = StrategyChoice::from_stored(text).unwrap();
@@ -426,7 +467,8 @@ mod tests {
             assert!(fragments.iter().all(|fragment| error.contains(fragment)), "{error}");
         };
         rejects("shout", &["\"shout\"", "flood, push"]);
-        rejects("flood:x=1", &["flood", "\"x\"", "none"]);
+        rejects("flood:x=1", &["flood", "\"x\"", "ttl"]);
+        rejects("flood:ttl=0", &["\"0\"", "ttl", "1 to 1000 or none"]);
         rejects("push:fan=1", &["\"fan\"", "fanout from 1 to 1000 (default 3)"]);
         rejects("mongering:mode=x", &["\"x\"", "mode", "push or pull or push-pull"]);
         for value in ["0", "1001", "many", "", "-1"] {

@@ -3,17 +3,24 @@
 //! Duplicates are relayed too, on every other link that has carried fewer than `relays` copies.
 //! With a limit of R, no link carries more than R copies in each direction, for a total of 2·|E|·R
 //! on |E| links if every node has at least two links.
+//!
+//! With a hop limit, `ttl`, only a first copy that has crossed fewer links is relayed. No copy
+//! returns to its sender then, so the node acknowledges each, as it does for other strategies.
 
 use super::{Context, CopyKind, Factory, LinkId, Message, MessageId, Strategy};
 
 pub(super) fn factory() -> Factory {
-    Factory::new("flood", "forward each new message to every neighbour except its sender", |_| {
-        Flood
-    })
+    Factory::new(
+        "flood",
+        "forward each new message to every neighbour except its sender",
+        |settings| Flood { ttl: settings.ttl() },
+    )
 }
 
 #[derive(Debug)]
-struct Flood;
+struct Flood {
+    ttl: Option<u32>,
+}
 
 fn relay(cx: &mut Context<'_>, message: &Message<'_>, from: Option<LinkId>) {
     for link in message.pending_links().filter(|link| Some(*link) != from) {
@@ -33,21 +40,25 @@ impl Strategy for Flood {
         from: LinkId,
         kind: CopyKind,
     ) {
-        if kind != CopyKind::Excess {
+        let is_relayed = match self.ttl {
+            None => kind != CopyKind::Excess,
+            Some(ttl) => kind == CopyKind::First && message.hops() < ttl,
+        };
+        if is_relayed {
             relay(cx, message, Some(from));
         }
     }
 
     fn relays_chunks(&self, _id: MessageId, _link: LinkId) -> bool {
-        true
+        self.ttl.is_none()
     }
 
     fn acknowledges_with_copies(&self) -> bool {
-        true
+        self.ttl.is_none()
     }
 
     fn takes_runs(&self) -> bool {
-        true
+        self.ttl.is_none()
     }
 }
 

@@ -9,7 +9,7 @@
 //! - `stop`, `k`: `counter` stops after `k` counted rounds; `coin` stops after each with
 //!   probability 1/`k`.
 //! - `digest`: with `yes`, a pull lists recently seen messages, which are then not sent.
-//! - `round`: the round length. Allow a few RTTs.
+//! - `round`: the round length. Allow at least two RTTs.
 //!
 //! A round is *useful* if the message was new to a partner. If rounds are *aligned*, so that all
 //! nodes begin them together, this follows the paper: a node acts on what it knew at the start of
@@ -31,7 +31,6 @@ pub(super) fn factory() -> Factory {
     let summary =
         "rumor mongering: contact a node each round until a stop rule applies (Demers et al. 1987)";
     Factory::new("mongering", summary, |settings| {
-        let ms = Duration::from_millis;
         // Each mode maps to whether the node pushes and whether it pulls.
         let modes = [("push", (true, false)), ("pull", (false, true)), ("push-pull", (true, true))];
         let (pushes, pulls) =
@@ -48,14 +47,7 @@ pub(super) fn factory() -> Factory {
             feedback: settings.about("count only redundant rounds").boolean("feedback", true),
             digest: settings.about("requests list what a node has").boolean("digest", false),
             k: settings.about("rounds until a node stops").integer("k", 1, 1..=1_000),
-            rounds: new_rounds(
-                settings.about("time between contacts").duration(
-                    "round",
-                    ms(100),
-                    ms(1)..=ms(60_000),
-                ),
-                settings.round_phase(),
-            ),
+            rounds: new_rounds(settings.round(), settings.round_phase()),
             fanout: settings.about("partners per round").added_integer("fanout", 1, 1..=1_000),
             rumors: BTreeMap::new(),
         }

@@ -12,6 +12,7 @@ pub(super) fn factory() -> Factory {
     Factory::new("push", "forward each new message to a few random neighbours", |settings| Push {
         fanout: settings.about("nodes that each node tells").integer("fanout", 3, 1..=1_000)
             as usize,
+        ttl: settings.ttl(),
     })
 }
 
@@ -19,6 +20,8 @@ pub(super) fn factory() -> Factory {
 struct Push {
     /// The number of partners that get a copy, or all if there are fewer.
     fanout: usize,
+    /// A copy that has crossed this many links is not relayed.
+    ttl: Option<u32>,
 }
 
 impl Strategy for Push {
@@ -36,7 +39,7 @@ impl Strategy for Push {
         _from: LinkId,
         kind: CopyKind,
     ) {
-        if kind == CopyKind::First {
+        if kind == CopyKind::First && self.ttl.is_none_or(|ttl| message.hops() < ttl) {
             self.on_publish(cx, message);
         }
     }

@@ -5,7 +5,7 @@
 //!
 //! - `counter`: the maximum count, and the number of final rounds after it. Use a little more than
 //!   log log n.
-//! - `round`: the round length. Allow a few RTTs.
+//! - `round`: the round length. Allow at least two RTTs.
 //!
 //! A message's count starts at 1 and increases after a round in which most partners had an equal or
 //! higher count. A node enters the final rounds when its count exceeds the maximum, or when it
@@ -27,24 +27,10 @@ use super::{
 pub(super) fn factory() -> Factory {
     let summary =
         "exchange rumors both ways each round, until a counter expires (Karp et al. 2000)";
-    Factory::new("push-pull", summary, |settings| {
-        let ms = Duration::from_millis;
-        PushPull {
-            count_max: settings.about("count at which a rumor is old").integer(
-                "counter",
-                3,
-                1..=100,
-            ),
-            rounds: Rounds::starting_at_once(
-                settings.about("time between contacts").duration(
-                    "round",
-                    ms(100),
-                    ms(1)..=ms(60_000),
-                ),
-                settings.round_phase(),
-            ),
-            spread: BTreeMap::new(),
-        }
+    Factory::new("push-pull", summary, |settings| PushPull {
+        count_max: settings.about("count at which a rumor is old").integer("counter", 3, 1..=100),
+        rounds: Rounds::starting_at_once(settings.round(), settings.round_phase()),
+        spread: BTreeMap::new(),
     })
 }
 

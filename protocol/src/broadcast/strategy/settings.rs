@@ -8,6 +8,13 @@ use serde::Serialize;
 use crate::config::{PARAMETERS_MAX, RoundPhase};
 use crate::time::duration::parse_duration;
 
+/// The round of a built-in strategy whose `round` is `auto`.
+pub(super) const ROUND_DEFAULT: Duration = Duration::from_millis(100);
+/// The longest round of a built-in strategy.
+pub(super) const ROUND_MAX: Duration = Duration::from_secs(60);
+/// The highest hop limit. A copy carries a path of at most 1,024 hops.
+const TTL_MAX: u32 = 1_000;
+
 /// The settings from which a [`Factory`](super::Factory) builds a strategy.
 ///
 /// Reading a parameter also declares it. On registration the factory runs once with the defaults,
@@ -92,6 +99,22 @@ impl<'a> Settings<'a> {
         value
     }
 
+    /// Reads `ttl`, the most links that a copy may cross, or `None` for the default, `none`.
+    pub(super) fn ttl(&mut self) -> Option<u32> {
+        let values = || Some(Values::IntegersOrNone(1, TTL_MAX));
+        let ttl = self.about("most hops that a copy travels").read("ttl", Some(UNSET), values);
+        (ttl != UNSET).then_some(ttl)
+    }
+
+    /// Reads `round`. For the default, `auto`, see [`StrategyChoice::with_default_round`].
+    ///
+    /// [`StrategyChoice::with_default_round`]: super::StrategyChoice::with_default_round
+    pub(super) fn round(&mut self) -> Duration {
+        self.about("time between contacts; auto is 100ms or 2 RTTs")
+            .duration_or_auto("round", Duration::from_millis(1)..=ROUND_MAX)
+            .unwrap_or(ROUND_DEFAULT)
+    }
+
     /// Reads a number from 0 to 1, such as a probability, written as `0.25` or `25%`. It has at
     /// most six decimal places, to which the default is rounded.
     pub fn fraction(&mut self, name: &'static str, default: f64) -> f64 {
@@ -122,13 +145,13 @@ impl<'a> Settings<'a> {
         range: RangeInclusive<Duration>,
     ) -> Option<Duration> {
         let values = || {
-            let min = whole_millis(*range.start()).filter(|min| *min != AUTO)?;
+            let min = whole_millis(*range.start()).filter(|min| *min != UNSET)?;
             Some(Values::DurationsOrAuto(
                 min,
                 whole_millis(*range.end()).filter(|max| min <= *max)?,
             ))
         };
-        Some(self.read(name, Some(AUTO), values)).filter(|value| *value != AUTO).map(millis)
+        Some(self.read(name, Some(UNSET), values)).filter(|value| *value != UNSET).map(millis)
     }
 
     /// Reads `yes` or `no`.
@@ -243,7 +266,8 @@ impl Parameter {
 
     /// Returns whether an earlier release would reject this value, which a specification can omit.
     pub(super) fn is_omitted(&self, value: u32) -> bool {
-        self.values.text(value) == "auto" || (self.is_added && value == self.default)
+        let is_unset = matches!(self.values, Values::IntegersOrNone(..)) && value == UNSET;
+        is_unset || self.values.text(value) == "auto" || (self.is_added && value == self.default)
     }
 
     /// Returns whether the default is one of the values.
@@ -252,8 +276,8 @@ impl Parameter {
     }
 }
 
-/// The stored value of a duration that the strategy chooses itself.
-pub(super) const AUTO: u32 = 0;
+/// The stored value of `auto` and `none`.
+pub(super) const UNSET: u32 = 0;
 /// The stored value of the fraction 1.
 const ONE: f64 = 1e6;
 
@@ -262,11 +286,13 @@ const ONE: f64 = 1e6;
 pub(super) enum Values {
     /// An integer in this inclusive range.
     Integers(u32, u32),
+    /// An integer as in `Integers`, or `none`, which is stored as [`UNSET`].
+    IntegersOrNone(u32, u32),
     /// A number from 0 to 1, stored in millionths.
     Fractions,
     /// A duration in this inclusive range of whole milliseconds.
     Durations(u32, u32),
-    /// A duration as in `Durations`, or `auto`, which is stored as [`AUTO`].
+    /// A duration as in `Durations`, or `auto`, which is stored as [`UNSET`].
     DurationsOrAuto(u32, u32),
     /// One of these names, stored as its index.
     Names(Vec<&'static str>),
@@ -277,7 +303,10 @@ impl Values {
     pub(super) fn read(&self, text: &str) -> Option<u32> {
         let within = |value: u32, min, max| (min..=max).contains(&value).then_some(value);
         match *self {
-            Self::Integers(min, max) => within(text.parse().ok()?, min, max),
+            Self::IntegersOrNone(..) if text == "none" => Some(UNSET),
+            Self::Integers(min, max) | Self::IntegersOrNone(min, max) => {
+                within(text.parse().ok()?, min, max)
+            }
             Self::Fractions => {
                 let (number, unit) = match text.strip_suffix('%') {
                     Some(percent) => (percent, ONE / 100.0),
@@ -290,7 +319,7 @@ impl Values {
             Self::Names(ref names) => {
                 names.iter().position(|name| *name == text).and_then(|index| index.try_into().ok())
             }
-            Self::DurationsOrAuto(..) if text == "auto" => Some(AUTO),
+            Self::DurationsOrAuto(..) if text == "auto" => Some(UNSET),
             Self::Durations(min, max) | Self::DurationsOrAuto(min, max) => {
                 within(whole_millis(parse_duration(text).ok()?)?, min, max)
             }
@@ -300,9 +329,10 @@ impl Values {
     /// Formats a value so that it parses back.
     pub(super) fn text(&self, value: u32) -> String {
         match self {
-            Self::Integers(..) => value.to_string(),
+            Self::IntegersOrNone(..) if value == UNSET => "none".into(),
+            Self::Integers(..) | Self::IntegersOrNone(..) => value.to_string(),
             Self::Fractions => (f64::from(value) / ONE).to_string(),
-            Self::DurationsOrAuto(..) if value == AUTO => "auto".into(),
+            Self::DurationsOrAuto(..) if value == UNSET => "auto".into(),
             Self::Durations(..) | Self::DurationsOrAuto(..) => match value.is_multiple_of(1_000) {
                 true => format!("{}s", value / 1_000),
                 false => format!("{value}ms"),
@@ -317,6 +347,7 @@ impl Values {
             Self::Integers(min, max) | Self::Durations(min, max) => {
                 format!("from {} to {}", self.text(min), self.text(max))
             }
+            Self::IntegersOrNone(min, max) => format!("from {min} to {max} or none"),
             Self::Fractions => "from 0 to 1".into(),
             Self::DurationsOrAuto(min, max) => {
                 format!("{} or auto", Self::Durations(min, max).describe())
@@ -329,7 +360,9 @@ impl Values {
     pub(super) fn expected(&self) -> String {
         let values = self.describe();
         match self {
-            Self::Integers(..) => format!("expected an integer {values}"),
+            Self::Integers(..) | Self::IntegersOrNone(..) => {
+                format!("expected an integer {values}")
+            }
             Self::Fractions => format!(
                 "expected a number {values} with at most six decimal places, such as 0.25 or 25%"
             ),

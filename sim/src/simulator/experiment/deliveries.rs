@@ -28,6 +28,8 @@ pub(super) struct DeliveryReport<'a> {
     partitions: Vec<(&'a NodeRanges, Range<u64>)>,
     /// Whether all messages had finished spreading when the run ended.
     is_quiet: bool,
+    /// Whether repair had delivered all that it could, so that the other nodes are cut off.
+    is_repaired: bool,
 }
 
 impl<'a> DeliveryReport<'a> {
@@ -71,7 +73,10 @@ impl<'a> DeliveryReport<'a> {
 
         let sent = simulation.sent_since(warm_up_end);
         let is_quiet = simulation.is_quiet();
-        Self { simulation, sent, outages, partitions, is_quiet }
+        let is_repaired = is_quiet
+            && simulation.config.spreading.repair
+            && (simulation.is_fully_delivered() || simulation.are_others_cut_off());
+        Self { simulation, sent, outages, partitions, is_quiet, is_repaired }
     }
 
     /// The first delivery of each message to a node, or the cause of the miss, in the order sent.
@@ -116,7 +121,7 @@ impl<'a> DeliveryReport<'a> {
         };
         sent.failure(node as usize - 1).unwrap_or_else(|| match () {
             () if self.outages.get(&node).is_some_and(|it| it.iter().any(overlaps)) => Cause::Down,
-            () if self.partitions.iter().any(cuts_off) => Cause::CutOff,
+            () if self.is_repaired || self.partitions.iter().any(cuts_off) => Cause::CutOff,
             () if self.is_quiet => Cause::NeverSent,
             () => Cause::Pending,
         })

@@ -178,13 +178,16 @@ impl Plan {
         let mut incidents = experiment.incidents.clone();
         incidents.sort_by_key(|(after, _)| *after);
         let mut incidents = incidents.into_iter().peekable();
-        let mut origin_rng = Xoshiro256PlusPlus::seed_from_u64(experiment.seeds.origins);
+
+        // The warm-up has a stream of its own, so that it does not change the measured origins.
+        let mut warm_up_rng = Xoshiro256PlusPlus::seed_from_u64(!experiment.seeds.origins);
         for _ in 0..experiment.warm_up {
-            plan.warm_up.extend(plan.origin(experiment.from, &mut origin_rng));
+            plan.warm_up.extend(plan.origin(experiment.from, &mut warm_up_rng));
         }
 
         plan.plan_lead_in();
 
+        let mut origin_rng = Xoshiro256PlusPlus::seed_from_u64(experiment.seeds.origins);
         for number in 0..experiment.messages_within_limit() {
             let after = experiment.interval * number;
             while let Some((at, incident)) = incidents.next_if(|(at, _)| *at <= after) {

@@ -30,6 +30,8 @@ use crate::simulator::{Action, Simulation, Violation, nanos};
 
 /// The interval between checks of the stop condition, in nanoseconds.
 const CHECK_INTERVAL: u64 = 1_000_000;
+/// The checks from one search for nodes that are cut off to the next, because it visits every link.
+const CHECKS_PER_SEARCH: u64 = 100;
 /// The maximum number of events in one step, which keeps a step to a fraction of a second.
 const EVENTS_PER_STEP: usize = 10_000;
 /// The maximum number of nodes started in one step.
@@ -38,7 +40,8 @@ const STARTS_PER_STEP: u32 = 1_000;
 /// Why an experiment ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// No copies or acknowledgements were outstanding, so the counters include all costs.
+    /// No copies or acknowledgements were outstanding, so the counters include all costs. With
+    /// repair on, a node that lacks a message is cut off from it.
     Quiet,
     /// Every live node had every message, under [`Until::Covered`].
     Covered,
@@ -230,10 +233,13 @@ impl Running {
         let has_timed_out = simulation.at >= self.timeout_at;
         let is_detected =
             || has_timed_out || simulation.detections.is_complete(&simulation.members);
+        let is_quiet = || is_detected() && simulation.is_quiet();
+        let may_search = (self.check_at / CHECK_INTERVAL).is_multiple_of(CHECKS_PER_SEARCH);
 
         match self.until {
             Until::Covered if is_fully_delivered && !is_extinct() => Some(Ending::Covered),
-            _ if is_done && is_detected() && simulation.is_quiet() => Some(Ending::Quiet),
+            _ if is_done && is_quiet() => Some(Ending::Quiet),
+            _ if may_search && is_quiet() && simulation.are_others_cut_off() => Some(Ending::Quiet),
             _ if has_timed_out => Some(Ending::TimeLimit),
             _ => None,
         }

@@ -1,11 +1,13 @@
 //! A token bucket behind a tail-drop queue, like Linux's `tbf` queueing discipline.
 
+use std::time::Duration;
+
 use super::LinkTraffic;
 
 /// 8 bits times 10⁹. Dividing nanobits by bits per second gives nanoseconds.
 const NANOBITS_PER_BYTE: u128 = 8_000_000_000;
-/// The queue of an access link holds the traffic of this many nanoseconds.
-const ACCESS_QUEUE_NANOS: u64 = 100_000_000;
+/// The queue of an access link holds the traffic of this time.
+const ACCESS_QUEUE: Duration = Duration::from_millis(100);
 /// Ten full packets: the initial congestion window of RFC 9002.
 const ACCESS_QUEUE_BYTES_MIN: u64 = 15_000;
 
@@ -33,8 +35,16 @@ impl Shaper {
     /// bandwidth-delay product of a typical Internet path, the usual size of a router's buffer.
     #[must_use]
     pub fn access_link(bits_per_second: u64) -> Self {
-        let queue_bytes = Self::new(bits_per_second, 0).bytes_in(ACCESS_QUEUE_NANOS);
-        Self::new(bits_per_second, queue_bytes.max(ACCESS_QUEUE_BYTES_MIN))
+        Self::new(bits_per_second, 0).with_queue_of(ACCESS_QUEUE)
+    }
+
+    /// Returns the shaper with a queue for the traffic of this time, but at least 15,000 bytes. Not
+    /// a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_queue_of(self, time: Duration) -> Self {
+        let bytes = self.bytes_in(time.as_nanos().try_into().unwrap_or(u64::MAX));
+        Self { queue_bytes: bytes.max(ACCESS_QUEUE_BYTES_MIN), ..self }
     }
 
     /// Returns the shaper with this burst.

@@ -4,6 +4,7 @@
 //! applies: latency, jitter, packet loss or bandwidth.
 
 use super::label::excerpt;
+use super::latency_name::is_blank;
 use super::link_traits::{Properties, Property};
 
 /// Attributes with longer names are not recognised.
@@ -13,7 +14,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// its first word; and its last word. Earlier properties take precedence, as in `jitter_avg_ms`.
 const HINTS: [(Property, [&[&str]; 3]); 4] = [
     (Property::Jitter, [&["jitter"], &[], &[]]),
-    (Property::Loss, [&["packetloss"], &["loss"], &[]]),
+    (Property::Loss, [&["packetloss"], &["loss", "drop"], &[]]),
     (
         Property::Latency,
         [&["latenc", "delay"], &["rtt", "ping"], &["ms", "msec", "millis", "milliseconds"]],
@@ -57,6 +58,8 @@ pub(super) enum Role {
     Type,
     /// A name that only resembles that of a property, such as `capacity` or `delay`.
     Related(Property),
+    /// The user has called it unused, or it is an index or a weight.
+    Unused,
     Other,
 }
 
@@ -67,15 +70,10 @@ impl Meaning {
             false => Self { name: name.into(), role: Role::of(name) },
         }
     }
-
-    /// Whether the attribute is or resembles a link property.
-    pub(super) fn is_property_like(&self) -> bool {
-        matches!(self.role, Role::Property(..) | Role::Related(_))
-    }
 }
 
 impl Role {
-    fn of(name: &str) -> Self {
+    pub(super) fn of(name: &str) -> Self {
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
         let normalised: String = letters.map(|c| c.to_ascii_lowercase()).collect();
         match normalised.as_str() {
@@ -129,14 +127,6 @@ fn strip_name<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
     Some(rest.trim_matches(is_punctuation))
 }
 
-/// Whether `value` is how a spreadsheet, R, Python or a database writes a missing value.
-pub(super) fn is_missing(value: &str) -> bool {
-    matches!(
-        value,
-        "" | "NA" | "N/A" | "n/a" | "#N/A" | "<NA>" | "NaN" | "nan" | "None" | "null" | "NULL"
-    )
-}
-
 /// Everything that a file says about a link, apart from its ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct LinkAttributes {
@@ -145,16 +135,12 @@ pub(super) struct LinkAttributes {
 }
 
 impl LinkAttributes {
-    pub(super) fn with_direction(direction: Direction) -> Self {
-        Self { direction, ..Self::default() }
-    }
-
     /// Makes the link directed if an attribute with this role says so.
     pub(super) fn set_direction(&mut self, role: &Role, value: &str) {
         const TWO_WAY: [&str; 8] =
             ["0", "false", "no", "none", "both", "undirected", "mutual", "bidirectional"];
         let is_any = |words: &[&str]| words.iter().any(|word| value.eq_ignore_ascii_case(word));
-        if self.direction != Direction::Undirected || is_missing(value) {
+        if self.direction != Direction::Undirected || is_blank(value) {
             return;
         }
 

@@ -11,9 +11,6 @@
 //! | *index* | its position in order of first appearance, from 0 |
 //! | *number* | its identity in the finished network, from 1 |
 //! | *label* | the name shown to the user, by default its id |
-//!
-//! An *attribute* is any named value in the file. A *property* is a link attribute that the network
-//! applies: latency, jitter, packet loss or bandwidth.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +29,7 @@ use super::limits::{LINKS_WITH_PROPERTIES_MAX, Limit, NODES_MAX};
 use super::link_traits::{self, HostBandwidth, LinkTraits, Properties, Property};
 use super::notice::{Count, Gap, LinkPlace, Told as Notice, Warning};
 use super::options::ImportOptions;
+use super::release::Release;
 use super::{Imported, Particulars, spelling};
 use crate::topology::{LINKS_MAX, Link, graph, ordered};
 
@@ -63,7 +61,7 @@ pub(super) struct Builder {
     forward: Vec<Link>,
     /// The number of links with [`Direction::Other`].
     otherwise_directed: usize,
-    /// The first reason to refuse the file that a [legacy](ImportOptions::is_legacy) import ignores.
+    /// The first reason to refuse the file that releases 0.1.x ignored.
     objection: Option<ImportError>,
     changes: Vec<Notice>,
     warnings: Vec<Warning>,
@@ -80,8 +78,10 @@ struct RawLink {
 }
 
 impl Builder {
-    pub(super) fn new(attributes: Interpreter) -> Self {
-        Self { attributes, ..Self::default() }
+    pub(super) fn new(attributes: Interpreter, ignores_case: bool) -> Self {
+        let mut builder = Self { attributes, ..Self::default() };
+        builder.ids.ignores_case = ignores_case;
+        builder
     }
 
     /// Returns the index of a node, and adds it if it is new.
@@ -133,11 +133,8 @@ impl Builder {
 
     /// Checks that `more` links would be within the limit.
     pub(super) fn check_room(&self, more: u64) -> Result<(), GraphError> {
-        if self.links.len() as u64 + more > LINKS_MAX {
-            Err(GraphError::TooManyLinks)
-        } else {
-            Ok(())
-        }
+        let has_room = self.links.len() as u64 + more <= LINKS_MAX;
+        has_room.ok_or(GraphError::TooManyLinks)
     }
 
     /// Adds the link at `offset` in the text. Fails if there are too many links, or too many with
@@ -173,7 +170,7 @@ impl Builder {
     }
 
     pub(super) fn contains(&self, id: &str) -> bool {
-        self.ids.find(id).is_some()
+        self.ids.find(id).is_some_and(|node| self.ids.get(node) == id)
     }
 
     /// The links so far, in file order.
@@ -187,23 +184,26 @@ impl Builder {
         mut self,
         name: &str,
         text: &str,
-        dialect: Dialect,
+        mut dialect: Dialect,
         options: &ImportOptions,
     ) -> Result<Imported, ImportError> {
-        if options.is_legacy {
+        if options.is_legacy() {
             self.unlinked_nodes = 0;
         } else if let Some(objection) = self.objection.take() {
             return Err(objection);
         }
-        self.check_direction(options.undirected || options.is_legacy)?;
+        // Otherwise, links in both directions are parallel ones.
+        let has_directions = dialect.format == FileFormat::EdgeList || !self.forward.is_empty();
+        self.check_direction(options.undirected || options.is_legacy())?;
         self.warnings.extend(self.attributes.warnings().chain(self.undeclared()));
+        self.changes.extend(self.ids.respelled.map(|node| Notice::Case(self.name(node))));
 
         let components = self.components();
-        let conflicts = self.simplify();
+        let conflicts = self.simplify(has_directions && options.is_current());
         let kept = self.largest_component(&components, options.largest_piece)?;
 
         let mut gaps = Vec::new();
-        if !options.is_legacy {
+        if !options.is_legacy() {
             // What is wrong outside the largest component does not matter.
             let is_kept = |node: u32| components[node as usize] == components[kept[0] as usize];
             let text = (dialect.format != FileFormat::NodeLinkJson).then_some(text);
@@ -216,11 +216,16 @@ impl Builder {
         let order = self.numbering_order(kept);
         self.reindex_links(&order);
         let links = self.link_properties();
+        if self.ids.respelled.is_some() || links.iter().any(|((from, to), _)| from > to) {
+            dialect.since = Release::Current;
+        }
         let particulars = Particulars { file: name.into(), labels: self.labels(&order), links };
         let hosts = self.hosts(&order);
 
         let Self { links, changes, warnings, .. } = self;
-        let graph = graph(order.len() as u32, links.into_iter().map(|link| link.ends).collect());
+        let mut links: Vec<Link> = links.into_iter().map(|link| ordered(link.ends)).collect();
+        links.dedup();
+        let graph = graph(order.len() as u32, links);
         Ok(Imported { graph, particulars, hosts, dialect, changes, warnings, gaps })
     }
 
@@ -272,7 +277,7 @@ impl Builder {
             return Err(PropertyError::Invalid(property, self.place(&link, text)));
         }
 
-        self.attributes.check_latencies()?;
+        self.attributes.check()?;
         match conflicts.iter().copied().filter(|it| is_kept(it.0.ends.0)).min_by_key(first) {
             Some((link, property)) => {
                 Err(PropertyError::Conflict(property, self.place(&link, text)))
@@ -296,7 +301,7 @@ impl Builder {
             gaps.push(Gap::Latency { first: self.place(first, text), links });
         }
 
-        let bare = links().filter(|link| self.properties_of(link).lacks_bandwidth_unit);
+        let bare = links().filter(|link| self.properties_of(link).lacks_bandwidth_unit());
         let bare = bare.min_by_key(|link| link.offset);
         gaps.extend(bare.map(|link| Gap::BandwidthUnit(self.place(link, text))));
 
@@ -304,6 +309,9 @@ impl Builder {
             let lookalike = self.attributes.lookalike(property).filter(|_| !is_given(property));
             gaps.extend(lookalike.map(|attribute| Gap::Lookalike { property, attribute }));
         }
+
+        let columns = self.attributes.unexplained_columns();
+        gaps.extend((!columns.is_empty()).then_some(Gap::Columns(columns)));
 
         for is_up in [true, false] {
             let host = self.invalid_hosts.iter().find(|host| is_kept(host.0) && host.1 == is_up);
@@ -335,8 +343,9 @@ impl Builder {
     }
 
     /// Drops self-loops and merges duplicates. Returns the duplicates that have another value for a
-    /// property. The first value stays.
-    fn simplify(&mut self) -> Vec<(RawLink, Property)> {
+    /// property. The first value stays. With `has_directions`, a link whose reverse has other values
+    /// stays beside that.
+    fn simplify(&mut self, has_directions: bool) -> Vec<(RawLink, Property)> {
         let if_any = |number: usize| (number > 0).then_some(Count(number));
         let before = self.links.len();
         self.links.retain(|link| link.ends.0 != link.ends.1);
@@ -344,19 +353,25 @@ impl Builder {
 
         let before = self.links.len();
         let mut conflicts = Vec::new();
-        // Sorting by the property index puts the duplicates of a link in file order, except that
-        // those without properties come last. So if `later` has properties, `first` has some too.
-        self.links.sort_unstable_by_key(|link| (ordered(link.ends), link.properties_index));
-        self.links.dedup_by(|later, first| {
-            let is_duplicate = ordered(later.ends) == ordered(first.ends);
-            if is_duplicate
-                && let Some(&other) = self.properties.get(later.properties_index as usize)
-            {
-                let conflict = self.properties[first.properties_index as usize].fill(&other);
+        for is_directed in [true, false].into_iter().skip(usize::from(!has_directions)) {
+            let key = |link: &RawLink| if is_directed { link.ends } else { ordered(link.ends) };
+            // The property index puts duplicates in file order, except that those without
+            // properties come last. So if `later` has properties, `first` has some too.
+            self.links.sort_unstable_by_key(|link| (key(link), link.properties_index));
+            self.links.dedup_by(|later, first| {
+                let indices = [&first, &later].map(|link| link.properties_index as usize);
+                let is_duplicate = key(later) == key(first);
+                let both = self.properties.get_disjoint_mut(indices).ok().filter(|_| is_duplicate);
+                let Some([kept, other]) = both else { return is_duplicate };
+
+                let conflict = kept.fill(other);
+                if has_directions && !is_directed {
+                    return other.fill(kept).is_none();
+                }
                 conflicts.extend(conflict.map(|property| (*later, property)));
-            }
-            is_duplicate
-        });
+                true
+            });
+        }
 
         self.changes.extend(if_any(before - self.links.len()).map(Notice::Parallel));
         conflicts
@@ -423,7 +438,7 @@ impl Builder {
         self.links.retain_mut(|link| {
             let (a, b) = link.ends;
             let Some(ends) = positions[a as usize].zip(positions[b as usize]) else { return false };
-            link.ends = ordered(ends);
+            link.ends = ends;
             true
         });
     }
@@ -431,14 +446,20 @@ impl Builder {
     /// The valid link properties, by node numbers. Must follow
     /// [`Self::reindex_links`], after which an end's number is its index plus 1.
     fn link_properties(&mut self) -> Vec<((u32, u32), LinkTraits)> {
-        let given =
-            self.links.iter().filter_map(|RawLink { ends: (a, b), properties_index, .. }| {
-                Some(((a + 1, b + 1), self.properties.get(*properties_index as usize)?))
-            });
-        let mut links: Vec<_> =
-            given.filter_map(|(ends, it)| Some((ends, it.applied()?))).collect();
+        let mut links = Vec::new();
+        for same in self.links.chunk_by(|a, b| ordered(a.ends) == ordered(b.ends)) {
+            for link in same {
+                let properties = self.properties_of(link).applied();
+                let (a, b) = if same.len() == 1 { ordered(link.ends) } else { link.ends };
+                if same.len() > 1 || properties != LinkTraits::default() {
+                    links.push(((a + 1, b + 1), properties));
+                }
+            }
+        }
+
         links.sort_unstable_by_key(|link| link.0);
-        self.changes.extend((!links.is_empty()).then_some(Notice::Traits(Count(links.len()))));
+        let count = Count(links.iter().filter(|((a, b), _)| a < b).count());
+        self.changes.extend((count.0 > 0).then_some(Notice::Traits(count)));
         links
     }
 

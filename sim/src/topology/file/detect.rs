@@ -11,9 +11,6 @@ use super::{dot, gml, xml};
 /// How much of a text, after its leading comments, is searched for signatures.
 const HEAD_BYTES: usize = 4096;
 
-/// How many of the first lines must look like YAML, if the file's extension does not say YAML.
-const YAML_LINES: usize = 20;
-
 /// The start of the first line, in lower case, and the name of each unsupported format.
 const SIGNATURES: [(&str, &str); 20] = [
     ("*vertices", "Pajek"),
@@ -43,7 +40,7 @@ pub(super) fn format(text: &str, name: &str) -> Result<FileFormat, ImportError> 
     let content = without_leading_comments(text);
     let head = content[..content.floor_char_boundary(HEAD_BYTES)].to_lowercase();
 
-    if let Some(format) = unsupported(text, &head, name) {
+    if let Some(format) = unsupported(&head, name) {
         return Err(ImportError::Unsupported(format.into()));
     }
     if content.starts_with('<') {
@@ -67,9 +64,9 @@ fn without_leading_comments(text: &str) -> &str {
     rest
 }
 
-/// Names the format if it is a known, unsupported one. `head` is the start of `text` after its
+/// Names the format if it is a known, unsupported one. `head` is the start of a text after its
 /// leading comments, in lower case. The extension of the file `name` is used as a last resort.
-fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
+fn unsupported(head: &str, name: &str) -> Option<&'static str> {
     if let Some((_, format)) = SIGNATURES.into_iter().find(|(start, _)| head.starts_with(start)) {
         return Some(format);
     }
@@ -82,7 +79,6 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
     let extension = name.trim_end_matches(".gz").rsplit_once('.').map(|(_, extension)| extension);
 
     Some(match words[..] {
-        _ if is_dense_matrix_market(text) => "a dense Matrix Market matrix",
         _ if is_dimacs(head) => "DIMACS",
         ["dl", ..] if head.contains("data:") || head.replace(' ', "").contains("n=") => "UCINET DL",
         // `graph LR` may also start a DOT graph named `LR`, but DOT has braces.
@@ -98,10 +94,9 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
             "a Markdown table"
         }
         ["---"] => "YAML",
-        _ if !is_json(head) && is_yaml(head, matches!(extension, Some("yaml" | "yml"))) => "YAML",
-        [key] if key.ends_with(':') && second.starts_with("- ") => "YAML",
-        [key, "true" | "false"] if key.ends_with(':') => "YAML",
+        _ if !is_json(head) && has_only_keys(head) => "YAML or an adjacency list",
         _ => match extension? {
+            "yaml" | "yml" => "YAML",
             "sif" => "Cytoscape SIF",
             "lgl" => "LGL",
             "tgf" => "Trivial Graph Format",
@@ -114,34 +109,13 @@ fn unsupported(text: &str, head: &str, name: &str) -> Option<&'static str> {
     })
 }
 
-/// Whether `head` is YAML: it starts with a key or a list item, and either is nested or comes from
-/// a file with a YAML extension. One key is not enough, because it may be the title of an edge
-/// list.
-fn is_yaml(head: &str, has_extension: bool) -> bool {
-    let is_key = |line: &str| {
-        line.split_whitespace().next().is_some_and(|it| it.ends_with(':') && !it.ends_with("::"))
-    };
-    let is_item = |line: &str| line.trim_start().starts_with("- ");
-    // An indented key, a list item that holds a map or list, or a key with an inline list.
-    let is_nested = |line: &str| {
-        (line.starts_with(' ') && is_key(line))
-            || (is_item(line) && line.contains([':', '[']))
-            || (is_key(line) && line.contains(": ["))
-    };
-
-    let lines = head.lines().filter(|it| !it.trim().is_empty() && !it.starts_with('#'));
-    let could_be_yaml = |line: &str| is_key(line) || is_item(line) || line.starts_with(' ');
-    let has_structure = lines.clone().any(is_nested) && lines.take(YAML_LINES).all(could_be_yaml);
-    let starts_like_yaml = is_key(head) || is_item(head);
-    head.starts_with("--- !") || (starts_like_yaml && (has_extension || has_structure))
-}
-
-/// Whether `text` starts with `%%MatrixMarket matrix array`. The sparse layout, `coordinate`, is
-/// read as an edge list.
-fn is_dense_matrix_market(text: &str) -> bool {
-    let banner = text.strip_prefix("%%MatrixMarket");
-    let layout = banner.and_then(|banner| banner.split_whitespace().nth(1));
-    layout.is_some_and(|layout| layout.eq_ignore_ascii_case("array"))
+/// Whether the first lines all start with a key, as in `a: b, c`, or an item of a list. A word that
+/// ends in two colons is an IPv6 prefix instead.
+fn has_only_keys(head: &str) -> bool {
+    let mut starts = head.lines().take(20).filter_map(|line| line.split_whitespace().next());
+    let is_name = |name: &str| !name.ends_with(':') && !name.contains([',', ';', '|']);
+    let is_key = |it: &str| it == "-" || it == "#" || it.strip_suffix(':').is_some_and(is_name);
+    starts.next().is_some_and(is_key) && starts.all(is_key)
 }
 
 /// Whether the first line that is not a `c` comment is a problem line, such as `p edge 4 5`.

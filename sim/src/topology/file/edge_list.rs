@@ -8,13 +8,12 @@
 //! A *title* is a row of free text above the table, and the *header* is the row that names the
 //! columns. The *ends* of a link are its source and target, and the *sample* is the first rows.
 //!
-//! A *link property* is a latency, jitter, loss or bandwidth. A *banner* is metadata that some data
-//! sets put in their comments.
-//!
 //! Where a row could be read in two ways, the user decides:
 //!
 //! - A header of numbers, such as `0,1`, looks like a link, and so does a first row with the
 //!   numbers of nodes and links. Both need the option `header`.
+//! - Without a header, all rows have two columns or all have three, apart from attributes. Anything
+//!   else may be another format, and needs the option `columns`.
 //! - If node names start with `#` or `%`, a comment between the links is an error.
 //! - A misread list tends to fall apart. So if there is no header, and either no component has most
 //!   of the nodes or no node is both a source and a target, keeping the largest component also
@@ -22,11 +21,12 @@
 
 use std::borrow::Cow;
 
-use super::attribute::{Direction, LinkAttributes, Meaning, Role, is_missing};
+use super::attribute::{Direction, LinkAttributes, Meaning, Role};
 use super::builder::Builder;
 use super::error::{Ambiguity, GraphError, PropertyError, ReadError};
 use super::format::Table;
 use super::label::excerpt;
+use super::latency_name::is_blank;
 use super::link_traits::{Property, property_of};
 use super::options::{ImportOptions, Separator};
 use crate::topology::LINKS_MAX;
@@ -44,7 +44,7 @@ use banner::Banner;
 use layout::Layout;
 use line::is_number;
 use rows::{Row, Rows};
-use sample::{PREAMBLE_ROWS_MAX, Sample};
+use sample::PREAMBLE_ROWS_MAX;
 
 /// Reads an edge list and returns its layout, unless it has no rows.
 pub(super) fn read(
@@ -63,13 +63,13 @@ pub(super) fn read(
         }
     };
 
-    let sample = Sample::take(Rows::new(text, start, separator))?;
-    if sample.rows.is_empty() {
+    let sample = sample::take(Rows::new(text, start, separator))?;
+    if sample.is_empty() {
         return Ok(None);
     }
 
     let layout = Layout::detect(&sample, separator, options)?;
-    let mut reader = Reader::new(&layout, &sample.rows[layout.skipped..], options, builder)?;
+    let mut reader = Reader::new(&layout, &sample[layout.skipped..], options, builder);
     let mut rows = Rows::new(text, start, separator);
     let mut row = Row::default();
     let mut index = 0;
@@ -89,7 +89,7 @@ pub(super) fn read(
 
     // After the last row, `row` holds only the comments at the end of the file.
     reader.has_comments |= row.comments().next().is_some();
-    reader.finish(&sample.rows)?;
+    reader.finish(&sample)?;
     Ok(Some(reader.table(separator)))
 }
 
@@ -114,15 +114,12 @@ struct Reader<'r> {
     options: &'r ImportOptions,
     builder: &'r mut Builder,
     banner: Banner,
-    /// The meaning of each named column.
+    /// The name or number of each column of the sample, and its role.
     meanings: Vec<Meaning>,
-    /// The column of latencies, if the options give its number.
-    latency_column: Option<usize>,
-    /// Whether some column is or resembles a link property.
-    has_properties: bool,
-    /// The maximum expected number of cells in a row. It is `usize::MAX`, for no limit, if there is
-    /// no header or the options select the columns.
-    width: usize,
+    /// The most cells that the header allows a row.
+    width_max: usize,
+    /// The number of columns in the first row, if there is no header.
+    plain_width: Option<usize>,
     /// Whether nodes are spelled both as `1` and as `1.0`.
     has_float_ids: bool,
     /// Whether there are comments between the links.
@@ -135,40 +132,40 @@ impl<'r> Reader<'r> {
         sample: &[Row<'_>],
         options: &'r ImportOptions,
         builder: &'r mut Builder,
-    ) -> Result<Self, PropertyError> {
+    ) -> Self {
         let ids = || sample.iter().flat_map(|row| layout.ends.map(|column| row.cell(column)));
         let has_float_ids = ids().any(|id| id.parse::<u64>().is_ok())
             && ids().any(|id| float_as_integer(id).is_some())
             && ids().all(|id| id.parse::<u64>().is_ok() || float_as_integer(id).is_some());
 
-        let meanings: Vec<Meaning> = layout.names.iter().map(|name| Meaning::of(name)).collect();
-        let latency_column = latency_column(&meanings, options, builder)?;
-        let has_properties =
-            builder.attributes.source().is_some() || meanings.iter().any(Meaning::is_property_like);
+        let meanings = meanings(layout, sample, builder);
+        let is_latency = |it: &&Meaning| matches!(it.role, Role::Property(Property::Latency, _));
+        let latencies = meanings.iter().filter(is_latency).take(2).map(|it| excerpt(&it.name));
+        if let names @ [_, _] = &latencies.collect::<Vec<_>>()[..] {
+            builder.object(PropertyError::SeveralLatencies(names.to_vec()));
+        }
 
-        // Allow one unnamed last column, unless the table has a link property: the extra cell could
-        // then be the fractional part of a value that was split at its decimal comma.
-        let has_unnamed_column =
-            sample.iter().all(|row| row.width() > meanings.len()) && !has_properties;
-        let width = match meanings.len() {
-            0 => usize::MAX,
-            _ if options.columns.is_some() => usize::MAX,
-            named => named + usize::from(has_unnamed_column),
+        // A last column may lack its name, unless its numbers could be the fractional parts of
+        // values that were split at their decimal commas.
+        let named = layout.names.len();
+        let is_text = |row: &Row<'_>| row.width() > named && !is_number(row.cell(named));
+        let is_limited = named > 0 && options.columns.is_none() && options.is_current();
+        let width_max = match is_limited {
+            true => named + usize::from(sample.iter().all(is_text)),
+            false => usize::MAX,
         };
 
-        let banner = Banner::default();
-        Ok(Self {
+        Self {
             layout,
             options,
             builder,
-            banner,
+            banner: Banner::default(),
             meanings,
-            latency_column,
-            has_properties,
-            width,
+            width_max,
+            plain_width: None,
             has_float_ids,
             has_comments: false,
-        })
+        }
     }
 
     fn on_row(&mut self, row: &Row<'_>) -> Result<(), ReadError> {
@@ -185,7 +182,7 @@ impl<'r> Reader<'r> {
         // A marker such as `NA` may be a node's name, so it counts as missing only next to a
         // number.
         let is_absent = |id: &str, other| {
-            id.is_empty() || line::is_spreadsheet_error(id) || (is_missing(id) && is_number(other))
+            id.is_empty() || line::is_spreadsheet_error(id) || (is_blank(id) && is_number(other))
         };
         if is_absent(source, target) || is_absent(target, source) {
             let what = format!("expected two nodes, found `{}`", excerpt(row.line));
@@ -196,10 +193,13 @@ impl<'r> Reader<'r> {
             return Err(ReadError::syntax(row.offset, "a quote is not closed on its line"));
         }
 
+        self.check_shape(row)
+            .map_err(|cause| ReadError::Ambiguous { offset: row.offset, cause })?;
         self.has_comments |= self.builder.links().len() > 0 && row.comments().next().is_some();
         let of_arrow = arrow.and_then(|column| line::arrow_direction(row.cell(column)));
-        let of_arrow = of_arrow.filter(|direction| *direction != Direction::Undirected);
-        let mut link = LinkAttributes::with_direction(of_arrow.unwrap_or(self.banner.direction));
+        let direction = of_arrow.filter(|it| *it != Direction::Undirected);
+        let direction = direction.unwrap_or(self.banner.direction);
+        let mut link = LinkAttributes { direction, ..LinkAttributes::default() };
 
         for (column, cell) in row.cells().enumerate() {
             if !ends.contains(&column) && Some(column) != *arrow {
@@ -214,6 +214,25 @@ impl<'r> Reader<'r> {
         Ok(self.builder.link(ends, &link, row.offset)?)
     }
 
+    /// Refuses a row whose cells may not be where the layout expects them.
+    fn check_shape(&mut self, row: &Row<'_>) -> Result<(), Ambiguity> {
+        if row.cells().skip(self.width_max).any(|cell| !line::has_attributes(cell)) {
+            return Err(Ambiguity::ExtraColumns(excerpt(row.line)));
+        }
+
+        let is_described = !self.layout.names.is_empty()
+            || self.layout.arrow.is_some()
+            || self.banner.names_format
+            || self.options.columns.is_some();
+        if is_described || !self.options.is_current() {
+            return Ok(());
+        }
+
+        let width = 2 + row.filled().skip(2).filter(|cell| !line::has_attributes(cell)).count();
+        let is_plain = width <= 3 && width == *self.plain_width.get_or_insert(width);
+        if is_plain { Ok(()) } else { Err(Ambiguity::Shape(excerpt(row.line))) }
+    }
+
     /// Reads a cell other than the two nodes.
     fn on_cell(
         &mut self,
@@ -222,39 +241,27 @@ impl<'r> Reader<'r> {
         cell: &str,
         link: &mut LinkAttributes,
     ) -> Result<(), ReadError> {
-        // A cell beyond the last named column suggests that a name or value contains the separator
-        // and was split. Such a cell is harmless if the row is all numbers, starts with the nodes
-        // and has no link properties.
-        let is_extra = || {
-            let is_harmless =
-                self.layout.ends == [0, 1] && row.cells().all(is_number) && !self.has_properties;
-            column >= self.width && !is_harmless
-        };
         let is_second_arrow = self.layout.arrow.is_some() && line::arrow_direction(cell).is_some();
-
         let attributes = &mut self.builder.attributes;
+
         match self.meanings.get(column) {
-            _ if self.latency_column == Some(column) => attributes.on_latency(link, cell, ""),
-            Some(meaning) if meaning.role != Role::Other => {
-                attributes.on_attribute(link, meaning, cell);
+            Some(Meaning { name, role }) if !matches!(role, Role::Other | Role::Unused) => {
+                attributes.on_value(link, name, role, Some(column), cell);
             }
             _ if line::has_attributes(cell) => self.on_attributes(cell, link),
             _ if is_second_arrow => return Err(ReadError::syntax(row.offset, "expected one link")),
-            _ if is_extra() => {
-                let cause = Ambiguity::ExtraColumns(excerpt(row.line));
-                return Err(ReadError::Ambiguous { offset: row.offset, cause });
+            // A column of unknown meaning may still say `Directed` as in Gephi's files, or `4 ms`.
+            Some(Meaning { name, role })
+                if *role == Role::Unused || !self.layout.names.is_empty() =>
+            {
+                attributes.on_value(link, name, role, Some(column), cell);
+                link.set_direction(&Role::Type, cell);
             }
-            meaning => {
-                if let Some(meaning) = meaning {
-                    attributes.on_attribute(link, meaning, cell);
-                }
-                // A column of unknown meaning may still say `4 ms`, or `Directed` as in Gephi's files.
+            _ => {
                 if let Some(property) =
                     Some(cell).filter(|it| is_number_like(it)).and_then(property_of)
                 {
-                    attributes.on_lookalike(property, || {
-                        format!("column {}", self.layout.column(column))
-                    });
+                    attributes.on_lookalike(property, || format!("column {}", column + 1));
                 }
                 link.set_direction(&Role::Type, cell);
             }
@@ -304,7 +311,7 @@ impl<'r> Reader<'r> {
             let cause = Ambiguity::Header(excerpt(first.line));
             return Err(ReadError::Ambiguous { offset: first.offset, cause });
         }
-        if !self.options.is_legacy && self.is_first_link_a_count(first) {
+        if !self.options.is_legacy() && self.is_first_link_a_count(first) {
             let cause = Ambiguity::Counts(excerpt(first.line));
             return Err(ReadError::Ambiguous { offset: first.offset, cause });
         }
@@ -358,18 +365,7 @@ impl<'r> Reader<'r> {
 
     /// Describes how the file was read, for the user.
     fn table(&self, separator: Separator) -> Table {
-        /// The maximum number of property columns that are listed.
-        const PROPERTIES_MAX: usize = 8;
         let layout = self.layout;
-        let has_source = self.builder.attributes.source().is_some();
-        let property = |(column, meaning): (usize, &Meaning)| match meaning.role {
-            Role::Property(Property::Latency, _) if has_source => None,
-            Role::Property(property, _) if !layout.ends.contains(&column) => {
-                Some((property.name(), layout.column(column)))
-            }
-            _ => None,
-        };
-
         let name =
             |node: u32| self.builder.ids().nth(node as usize).map(excerpt).unwrap_or_default();
         let first_link =
@@ -384,39 +380,26 @@ impl<'r> Reader<'r> {
             titles: layout.titles,
             has_header: !layout.names.is_empty(),
             ends: layout.ends.map(|column| layout.column(column)),
-            properties: self
-                .meanings
-                .iter()
-                .enumerate()
-                .filter_map(property)
-                .take(PROPERTIES_MAX)
-                .collect(),
         }
     }
 }
 
-/// The index of the column of latencies, if the options give its number. Fails if they give none,
-/// and several columns are called `latency`.
-fn latency_column(
-    meanings: &[Meaning],
-    options: &ImportOptions,
-    builder: &mut Builder,
-) -> Result<Option<usize>, PropertyError> {
-    let Some(wanted) = &options.latency_column else {
-        let is_latency = |it: &&Meaning| matches!(it.role, Role::Property(Property::Latency, _));
-        let names = meanings.iter().filter(is_latency).take(2).map(|it| excerpt(&it.name));
-        let names: Vec<String> = names.collect();
-        if names.len() > 1 {
-            builder.object(PropertyError::SeveralLatencies(names));
-        }
-        return Ok(None);
-    };
+/// What each column holds. A column without a name goes by its number.
+fn meanings(layout: &Layout, sample: &[Row<'_>], builder: &mut Builder) -> Vec<Meaning> {
+    let width = sample.iter().map(Row::width).fold(layout.names.len(), usize::max);
+    let meaning = |column: usize| {
+        let name = layout.names.get(column).filter(|name| !name.is_empty());
+        let meaning = Meaning::of(&name.cloned().unwrap_or_else(|| (column + 1).to_string()));
+        let is_index = column == 0 && (name.is_none() || sample::counts_rows(sample, column));
 
-    let index = wanted.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-    if let Some(meaning) = index.and_then(|index| meanings.get(index)) {
-        builder.attributes.follow_name(&meaning.name, options)?;
-    }
-    Ok(index)
+        let role = match builder.attributes.role(&meaning, Some(column)) {
+            _ if layout.ends.contains(&column) => Role::Unused,
+            Role::Other if is_index || names::is_unused(&meaning.name) => Role::Unused,
+            role => role,
+        };
+        Meaning { role, ..meaning }
+    };
+    (0..width).map(meaning).collect()
 }
 
 /// Whether a cell starts with a digit, as `7`, `4 ms` and `10.0.0.1` do.

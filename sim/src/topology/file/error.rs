@@ -2,6 +2,7 @@
 
 use super::decode::{DecodeError, line_at};
 use super::format::FileFormat;
+use super::label::listed;
 use super::limits::Limit;
 use super::link_traits::Property;
 use super::notice::{Count, Gap, LinkPlace};
@@ -40,7 +41,7 @@ pub enum ImportError {
         cause: Ambiguity,
     },
     /// A column that the options select does not exist.
-    #[error("there is no column {column}; the first row has {}", .found.join(", "))]
+    #[error("there is no column {column}; the first row has {}", listed(.found))]
     NoColumn {
         /// The missing column.
         column: Column,
@@ -84,18 +85,18 @@ pub enum PropertyError {
     /// A link has an invalid value.
     #[error("the {} of {} is not {}", .0.name(), .1, .0.expected())]
     Invalid(Property, LinkPlace),
-    /// A link is listed again, in either direction, with another value.
-    #[error(
-        "the {} of {} differs from that of an earlier link between these nodes, but a link has one \
-         value for both directions", .0.name(), .1
-    )]
+    /// A link is listed again with another value.
+    #[error("the {} of {} differs from that of an earlier link between these nodes", .0.name(), .1)]
     Conflict(Property, LinkPlace),
     /// These attributes fit equally well. Set [`latency_column`](super::ImportOptions::latency_column).
-    #[error("several attributes could be the latency: `{}`", .0.join("`, `"))]
+    #[error("several attributes could be the latency: {}", listed(.0))]
     SeveralLatencies(Vec<String>),
-    /// No link has a latency in the attribute that the options name.
+    /// No link has a value in an attribute that the options name.
     #[error("no link has a value for `{0}`")]
-    NoLatencies(String),
+    NoValues(String),
+    /// One of the two marks may separate thousands.
+    #[error("some numbers have a decimal comma and others a point, which may separate thousands")]
+    DecimalMarks,
     /// Bare latencies may not be milliseconds, for this reason. Set
     /// [`latency_unit`](super::ImportOptions::latency_unit).
     #[error("the latencies have no unit, and {0}")]
@@ -120,10 +121,12 @@ pub enum Ambiguity {
     #[error("`{0}` could be the numbers of nodes and links, or a link")]
     Counts(String),
     /// The header does not identify the node columns. Holds the cells of the first row. Set
-    /// [`columns`](super::ImportOptions::columns), which also resolves `RowNumbers`, `Resembles`
-    /// and `ExtraColumns`.
-    #[error("it is unclear which two columns hold the nodes: {}", .0.join(", "))]
+    /// [`columns`](super::ImportOptions::columns), which also resolves the variants below.
+    #[error("it is unclear which two columns hold the nodes: {}", listed(.0))]
     Columns(Vec<String>),
+    /// There is no header, and this row has more than three columns, or not as many as the first.
+    #[error("without a header, all rows must have two columns or all three, unlike `{0}`")]
+    Shape(String),
     /// The first column could be row numbers, and the next two also look like nodes.
     #[error("the first column could be nodes or row numbers")]
     RowNumbers,
@@ -133,18 +136,6 @@ pub enum Ambiguity {
     /// Node names seem to contain the separator, without quotes.
     #[error("`{0}` has more columns than expected, so a name or number may contain the separator")]
     ExtraColumns(String),
-}
-
-/// The format that a square table of numbers [resembles](Ambiguity::Resembles).
-pub(super) const MATRIX: &str = "an adjacency matrix";
-
-impl Ambiguity {
-    /// Whether the file looks like a matrix.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_matrix(&self) -> bool {
-        matches!(self, Self::Resembles(MATRIX))
-    }
 }
 
 /// The reason that a graph is not a usable network.

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
+use super::link_traits::Property;
 use super::options::{Column, Encoding, Separator};
+use super::release::Release;
 
 /// A supported file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,12 +52,15 @@ pub struct Dialect {
     pub encoding: Option<Encoding>,
     /// The layout of an edge list.
     pub table: Option<Table>,
-    /// The attribute that holds the latencies, unless it is called `latency`, with or without a unit.
-    pub latency_source: Option<String>,
+    /// The properties that links have, each with the name or number of its attribute.
+    pub properties: Vec<(Property, String)>,
+    /// The first release that read the file like this, of 0.1.9 and later ones. Not a stable API.
+    #[doc(hidden)]
+    pub since: Release,
     /// Whether the latencies were round-trip times, and were halved.
     pub is_round_trip: bool,
     /// The list of the link attributes that have no effect.
-    pub(super) ignored: Option<String>,
+    pub ignored: Option<String>,
 }
 
 impl Dialect {
@@ -79,9 +84,8 @@ impl Dialect {
             details.push(format!("columns {source} and {target}"));
         }
 
-        let properties = self.table.iter().flat_map(|table| &table.properties);
-        details.extend(properties.map(|(property, column)| format!("{property} from {column}")));
-        details.extend(self.latency_source.iter().map(|name| format!("latency from `{name}`")));
+        let properties = self.properties.iter();
+        details.extend(properties.map(|(it, name)| format!("{} from `{name}`", it.name())));
         details.extend(self.is_round_trip.then(|| "round trips halved".into()));
         details.extend(self.ignored.iter().map(|names| format!("ignoring {names}")));
         details
@@ -100,8 +104,6 @@ pub struct Table {
     pub has_header: bool,
     /// The source and target columns.
     pub ends: [Column; 2],
-    /// The link properties that have a column.
-    pub properties: Vec<(&'static str, Column)>,
     /// The ends of the first link, safe to print. Not a stable API.
     #[doc(hidden)]
     pub first_link: [String; 2],

@@ -122,7 +122,7 @@ fn read_edges(
 
         let mut source = None;
         let mut target = None;
-        let mut link = LinkAttributes::with_direction(direction);
+        let mut link = LinkAttributes { direction, ..LinkAttributes::default() };
         while let Some(entry) = parser.entry()? {
             match entry.value {
                 value @ Some(_) if entry.is("source") => source = source.or(value),

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use indexmap::IndexMap;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 
+use super::label::fold;
 use super::limits::{Limit, NODES_MAX};
 
 /// Integer ids with at most this many digits are looked up in an array, of at most 40 MB. Large
@@ -14,10 +15,16 @@ const INDEXED_DIGITS_MAX: usize = 7;
 const UNUSED: u32 = u32::MAX;
 /// Longer ids are not normalised.
 const NORMALISED_BYTES_MAX: usize = 1024;
+/// Shorter ids keep their letter case, because generated ones such as `aB` and `Ab` rely on it.
+const FOLDED_CHARS_MIN: usize = 3;
 
 /// A set of node ids that maps each id to its index and back.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
+    /// Whether names match in any letter case.
+    pub(super) ignores_case: bool,
+    /// The first id that has also occurred in another letter case.
+    pub(super) respelled: Option<u32>,
     /// All ids, concatenated in index order.
     text: String,
     /// The offset in `text` at which each id ends.
@@ -45,13 +52,15 @@ impl Ids {
     pub(super) fn find(&self, id: &str) -> Option<u32> {
         match small_number(id) {
             Some(number) => self.by_number.get(number).copied().filter(|index| *index != UNUSED),
-            None => self.by_name.get(&*normalised(id)).copied(),
+            None => self.by_name.get(&*self.key(id)).copied(),
         }
     }
 
     /// Returns the index of `id`, and adds it if it is new.
     pub(super) fn insert(&mut self, id: &str) -> Result<u32, Limit> {
         if let Some(index) = self.find(id) {
+            let is_respelled = self.ignores_case && self.get(index) != normalised(id);
+            self.respelled = self.respelled.or(is_respelled.then_some(index));
             return Ok(index);
         }
         if self.len() == NODES_MAX {
@@ -67,9 +76,15 @@ impl Ids {
             self.by_number.resize(self.by_number.len().max(number + 1), UNUSED);
             self.by_number[number] = index;
         } else {
-            self.by_name.insert(id.into(), index);
+            self.by_name.insert(self.key(&id).into(), index);
         }
         Ok(index)
+    }
+
+    fn key<'a>(&self, id: &'a str) -> Cow<'a, str> {
+        let id = normalised(id);
+        let is_word = id.len() <= NORMALISED_BYTES_MAX && id.chars().count() >= FOLDED_CHARS_MIN;
+        if self.ignores_case && is_word { fold(&id).into() } else { id }
     }
 }
 

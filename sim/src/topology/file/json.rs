@@ -17,6 +17,7 @@ use serde::de::DeserializeSeed;
 use super::attribute::{Direction, LinkAttributes, Meaning, Role};
 use super::builder::Builder;
 use super::error::ReadError;
+use super::label::same_name;
 use super::limits::{Limit, NODES_MAX};
 
 mod events;
@@ -210,7 +211,7 @@ impl<'a> Reader<'a, '_> {
             }
             ([name, rest @ ..], Event::Value { text, is_number }) => {
                 let field = match self.keys {
-                    Some(keys) => keys.iter().position(|key| name.to_lowercase() == *key),
+                    Some(keys) => keys.iter().position(|key| same_name(name, key)),
                     None => ENDS.iter().position(|key| name == key),
                 };
                 match field {

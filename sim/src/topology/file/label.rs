@@ -1,11 +1,14 @@
-//! Node labels, and the sanitising of text from a file for display.
+//! Node labels, the comparison of names, and the sanitising of text from a file for display.
 
 use serde::{Deserialize, Serialize};
+use unicode_normalization::UnicodeNormalization;
 
 /// Longer labels are truncated.
 const LABEL_CHARS_MAX: usize = 40;
 /// Longer quotations in messages are truncated.
 const EXCERPT_CHARS_MAX: usize = 60;
+/// The most names that a message lists.
+const LISTED_MAX: usize = 32;
 /// How far to search for an entity's `;`. The limit keeps the time linear for text full of `&`.
 const ENTITY_BYTES_MAX: usize = 12;
 
@@ -21,6 +24,23 @@ impl Labels {
     }
 }
 
+/// A name in the one letter case and Unicode form in which names are compared.
+#[must_use]
+pub fn fold(name: &str) -> String {
+    match name.is_ascii() {
+        true => name.to_ascii_lowercase(),
+        false => {
+            name.nfd().flat_map(char::to_uppercase).flat_map(char::to_lowercase).nfc().collect()
+        }
+    }
+}
+
+/// Whether two names differ at most in letter case and Unicode form.
+#[must_use]
+pub fn same_name(a: &str, b: &str) -> bool {
+    if a.is_ascii() && b.is_ascii() { a.eq_ignore_ascii_case(b) } else { fold(a) == fold(b) }
+}
+
 /// Converts `name` to a label: one short line without control characters.
 pub(super) fn label(name: &str) -> String {
     one_line(name).take(LABEL_CHARS_MAX).collect()
@@ -31,6 +51,16 @@ pub(super) fn excerpt(text: &str) -> String {
     let mut chars = one_line(text);
     let start: String = chars.by_ref().take(EXCERPT_CHARS_MAX).collect();
     if chars.next().is_some() { start + "…" } else { start }
+}
+
+/// Lists names for a message: `` `a`, `b` and 7 more ``.
+pub(super) fn listed(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let mut names = names.into_iter().map(|name| format!("`{}`", excerpt(name.as_ref())));
+    let first = names.by_ref().take(LISTED_MAX).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
 }
 
 /// The words of `text`, joined by single spaces. Control characters separate words too.
@@ -56,21 +86,11 @@ pub(super) fn without_entities(text: &str) -> String {
 
 /// The character that `&name;` stands for.
 pub(super) fn entity(name: &str) -> Option<char> {
-    match name {
-        "amp" => Some('&'),
-        "lt" => Some('<'),
-        "gt" => Some('>'),
-        "quot" => Some('"'),
-        "apos" => Some('\''),
-        "nbsp" => Some(' '),
-        _ => {
-            let number = name.strip_prefix('#')?;
-            let code = match number.strip_prefix(['x', 'X']) {
-                Some(hex) => u32::from_str_radix(hex, 16),
-                None => number.parse(),
-            };
-            char::from_u32(code.ok()?)
-        }
+    let reference = format!("&{name};");
+    if name == "nbsp" {
+        Some(' ')
+    } else {
+        quick_xml::escape::unescape(&reference).ok()?.parse().ok()
     }
 }
 

@@ -185,7 +185,7 @@ pub fn unit_in(caption: &str) -> Option<&str> {
     })
 }
 
-/// Whether a cell stands for no value.
+/// Whether a cell is how a spreadsheet, R, Python or a database writes a missing value.
 #[must_use]
 pub fn is_blank(cell: &str) -> bool {
     ["", "-", "–", "—", "na", "n/a", "#n/a", "<na>", "nan", "none", "null"]
@@ -193,30 +193,30 @@ pub fn is_blank(cell: &str) -> bool {
         .any(|it| cell.eq_ignore_ascii_case(it))
 }
 
-/// Counts latencies without a unit, to tell whether they may be seconds.
+/// Counts latencies without a unit, to tell whether they are plausible as milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BareLatencies {
+    pub(super) all: usize,
     below_one: usize,
-    others: usize,
+    from_thousand: usize,
 }
 
 impl BareLatencies {
     /// Counts a bare number, unless it is zero.
     pub fn add(&mut self, number: &str) {
-        match parse_latency(number, "ms").filter(|latency| !latency.is_zero()) {
-            Some(latency) if latency.as_millis() == 0 => self.below_one += 1,
-            Some(_) => self.others += 1,
-            None => {}
-        }
+        let Some(latency) = parse_latency(number, "ms").filter(|it| !it.is_zero()) else { return };
+        self.all += 1;
+        self.below_one += usize::from(latency.as_millis() == 0);
+        self.from_thousand += usize::from(latency.as_secs() > 0);
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.below_one + self.others == 0
-    }
-
-    /// Whether most of the numbers are below 1.
+    /// Why the numbers may have another unit, if they do.
     #[must_use]
-    pub fn may_be_seconds(&self) -> bool {
-        self.below_one > self.others
+    pub fn doubt(&self) -> Option<&'static str> {
+        match [self.below_one, self.from_thousand].map(|count| 2 * count > self.all) {
+            [true, _] => Some("most are below 1, so they may be seconds"),
+            [_, true] => Some("most are 1,000 or more, so they may be microseconds"),
+            _ => None,
+        }
     }
 }

@@ -15,7 +15,7 @@ const LINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The minimum bandwidth in bits per second. Heartbeats and probes alone would fill a slower link.
 const BANDWIDTH_MIN: u64 = 10_000;
 
-/// The properties of a link (latency, jitter, loss and bandwidth), which apply in both directions.
+/// The properties of a link (latency, jitter, loss and bandwidth).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LinkTraits {
     /// The one-way latency; `None` uses the network's default.
@@ -81,7 +81,8 @@ impl Property {
     }
 
     /// Whether values of this property can have the unit.
-    pub(super) fn has_unit(self, unit: &str) -> bool {
+    #[must_use]
+    pub fn has_unit(self, unit: &str) -> bool {
         match self {
             Self::Latency | Self::Jitter => seconds_per(unit).is_some(),
             Self::Loss => matches!(&*unit.to_ascii_lowercase(), "%" | "pct" | "percent"),
@@ -89,146 +90,109 @@ impl Property {
         }
     }
 
-    /// Whether `text` is a time without a unit. Such times are read as milliseconds.
-    pub(super) fn is_bare_time(self, text: &str, default_unit: &str) -> bool {
-        matches!(self, Self::Latency | Self::Jitter)
-            && default_unit.is_empty()
-            && quantity(text).is_some_and(|quantity| quantity.unit.is_empty())
-    }
-
-    /// Whether `text` is a time in `m`, by which its author may have meant minutes or metres.
-    pub(super) fn is_ambiguous_time(self, text: &str, default_unit: &str) -> bool {
-        matches!(self, Self::Latency | Self::Jitter)
-            && quantity(text)
-                .is_some_and(|time| time.or_unit(default_unit).unit.eq_ignore_ascii_case("m"))
+    /// The unit of `text`, if this property is a time. It is empty if `default_unit` is too.
+    pub(super) fn time_unit<'a>(self, text: &'a str, default_unit: &'a str) -> Option<&'a str> {
+        let time = quantity(text).filter(|_| matches!(self, Self::Latency | Self::Jitter))?;
+        Some(time.or_unit(default_unit).unit)
     }
 
     /// Describes the valid values.
     pub(super) fn expected(self) -> &'static str {
         match self {
-            Self::Latency | Self::Jitter => "a duration of at most 1 minute, such as 10 ms",
+            Self::Latency => "a duration of at most 1 minute, such as 10 ms, or 0 ms for no delay",
+            Self::Jitter => "a duration of at most 1 minute, such as 10 ms",
             Self::Loss => "a percentage or a number from 0 to 1",
             Self::Bandwidth => "a rate of at least 10 kbit with its unit, such as 10 Mbit",
         }
     }
 }
 
-/// The value of one property in a file.
+/// The value of one property in a file: nanoseconds, a fraction, or bits per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-enum Value<T> {
+enum Value {
     #[default]
     Absent,
     Invalid,
-    Valid(T),
+    /// A bandwidth that is a bare number.
+    WithoutUnit,
+    Valid(f64),
 }
 
-impl<T: Copy + PartialEq> Value<T> {
-    fn new(parsed: Option<T>) -> Self {
-        parsed.map_or(Self::Invalid, Self::Valid)
-    }
-
-    fn get(self) -> Option<T> {
-        if let Self::Valid(value) = self { Some(value) } else { None }
-    }
-
-    /// Copies `other` if `self` is absent. Returns whether both are present and differ.
-    fn fill(&mut self, other: Self) -> bool {
-        if *self == Self::Absent {
-            *self = other;
-        }
-        other != Self::Absent && other != *self
-    }
-}
-
-/// The properties of a link as a file gives them, valid or not.
+/// The properties of a link as a file gives them, valid or not, in the order of [`Property`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Properties {
-    latency: Value<Duration>,
-    jitter: Value<Duration>,
-    loss: Value<f64>,
-    bandwidth: Value<NonZeroU64>,
-    /// Whether the bandwidth is invalid only because it is a bare number.
-    pub(super) lacks_bandwidth_unit: bool,
-}
+pub(super) struct Properties([Value; 4]);
 
 impl Properties {
-    /// Sets a property. `default_unit` applies if `text` is a bare number.
-    pub(super) fn set(&mut self, property: Property, text: &str, default_unit: &str) {
-        let default_unit =
-            if property.is_bare_time(text, default_unit) { "ms" } else { default_unit };
-        let quantity = quantity(text).map(|quantity| quantity.or_unit(default_unit));
-        match property {
-            Property::Latency => self.latency = Value::new(quantity.and_then(duration)),
-            Property::Jitter => self.jitter = Value::new(quantity.and_then(duration)),
-            Property::Loss => self.loss = Value::new(quantity.and_then(fraction)),
-            Property::Bandwidth => {
-                self.bandwidth = Value::new(quantity.and_then(bandwidth));
-                self.lacks_bandwidth_unit = quantity.is_some_and(|it| it.unit.is_empty());
+    /// Sets a property to `text` divided by `divisor`. `default_unit` applies to a bare number.
+    pub(super) fn set(&mut self, property: Property, text: &str, default_unit: &str, divisor: u32) {
+        let value = |quantity: Quantity<'_>| match property {
+            Property::Latency | Property::Jitter => {
+                Some(Value::Valid((duration(quantity.or_unit("ms"))? / divisor).as_nanos() as f64))
             }
-        }
-    }
-
-    /// Turns a round-trip time into the latency.
-    pub(super) fn halve_latency(&mut self) {
-        if let Value::Valid(latency) = &mut self.latency {
-            *latency /= 2;
-        }
+            Property::Loss => fraction(quantity).map(Value::Valid),
+            Property::Bandwidth if quantity.unit.is_empty() => Some(Value::WithoutUnit),
+            Property::Bandwidth => Some(Value::Valid(bandwidth(quantity)?.get() as f64)),
+        };
+        let quantity = quantity(text).map(|quantity| quantity.or_unit(default_unit));
+        self.0[property as usize] = quantity.and_then(value).unwrap_or(Value::Invalid);
     }
 
     /// Copies absent properties from `other`. Returns a property that has conflicting values.
     pub(super) fn fill(&mut self, other: &Self) -> Option<Property> {
-        if self.bandwidth == Value::Absent {
-            self.lacks_bandwidth_unit = other.lacks_bandwidth_unit;
+        for (own, other) in self.0.iter_mut().zip(other.0).filter(|it| *it.0 == Value::Absent) {
+            *own = other;
         }
-        let conflicts = [
-            self.latency.fill(other.latency),
-            self.jitter.fill(other.jitter),
-            self.loss.fill(other.loss),
-            self.bandwidth.fill(other.bandwidth),
-        ];
-        first_of(conflicts)
+        let differs =
+            |it: &Property| other.has(*it) && self.0[*it as usize] != other.0[*it as usize];
+        Property::ALL.into_iter().find(differs)
     }
 
-    /// The valid properties, or `None` if they have no effect.
-    pub(super) fn applied(&self) -> Option<LinkTraits> {
-        let properties = LinkTraits {
-            latency: self.latency.get(),
-            jitter: self.jitter.get().unwrap_or_default(),
-            loss: self.loss.get().unwrap_or_default(),
-            bandwidth: self.bandwidth.get(),
-        };
-        (properties != LinkTraits::default()).then_some(properties)
+    /// The valid properties.
+    pub(super) fn applied(&self) -> LinkTraits {
+        let [latency, jitter, loss, bandwidth] =
+            self.0.map(|value| if let Value::Valid(number) = value { Some(number) } else { None });
+        let time = |nanos: f64| Duration::from_nanos(nanos as u64);
+        LinkTraits {
+            latency: latency.map(time),
+            jitter: jitter.map(time).unwrap_or_default(),
+            loss: loss.unwrap_or_default(),
+            bandwidth: bandwidth.and_then(|bits| NonZeroU64::new(bits as u64)),
+        }
     }
 
-    /// A property whose value is invalid, apart from a bandwidth that only lacks its unit.
     pub(super) fn invalid(&self) -> Option<Property> {
-        first_of([
-            self.latency == Value::Invalid,
-            self.jitter == Value::Invalid,
-            self.loss == Value::Invalid,
-            self.bandwidth == Value::Invalid && !self.lacks_bandwidth_unit,
-        ])
+        Property::ALL.into_iter().find(|property| self.0[*property as usize] == Value::Invalid)
+    }
+
+    pub(super) fn lacks_bandwidth_unit(&self) -> bool {
+        self.0.contains(&Value::WithoutUnit)
     }
 
     pub(super) fn has(&self, property: Property) -> bool {
-        match property {
-            Property::Latency => self.latency != Value::Absent,
-            Property::Jitter => self.jitter != Value::Absent,
-            Property::Loss => self.loss != Value::Absent,
-            Property::Bandwidth => self.bandwidth != Value::Absent,
-        }
+        self.0[property as usize] != Value::Absent
     }
-}
-
-/// The first property whose flag is set. The flags are in the order of [`Property::ALL`].
-fn first_of(flags: [bool; 4]) -> Option<Property> {
-    Property::ALL.into_iter().zip(flags).find_map(|(property, flag)| flag.then_some(property))
 }
 
 /// The property whose unit a number has: the latency for `10 ms`, or the bandwidth for `1 Gbit`.
 pub(super) fn property_of(text: &str) -> Option<Property> {
     let unit = quantity(text)?.unit;
     [Property::Latency, Property::Bandwidth].into_iter().find(|property| property.has_unit(unit))
+}
+
+/// Whether a cell is a number with or without a unit, unlike `10.0.0.1` or `1-eu-west`.
+#[doc(hidden)]
+#[must_use]
+pub fn is_quantity(cell: &str) -> bool {
+    let is_in_unit = |c: char| c.is_alphabetic() || c.is_whitespace() || "%/".contains(c);
+    let number = cell.trim_end_matches(is_in_unit);
+    number.parse::<f64>().is_ok() || number.replace([',', ' ', '\u{a0}'], "").parse::<f64>().is_ok()
+}
+
+/// The point or comma in a number, unless a comma may separate thousands.
+#[doc(hidden)]
+#[must_use]
+pub fn decimal_mark(text: &str) -> Option<char> {
+    text.chars().find(|c| matches!(c, '.' | ',')).filter(|_| quantity(text).is_some())
 }
 
 /// Whether `word` is a unit of time or bandwidth.
@@ -275,11 +239,13 @@ fn seconds_per(unit: &str) -> Option<f64> {
     }
 }
 
-/// The bits per second in one `Mbit`, `Gbit/s` or `kbps`.
+/// The bits per second in one `Mbit`, `Gbit/s` or `kbps`, in any letter case. Only `MB/s` and `MBps`
+/// mean bytes.
 fn bits_per(unit: &str) -> Option<f64> {
+    let is_bytes = unit.contains("B/") || unit.ends_with("Bps");
+    let unit = (!is_bytes).then(|| unit.to_ascii_lowercase())?;
     let suffixes = ["bit", "bits", "bit/s", "bps", "b/s"];
-    let prefix = suffixes.iter().find_map(|suffix| unit.strip_suffix(suffix))?;
-    Some(match prefix.to_ascii_lowercase().as_str() {
+    Some(match suffixes.iter().find_map(|suffix| unit.strip_suffix(suffix))? {
         "" => 1.0,
         "k" | "kilo" => 1e3,
         "m" | "mega" => 1e6,
@@ -338,9 +304,9 @@ mod tests {
     #[test]
     fn bandwidths_are_in_bits() {
         let parse = |text| quantity(text).and_then(bandwidth);
-        let parsed = ["10 Mbit", "1.5Gbit/s", "64 kbps", "10 Kibit"].map(parse);
+        let parsed = ["10 Mbit", "1.5Gbit/s", "64 KBPS", "10 Kibit"].map(parse);
         assert_eq!(parsed, [10_000_000, 1_500_000_000, 64_000, 10_240].map(NonZeroU64::new));
-        for text in ["100000", "10 MBps", "0 Mbit", "9 kbit", "-1 Mbit", "Mbit"] {
+        for text in ["100000", "10 MBps", "10 MB/S", "0 Mbit", "9 kbit", "-1 Mbit", "Mbit"] {
             assert_eq!(parse(text), None, "{text:?}");
         }
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::attribute::{Meaning, Role};
+use super::label::{excerpt, listed};
 use super::link_traits::Property;
 
 /// A notice about something that was changed or ignored while reading a topology file.
@@ -16,6 +18,9 @@ pub enum Told {
     /// Directed links were treated as undirected.
     #[error("{0} converted from directed to undirected")]
     Directed(Count),
+    /// The first of the names that were taken for an earlier one in another letter case.
+    #[error("names that differ only in letter case are one node, such as `{0}`")]
+    Case(String),
     /// Only the largest component was kept.
     #[error("kept the largest of {pieces} components: {taken} of {nodes} nodes")]
     Piece {
@@ -46,7 +51,7 @@ impl fmt::Display for Count {
 #[non_exhaustive]
 pub enum Warning {
     /// Links name nodes that the file does not declare. They were added.
-    #[error("links name undeclared nodes, which were added: {}", examples(.ids, *.count))]
+    #[error("links name undeclared nodes, which were added: {count}, such as {}", listed(.ids))]
     Undeclared {
         /// The first few ids.
         ids: Vec<String>,
@@ -65,8 +70,7 @@ pub enum Warning {
     /// A latency or jitter has no unit, neither in its value nor in its name.
     #[error("times without a unit were read as milliseconds")]
     BareTimes,
-    /// A latency or jitter has the unit `m`, which only a
-    /// [legacy](super::ImportOptions::is_legacy) import accepts.
+    /// A latency or jitter has the unit `m`, which only releases 0.1.x accepted.
     #[error("the unit `m` was read as milliseconds")]
     AmbiguousUnit,
 }
@@ -96,6 +100,9 @@ pub enum Gap {
         /// A description of the attribute.
         attribute: String,
     },
+    /// These columns of a table hold numbers or truth values, and nothing says what they mean.
+    #[error("no property of the links is read from {}", listed(.0.iter().map(|it| &it.name)))]
+    Columns(Vec<UnusedColumn>),
     /// A node's host has an invalid bandwidth.
     #[error(
         "the host_bandwidth_{} of node `{node}` is not {}",
@@ -108,6 +115,31 @@ pub enum Gap {
         /// Whether it is the rate of sending.
         is_up: bool,
     },
+}
+
+/// A column that is not applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnusedColumn {
+    /// Its name, safe to print.
+    pub name: String,
+    /// Its position, counted from 1.
+    pub number: usize,
+    /// The property that its name suggests, unless the links have that from elsewhere.
+    pub resembles: Option<Property>,
+}
+
+impl UnusedColumn {
+    pub(super) fn new(name: &str, index: usize, is_open: impl Fn(Property) -> bool) -> Self {
+        let resembles = match Meaning::of(name).role {
+            Role::Related(property) => Some(property),
+            _ => super::latency_name::unit_in(&format!("in {name}")).map(|_| Property::Latency),
+        };
+        Self {
+            name: excerpt(name),
+            number: index + 1,
+            resembles: resembles.filter(|it| is_open(*it)),
+        }
+    }
 }
 
 /// A link of a file, as its author would look for it.
@@ -123,13 +155,5 @@ impl fmt::Display for LinkPlace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the link from `{}` to `{}`", self.ends[0], self.ends[1])?;
         self.line.map_or(Ok(()), |line| write!(f, " on line {line}"))
-    }
-}
-
-/// Formats the `first` few of `count` items as `a, b, c and 7 more`.
-pub(super) fn examples(first: &[String], count: usize) -> String {
-    match count.saturating_sub(first.len()) {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
     }
 }

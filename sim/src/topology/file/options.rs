@@ -4,6 +4,10 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use super::label::fold;
+use super::mapping::ColumnMap;
+use super::release::Release;
+
 /// Options for [`import`](super::import). The default detects everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -18,6 +22,8 @@ pub struct ImportOptions {
     /// the keys of a link instead. In all other cases, setting this reads the file as an edge list,
     /// whatever format it resembles.
     pub columns: Option<Columns>,
+    /// What columns or attributes hold, if their names do not say so.
+    pub map: ColumnMap,
     /// Whether an edge list has a header row.
     pub header: Option<bool>,
     /// The encoding of text that is not UTF-8 and has no byte order mark.
@@ -30,9 +36,22 @@ pub struct ImportOptions {
     pub round_trip: Option<bool>,
     /// The caller checks the number of nodes, so ids that look like typing mistakes are accepted.
     pub is_size_known: bool,
-    /// Read the file as releases 0.1.x did, to describe the results that they stored. They knew only
-    /// the name `latency`, and ignored what is invalid, conflicting or ambiguous.
-    pub is_legacy: bool,
+    /// Names in an edge list that differ only in letter case are different nodes.
+    pub is_case_sensitive: bool,
+    /// Read the file as this release did, to describe the results that it stored.
+    #[doc(hidden)]
+    pub release: Release,
+}
+
+impl ImportOptions {
+    /// Releases 0.1.x knew only the name `latency`, and ignored what is invalid or ambiguous.
+    pub(super) fn is_legacy(&self) -> bool {
+        self.release <= Release::V0_1_9
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.release == Release::Current
+    }
 }
 
 /// An invalid value for an option.
@@ -174,7 +193,7 @@ impl FromStr for Columns {
         let column = |text: &str| match text.parse() {
             Ok(0) => None,
             Ok(number) => Some(Column::Number(number)),
-            Err(_) => (!text.is_empty()).then(|| Column::Name(text.to_lowercase())),
+            Err(_) => (!text.is_empty()).then(|| Column::Name(fold(text))),
         };
         match &text.split(',').map(|part| column(part.trim())).collect::<Vec<_>>()[..] {
             [Some(source), Some(target)] if source != target => {

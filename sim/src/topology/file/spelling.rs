@@ -1,6 +1,6 @@
 //! Finds likely typing mistakes in node ids.
 //!
-//! These are names that differ only in spelling, such as `Bern` and `bern`, and a word that occurs
+//! These are names that differ only in spelling, such as `Bern` and `Bern.`, and a word that occurs
 //! once among numbers. They are accepted if the file declares its nodes, or the user confirms their
 //! number.
 
@@ -29,6 +29,7 @@ pub(super) fn likely_mistake(ids: &Ids, is_leaf: impl Fn(u32) -> bool) -> Option
         let similar = ids
             .find(&canonical)
             .map(|other| ids.get(other))
+            .filter(|other| *other != id)
             .or_else(|| by_canonical.insert(canonical, id));
         if let Some(other) = similar {
             let [id, other] = [id, other].map(excerpt);

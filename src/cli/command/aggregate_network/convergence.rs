@@ -195,7 +195,8 @@ impl Convergence {
             Mixing::PushPull => PUSH_PULL,
             Mixing::PushSum => push_sum(nodes),
         };
-        let holds = self.setup.is_uniform && is_complete && !self.is_extreme();
+        let has_time = self.task.round() >= self.setup.round_needed;
+        let holds = self.setup.is_uniform && has_time && is_complete && !self.is_extreme();
         holds.then(|| left.powi(i32::try_from(round).unwrap_or(i32::MAX)))
     }
 

@@ -29,6 +29,8 @@ pub(super) struct Setup {
     pub(super) json: api::World,
     /// Partners are chosen among all nodes and there are no faults, so the models apply.
     pub(super) is_uniform: bool,
+    /// The shortest round in which every contact is answered, as the models also assume.
+    pub(super) round_needed: Duration,
     /// All participants are known: there are none on other hosts, for example.
     pub(super) is_complete: bool,
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gossip_node::control::{Request, Response};
 use gossip_protocol::{AggregationId, AggregationInfo, AggregationTask, NodeId, PartnerChoice};
+use gossip_sim::simulator::experiment::RTTS_PER_ROUND;
 use gossip_sim::topology::Kind;
 
 use super::nodes::{Nodes, Setup};
@@ -13,12 +14,13 @@ use crate::cli::Error;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::node_value;
 use crate::network::query::{self, QueryError};
-use crate::network::{KeptConnections, Record, StateDir};
+use crate::network::{Fault, KeptConnections, Record, StateDir};
 
 /// The nodes of a running network.
 pub(super) struct Processes<'a> {
     record: Record,
     values: Vec<(NodeId, f64)>,
+    longest_rtt: Duration,
     interrupt: &'a Interrupt,
     _connections: KeptConnections,
 }
@@ -41,6 +43,10 @@ impl<'a> Processes<'a> {
         }
 
         let answers = query::all(&record, query::status);
+        let peers = answers.iter().flat_map(|node| &node.answer).flat_map(|status| &status.peers);
+        let measured = peers.filter_map(|peer| peer.ack_time_us).map(Duration::from_micros);
+        let longest_rtt = measured.fold(2 * added_delay(&record), Duration::max);
+
         let values =
             answers.into_iter().filter_map(|node| Some((node.record.node, node.answer?.value)));
         let values: Vec<_> = values.collect();
@@ -48,8 +54,19 @@ impl<'a> Processes<'a> {
             return Err(QueryError::no_response(&record).into());
         }
 
-        Ok(Self { record, values, interrupt, _connections: KeptConnections::new() })
+        Ok(Self { record, values, longest_rtt, interrupt, _connections: KeptConnections::new() })
     }
+}
+
+/// The most that a topology file and injected faults add to a hop. Nodes may not have measured it.
+fn added_delay(record: &Record) -> Duration {
+    let links =
+        record.particulars.links.iter().map(|(_, it)| it.latency.unwrap_or_default() + it.jitter);
+    let faults = record.faults.iter().map(|fault| match fault {
+        Fault::Effect(rule) => rule.effect.delay + rule.effect.jitter,
+        Fault::Partition(_) => Duration::ZERO,
+    });
+    links.max().unwrap_or_default() + faults.sum::<Duration>()
 }
 
 impl Nodes for Processes<'_> {
@@ -98,6 +115,7 @@ impl Nodes for Processes<'_> {
             json: api::World::Processes { network: name.clone() },
             is_uniform: (everybody || *kind == Some(Kind::Full) && rewired.is_none())
                 && faults.is_empty(),
+            round_needed: RTTS_PER_ROUND * self.longest_rtt,
             // Nodes that were started manually or with --join may have peers on other hosts.
             is_complete: kind.is_some() && self.record.number_base() == 0,
         }

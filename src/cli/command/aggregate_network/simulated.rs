@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_protocol::{
-    AggregationId, AggregationInfo, AggregationTask, Effect, NodeId, PartnerChoice, StrategyChoice,
+    AggregationId, AggregationInfo, AggregationTask, Effect, NodeId, PartnerChoice, Spreading,
+    StrategyChoice,
 };
 use gossip_sim::simulator::Simulation;
-use gossip_sim::simulator::experiment::{Experiment, Seeds};
+use gossip_sim::simulator::experiment::{Experiment, RTTS_PER_ROUND, Seeds};
 use gossip_sim::topology::Kind;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -86,6 +87,21 @@ impl Simulated {
         let Schedule { latency, effect, incidents } =
             faults.timeline.schedule(Some(chosen.nodes()))?;
 
+        let experiment = Experiment {
+            seeds,
+            messages: 0,
+            spreading: Spreading {
+                // A new link would bypass the latencies of a file.
+                healing: !chosen.has_latencies(),
+                ..spreading.spec().resolve(StrategyChoice::default(), chosen.partners)
+            },
+            latency,
+            links: chosen.particulars.links.clone(),
+            effect,
+            incidents,
+            ..Experiment::default()
+        };
+
         let is_uniform = chosen.partners == PartnerChoice::Everybody || chosen.kind == Kind::Full;
         let faults = if effect == Effect::default() {
             String::new()
@@ -100,20 +116,11 @@ impl Simulated {
                 time::span(latency),
             ),
             json: api::World::Simulated { topology: chosen.json(), seed },
-            is_uniform: is_uniform && faults.is_empty() && incidents.is_empty(),
+            is_uniform: is_uniform && faults.is_empty() && experiment.incidents.is_empty(),
+            round_needed: RTTS_PER_ROUND * experiment.longest_rtt(None, Duration::ZERO),
             is_complete: true,
         };
 
-        let experiment = Experiment {
-            seeds,
-            messages: 0,
-            spreading: spreading.spec().resolve(StrategyChoice::default(), chosen.partners),
-            latency,
-            links: chosen.particulars.links.clone(),
-            effect,
-            incidents,
-            ..Experiment::default()
-        };
         let mut simulation = experiment.begin(&chosen.graph).into_simulation();
 
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seeds.origins);

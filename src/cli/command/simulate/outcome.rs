@@ -347,6 +347,7 @@ mod tests {
         let ending = std::iter::repeat_with(|| running.go_on().unwrap()).flatten().next().unwrap();
         let (outcome, sent) = (running.outcome(ending), Sent::of(&running));
         let topology = &BuiltTopology {
+            contents: None,
             kind,
             graph,
             particulars: Particulars::default(),

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 use gossip_sim::topology::file::latency_name::{Evidence, has_word, is_time_unit};
-use gossip_sim::topology::file::link_traits::parse_latency;
+use gossip_sim::topology::file::link_traits::{is_quantity, parse_latency};
+use gossip_sim::topology::file::{Release, same_name};
 
 use super::TableOptions;
 use super::error::{MatrixError, listed, quoted};
 use super::heading::{evidence_in, is_typical};
 use super::pair_rows::Pairs;
-use super::rows::{Row, is_quantity};
-use crate::experiment::release::Release;
+use super::rows::Row;
 
 /// The first columns, among which the latencies are found.
 const COLUMNS_MAX: usize = 1024;
@@ -41,7 +41,7 @@ impl LatencyColumn {
         };
         let list = |columns: &[usize]| listed(columns.iter().copied().map(label));
         let find = |name: &str| {
-            let named = others().find(|it| table.name(*it).eq_ignore_ascii_case(name));
+            let named = others().find(|it| same_name(table.name(*it), name));
             named.or_else(|| others().find(|it| name.parse() == Ok(it + 1)))
         };
 
@@ -98,7 +98,7 @@ impl LatencyColumn {
             (None, [.., last]) => *last,
         };
 
-        let is_guessed = options.column.is_none() && options.release == Release::Current;
+        let is_guessed = options.column.is_none() && options.release > Release::V0_1_9;
         if is_guessed && evidence(index) < Evidence::None {
             return Err(refuse(format!(
                 "the column {} is not named like a latency",

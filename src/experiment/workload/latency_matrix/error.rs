@@ -56,8 +56,12 @@ pub(crate) enum MatrixError {
     Latency { line: usize, text: String },
     #[error("line {line}: the latency from '{from}' to '{to}' is missing (read as {layout})")]
     MissingLatency { line: usize, from: String, to: String, layout: String },
-    #[error("line {line}: the numbers have no unit and most are below 1, so they may be seconds")]
-    Unit { line: usize },
+    #[error("line {line}: the numbers have no unit and {doubt}")]
+    Unit { line: usize, doubt: &'static str },
+    #[error(
+        "line {line}: other numbers have a decimal comma, so this point may separate thousands"
+    )]
+    DecimalMarks { line: usize },
     /// `caption` is a line that mentions round trips, if there is one.
     #[error("{}", match caption {
         Some(line) => format!("line {line} mentions round trips, but the times may be halved already"),

@@ -1,11 +1,11 @@
 //! What the name of a column says about its contents, beyond whether they are latencies.
 
+use gossip_sim::topology::file::Release;
 use gossip_sim::topology::file::latency_name::{
     Evidence, LATENCY_WORDS, SPREAD_AND_LOSS, has_word, words,
 };
 
 use super::rows::Row;
-use crate::experiment::release::Release;
 
 /// Words in the names of the columns of senders and receivers.
 pub(super) const FROM_WORDS: [&str; 5] = ["from", "source", "src", "origin", "sender"];

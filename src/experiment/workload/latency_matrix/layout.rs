@@ -6,8 +6,9 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use gossip_sim::topology::file::latency_name::{has_word, is_blank, words};
+use gossip_sim::topology::file::latency_name::is_blank;
 use gossip_sim::topology::file::link_traits::parse_latency;
+use gossip_sim::topology::file::same_name;
 
 use super::REGIONS_MAX;
 use super::column::LatencyColumn;
@@ -38,9 +39,6 @@ pub(super) struct Layout<'r> {
     pub(super) entries: Vec<Entry<'r>>,
     /// Each with its line: the header first, then the titles upwards, then the notes.
     pub(super) captions: Vec<(usize, String)>,
-    /// The line of the header, if it calls the numbers `latency` or `delay`. As on the links of a
-    /// topology, these are one-way times.
-    pub(super) latency_line: Option<usize>,
     /// Present in a table with a row per pair.
     pub(super) column: Option<LatencyColumn>,
 }
@@ -70,13 +68,12 @@ impl<'r> Layout<'r> {
             names,
             entries: Vec::new(),
             captions: Vec::new(),
-            latency_line: None,
             column: None,
         }
     }
 
     fn region(&self, name: &str) -> Option<usize> {
-        self.names.iter().position(|it| it.eq_ignore_ascii_case(name))
+        self.names.iter().position(|it| same_name(it, name))
     }
 
     /// Adds the cells of each row, and the whole row in case a sentence was split into cells.
@@ -90,9 +87,6 @@ impl<'r> Layout<'r> {
     /// Adds a cell of the header as a caption. It may be just a unit.
     pub(super) fn add_heading(&mut self, header: &Row, column: usize) {
         self.captions.push((header.line, format!("in {}", header.cell(column))));
-        if has_word(&words(header.cell(column)), &["latency", "delay"]) {
-            self.latency_line = Some(header.line);
-        }
     }
 
     /// Adds the row of a matrix.
@@ -102,6 +96,30 @@ impl<'r> Layout<'r> {
             |(to, column): (_, &usize)| Entry { from, to, line, text: row.cell(*column).into() };
         self.lines[from] = line;
         self.entries.extend(columns.iter().enumerate().map(entry));
+    }
+}
+
+/// Moves the row names of a matrix to its first column, and adds a corner cell if it has none.
+pub(super) fn put_names_first(rows: &mut [Row]) {
+    let find = |at: usize| {
+        let (header, body) = (&rows[at].cells, &rows[at + 1..]);
+        let has_names = |column: &usize| {
+            let is_row = |name| {
+                body.iter().take(2 * REGIONS_MAX).any(|it| same_name(it.cell(*column), name))
+            };
+            let mut names = (0..).zip(header).filter(|(other, _)| other != column || *other == 0);
+            names.all(|(_, name)| !name.is_empty() && !is_numeric(name) && is_row(name))
+        };
+        let is_wider = body.iter().any(|row| row.cells.len() > header.len());
+        let columns = usize::from(!is_wider)..=header.len();
+        let is_header = (2..=REGIONS_MAX + 1).contains(&header.len());
+        Some((at, columns.filter(|_| is_header).find(has_names)?))
+    };
+
+    match (0..rows.len().min(TITLE_ROWS_MAX + 1)).find_map(find) {
+        Some((at, 0)) => rows[at] = rows[at].indented(),
+        Some((at, column)) => rows[at..].iter_mut().for_each(|row| row.move_first(column)),
+        None => {}
     }
 }
 
@@ -131,14 +149,13 @@ fn indexed_matrix<'r>(rows: &'r [Row], at: usize, row: &Row) -> Option<Found<'r>
     // has its first region above the names.
     let body = &rows[at + 1..];
     let above_names = rows[at].cell(name_column);
-    let has_that_name = |row: &Row| {
-        is_numeric(row.label().1) && row.cell(name_column).eq_ignore_ascii_case(above_names)
-    };
+    let has_that_name =
+        |row: &Row| is_numeric(row.label().1) && same_name(row.cell(name_column), above_names);
     let is_short = !above_names.is_empty() && body.iter().any(has_that_name);
     let header = if is_short { &rows[at].indented() } else { &rows[at] };
 
     let first = name_column + 1;
-    let is_region = header.cells.iter().skip(first).any(|cell| cell.eq_ignore_ascii_case(name));
+    let is_region = header.cells.iter().skip(first).any(|cell| same_name(cell, name));
     is_region.then(|| matrix(&rows[..at], header, body, first))
 }
 
@@ -149,8 +166,7 @@ fn find_plain_matrix(rows: &[Row]) -> Option<Found<'_>> {
     let names_row = |at: usize, row: &Row| {
         let (column, _) = rows[at + 1].label();
         let name = row.cell(column);
-        !name.is_empty()
-            && rows[at].cells.iter().skip(column + 1).any(|it| it.eq_ignore_ascii_case(name))
+        !name.is_empty() && rows[at].cells.iter().skip(column + 1).any(|it| same_name(it, name))
     };
     let names_later_row = |at: &usize| {
         let mut later = rows[at + 2..].iter().take(TITLE_ROWS_MAX);
@@ -185,7 +201,7 @@ fn matrix<'r>(titles: &[Row], header: &Row, body: &'r [Row], first: usize) -> Fo
     let holds_notes = |column: usize| {
         let mut cells = body.iter().map(|row| row.cell(column)).filter(|it| !it.is_empty());
         let is_text = |cell: &str| !cell.starts_with(|c: char| c.is_ascii_digit());
-        let is_named = |row: &Row| row.cell(first - 1).eq_ignore_ascii_case(header.cell(column));
+        let is_named = |row: &Row| same_name(row.cell(first - 1), header.cell(column));
         cells.next().is_some_and(is_text) && cells.all(is_text) && !body.iter().any(is_named)
     };
     let columns: Vec<usize> = (first..header.cells.len()).filter(|it| !holds_notes(*it)).collect();
@@ -229,7 +245,7 @@ fn names(header: &Row, columns: &[usize]) -> Result<Vec<String>, MatrixError> {
         if name.is_empty() {
             return Err(MatrixError::Unnamed { line, column: column + 1 });
         }
-        if names.iter().any(|other| other.eq_ignore_ascii_case(name)) {
+        if names.iter().any(|other| same_name(other, name)) {
             return Err(MatrixError::Repeated { line, name: quoted(name) });
         }
         names.push(name.into());

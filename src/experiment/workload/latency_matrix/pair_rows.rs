@@ -1,7 +1,9 @@
 //! Divides a table with a row per pair into its titles, its header and its pairs.
 
+use gossip_sim::topology::file::link_traits::is_quantity;
+
 use super::REGIONS_MAX;
-use super::rows::{Row, is_quantity};
+use super::rows::Row;
 
 /// The rows that decide what a column holds. They include a second sender.
 pub(super) const SAMPLE_ROWS: usize = 2 * REGIONS_MAX;

@@ -7,15 +7,16 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_sim::topology::file::latency_name::{Evidence, has_word, is_blank, unit, words};
+use gossip_sim::topology::file::link_traits::is_quantity;
+use gossip_sim::topology::file::{Release, fold};
 
 use super::column::LatencyColumn;
 use super::error::{MatrixError, listed};
 use super::heading::{FROM_WORDS, TO_WORDS, named_ends};
 use super::layout::{Entry, Form, Found, Layout, TITLE_ROWS_MAX, find_matrix, find_square};
 use super::pair_rows::{Pairs, SAMPLE_ROWS, has_quantity};
-use super::rows::{Row, is_numeric, is_quantity};
+use super::rows::{Row, is_numeric};
 use super::{REGIONS_MAX, TableOptions};
-use crate::experiment::release::Release;
 
 /// The first columns, among which ends are found by their values.
 const COMPARED_COLUMNS_MAX: usize = 32;
@@ -76,10 +77,10 @@ fn by_values<'r>(rows: &'r [Row], is_spaced: bool, options: &TableOptions) -> Op
     let table = Pairs::new(rows, start, has_header);
 
     let sample: Vec<&Row> = table.sample().filter(|row| has_quantity(row)).collect();
-    let labels: BTreeSet<_> = sample.iter().map(|it| it.label().1.to_ascii_lowercase()).collect();
+    let labels: BTreeSet<_> = sample.iter().map(|it| fold(it.label().1)).collect();
     let headings = || table.header.iter().flat_map(|header| &header.cells);
     let mut above = rows[..start].iter().flat_map(|row| &row.cells);
-    let heads_matrix = above.any(|name| labels.contains(&name.to_ascii_lowercase()));
+    let heads_matrix = above.any(|name| labels.contains(&fold(name)));
     let expects_pairs = options.column.is_some() || table.header.is_some_and(names_quantity);
 
     // Unlike a matrix, which has a row for each of its numbers or blanks.
@@ -156,7 +157,7 @@ fn first_pair(rows: &[Row], cells_min: usize) -> Option<(usize, usize)> {
 
 impl<'r> Pairs<'r> {
     fn best_ends(&self, sample: &[&Row]) -> Option<Fit> {
-        let cells = |column| sample.iter().map(|it| it.cell(column).to_ascii_lowercase()).collect();
+        let cells = |column| sample.iter().map(|it| fold(it.cell(column))).collect();
         let columns: Vec<Vec<String>> =
             (0..self.width().min(COMPARED_COLUMNS_MAX)).map(cells).collect();
         let is_mostly = |column: usize, test: fn(&str) -> bool| {
@@ -238,7 +239,7 @@ impl<'r> Pairs<'r> {
         for (index, row) in self.body.iter().enumerate() {
             let line = row.line;
             let text = row.cell(latency);
-            let key = |column: usize| row.cell(column).to_ascii_lowercase();
+            let key = |column: usize| fold(row.cell(column));
             let is_known = |column: &usize| regions.contains_key(&key(*column));
             // A full row among the latencies is a mistake, not a note.
             let may_be_note = index > last || text.is_empty();
@@ -272,7 +273,7 @@ impl<'r> Pairs<'r> {
         // A first pair with a cell too many looks like a header or a title.
         if let Some(above) = self.header.or(self.titles.last())
             && is_quantity(above.cell(latency))
-            && ends.iter().any(|it| regions.contains_key(&above.cell(*it).to_ascii_lowercase()))
+            && ends.iter().any(|it| regions.contains_key(&fold(above.cell(*it))))
             && above.cells.len() > self.body[0].cells.len()
         {
             return Err(MatrixError::LongRow { line: above.line });

@@ -6,16 +6,15 @@
 use std::fmt;
 use std::time::Duration;
 
-use gossip_sim::topology::file::Encoding;
 use gossip_sim::topology::file::latency_name::{
     BareLatencies, LATENCY_WORDS, ROUND_TRIP_WORDS, has_word, says_halved, says_one_way, unit_in,
 };
-use gossip_sim::topology::file::link_traits::parse_latency;
+use gossip_sim::topology::file::link_traits::{decimal_mark, parse_latency};
+use gossip_sim::topology::file::{Encoding, Release};
 
 use super::column::LatencyColumn;
 use super::error::{MatrixError, quoted};
 use super::layout::{Entry, Form, Layout};
-use crate::experiment::release::Release;
 
 /// What the user says about a table or, without one, about the latencies of a topology file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,12 +44,8 @@ pub(crate) struct Reading {
     direction_basis: Basis,
     /// The latency that fills the empty cells of the diagonal, if it has any.
     pub(super) diagonal: Option<Duration>,
-    /// The number of zeros between different regions.
-    pub(super) zeros: usize,
     /// The first reason to refuse the table, unless it is the input of stored runs.
     pub(super) ambiguity: Option<MatrixError>,
-    /// Whether a note below the table changed the latencies. Release 0.1.1 ignored such notes.
-    pub(crate) follows_note: bool,
 }
 
 /// What a decision rests on.
@@ -76,8 +71,7 @@ impl Reading {
 
         let line_of = |says: fn(&str) -> bool| captions().find(|it| says(&it.1)).map(|it| it.0);
         let round_trip = line_of(|text| has_word(text, &ROUND_TRIP_WORDS));
-        let is_by_name = round_trip.is_none() && options.release == Release::Current;
-        let one_way = line_of(says_one_way).or(layout.latency_line.filter(|_| is_by_name));
+        let one_way = line_of(says_one_way);
         let (is_round_trip, direction_basis) = match (options.round_trip, round_trip, one_way) {
             (Some(is_round_trip), ..) => (is_round_trip, Basis::Option),
             (None, Some(line), None) if line_of(says_halved).is_none() => (true, Basis::Line(line)),
@@ -92,9 +86,14 @@ impl Reading {
 
         let first_line = layout.entries.first().map(|entry| entry.line);
         let in_m = layout.entries.iter().find(|it| it.text.trim_end().ends_with(['m', 'M']));
-        let ambiguity = match (first_line, in_m) {
-            (Some(line), _) if unit_basis == Basis::Assumed && between.may_be_seconds() => {
-                Some(MatrixError::Unit { line })
+        let with_mark =
+            |mark| layout.entries.iter().find(|it| decimal_mark(&it.text) == Some(mark));
+        let ambiguity = match (first_line.zip(between.doubt()), in_m) {
+            _ if let (Some(point), Some(_)) = (with_mark('.'), with_mark(',')) => {
+                Some(MatrixError::DecimalMarks { line: point.line })
+            }
+            (Some((line, doubt)), _) if unit_basis == Basis::Assumed => {
+                Some(MatrixError::Unit { line, doubt })
             }
             (_, Some(it)) => Some(MatrixError::Latency { line: it.line, text: quoted(&it.text) }),
             _ if direction_basis == Basis::Assumed => {
@@ -102,9 +101,6 @@ impl Reading {
             }
             _ => None,
         };
-
-        let is_note = |basis| matches!(basis, Basis::Line(line) if Some(line) > first_line);
-        let is_scaled = parse_latency("1", unit) != parse_latency("1", "ms");
 
         Self {
             form: layout.form,
@@ -114,10 +110,7 @@ impl Reading {
             is_round_trip,
             direction_basis,
             diagonal: None,
-            zeros: 0,
             ambiguity,
-            follows_note: is_round_trip && is_note(direction_basis)
-                || is_scaled && is_note(unit_basis),
         }
     }
 
@@ -141,15 +134,7 @@ impl fmt::Display for Reading {
 
         let direction = if self.is_round_trip { "round trips halved" } else { "one-way" };
         write!(f, ", {direction}{}", self.direction_basis)?;
-        if let Some(latency) = self.diagonal {
-            write!(f, ", {latency:?} within a region (default)")?;
-        }
-
-        match self.zeros {
-            0 => Ok(()),
-            1 => f.write_str(", 1 zero between regions"),
-            zeros => write!(f, ", {zeros} zeros between regions"),
-        }
+        self.diagonal.map_or(Ok(()), |it| write!(f, ", {it:?} within a region (default)"))
     }
 }
 

@@ -30,6 +30,14 @@ impl Row {
         Self { line: self.line, cells: cells.collect() }
     }
 
+    /// Moves a cell to the front, unless the row is only a note.
+    pub(super) fn move_first(&mut self, column: usize) {
+        if self.cells.len() > 1 {
+            self.cells.resize(self.cells.len().max(column + 1), String::new());
+            self.cells[..=column].rotate_right(1);
+        }
+    }
+
     fn new<'c>(line: usize, cells: impl Iterator<Item = &'c str>) -> Option<Self> {
         // The CSV reader keeps the quotes of a cell that has a space before them.
         let mut cells: Vec<String> = cells.map(|it| it.trim().trim_matches('"').into()).collect();
@@ -85,12 +93,4 @@ fn delimited(text: &str, separator: u8) -> Vec<Row> {
 /// Whether a cell starts like a number, valid or not.
 pub(super) fn is_numeric(cell: &str) -> bool {
     cell.trim_start_matches(['-', '+', '.']).starts_with(|c: char| c.is_ascii_digit())
-}
-
-/// Whether a cell is a number with or without a unit, unlike `10.0.0.1` or `1-eu-west`.
-pub(super) fn is_quantity(cell: &str) -> bool {
-    let number = || {
-        cell.trim_end_matches(|c: char| c.is_alphabetic() || c.is_whitespace() || "%/".contains(c))
-    };
-    is_numeric(cell) && number().replace([',', ' ', '\u{a0}'], "").parse::<f64>().is_ok()
 }

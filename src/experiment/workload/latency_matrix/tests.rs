@@ -82,12 +82,27 @@ fn reads_common_dialects() {
         "Times, May, 2024\nx eu us\neu 1.5 45\nus 45 20\n",
         "RTT, by us, in May, roughly\neu,eu,3\neu,us,90\nus,us,40\n",
         "eu,us\n1.5,45\n45,20\n",
+        "eu,us,region\n1.5,45,eu\n45,20,us\nMeasured in May\n",
+        "Times\neu,,us\n45,US,20\n1.5,EU,45\n",
+        "eu us\nus 45 20\neu 1.5 45\n",
     ] {
         let matrix = read(text);
         assert_eq!(matrix.names, ["eu", "us"], "{text}");
         assert_eq!(micros(&matrix), [[1_500, 45_000], [45_000, 20_000]], "{text}");
     }
     assert_eq!(micros(&read(",eu,us\neu,0,1\nus,2,3")), [[0, 1_000], [2_000, 3_000]]);
+}
+
+#[test]
+fn names_match_in_any_case_and_form() {
+    for text in [
+        ",Zürich,Genf\nZU\u{308}RICH,1,5\ngenf,6,2\n",
+        "from,to,ms\nZürich,Genf,5\nGENF,ZÜRICH,6\ngenf,Genf,2\n",
+    ] {
+        let matrix = read(text);
+        assert_eq!(micros(&matrix), [[1_000, 5_000], [6_000, 2_000]], "{text}");
+        assert_eq!(matrix.region("zu\u{308}rich"), Some(0));
+    }
 }
 
 #[test]
@@ -160,17 +175,22 @@ fn ambiguities_report_their_line() {
             ",a,b\na,0,20\nb,20,0\nRTT; halve it for one-way times",
             MatrixError::Direction { caption: Some(4) },
         ),
-        ("RTT,a,b\na,0,0.2\nb,0.2,0", MatrixError::Unit { line: 2 }),
+        ("latency (ms),a,b\na,1,20\nb,20,1", MatrixError::Direction { caption: None }),
+        ("from,to,avgDelay\na,b,20", MatrixError::Direction { caption: None }),
+        ("RTT (us);a;b\na;0;950,5\nb;45.000;0", MatrixError::DecimalMarks { line: 3 }),
     ] {
         assert_eq!(decode(text), Err(error), "{text}");
+    }
+    for text in ["RTT,a,b\na,0,0.2\nb,0.2,0", "RTT,a,b\na,0,20000\nb,20000,0"] {
+        assert_matches!(decode(text), Err(MatrixError::Unit { line: 2, .. }), "{text}");
     }
 }
 
 #[test]
-fn latency_and_delay_are_one_way_unless_a_caption_objects() {
+fn only_words_for_the_direction_decide_it() {
     for (text, expected) in [
-        ("latency (ms),a,b\na,1,20\nb,20,1", 20_000),
-        ("from,to,avgDelay\na,b,20", 20_000),
+        ("one-way latency (ms),a,b\na,1,20\nb,20,1", 20_000),
+        ("from,to,oneWayDelay\na,b,20", 20_000),
         ("Measured with ping\nfrom,to,latency\na,b,20", 10_000),
     ] {
         let matrix = LatencyMatrix::decode(text.as_bytes(), &TableOptions::default()).unwrap();
@@ -197,7 +217,7 @@ fn errors_name_their_line() {
     let pairs: Vec<String> = names.iter().map(|name| format!("r0,{name},1")).collect();
     for (text, expected) in [
         ("", "region names"),
-        ("eu,us,region\n1,2,eu\n2,1,us", "line 2 has 3 cells"),
+        ("eu,us,region\n1,2,eu\n2,1,uk", "line 2 has 3 cells"),
         (",eu,eu\neu,1,1", "line 1: the region 'eu' appears twice"),
         (",eu\neu,1\n\n\neu,2", "line 5: the region 'eu' appears twice"),
         (",eu,,us\neu,1,1,1", "column 3"),

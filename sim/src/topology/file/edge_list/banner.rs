@@ -9,6 +9,8 @@ use crate::topology::file::attribute::Direction;
 #[derive(Default)]
 pub(super) struct Banner {
     pub(super) direction: Direction,
+    /// Whether the file is in one of these formats, whose rows start with the two nodes.
+    pub(super) names_format: bool,
     /// Whether the two columns number their nodes independently.
     pub(super) is_bipartite: bool,
     /// Whether the first row holds the size of a Matrix Market matrix.
@@ -25,6 +27,8 @@ impl Banner {
             let mut words = comment.split_whitespace();
             let first_word = words.next().unwrap_or_default();
             let is_banner_line = is_first_row && index == 0 && row.above.starts_with('%');
+            self.names_format |=
+                is_banner_line && ["sym", "asym", "bip", "MatrixMarket"].contains(&first_word);
 
             match first_word {
                 // KONECT starts with `% asym` for a directed graph and `% bip` for a bipartite one.

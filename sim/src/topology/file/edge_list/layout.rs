@@ -1,25 +1,20 @@
 //! Finds the titles, the header and the node columns of an edge list.
 //!
-//! Titles are rows of free text above the table, and the header names the columns. Together they
-//! form the *preamble*. The *body* is the rest: one link per row. The *ends* are the two columns
-//! that hold a link's source and target. A header may also be written as a comment above the first
-//! link.
-//!
-//! All decisions are based on the *sample*, the first rows of the file.
+//! The titles and the header form the *preamble*. The *body* is the rest: one link per row. A header
+//! may also be written as a comment above the first link.
 
 use std::collections::BTreeSet;
 
 use super::line::{arrow_direction, has_attributes, is_number};
 use super::rows::{Row, Rows};
-use super::sample::{PREAMBLE_ROWS_MAX, Sample, counts_rows, share_values, used_columns, values};
+use super::sample::{PREAMBLE_ROWS_MAX, counts_rows, share_values, used_columns, values};
 use super::{lookalike, names};
-use crate::topology::file::attribute::is_missing;
 use crate::topology::file::error::{Ambiguity, ImportError, ReadError};
-use crate::topology::file::label::excerpt;
+use crate::topology::file::label::{excerpt, same_name};
+use crate::topology::file::latency_name::is_blank;
+use crate::topology::file::link_traits::is_quantity;
 use crate::topology::file::options::{Column, ImportOptions, Separator};
 
-/// The maximum number of column names in an error.
-const LISTED_COLUMNS_MAX: usize = 8;
 /// The maximum number of columns that are examined to recognise a title or a header.
 const HEADING_COLUMNS_MAX: usize = 64;
 
@@ -40,11 +35,10 @@ pub(super) struct Layout {
 impl Layout {
     /// Decides the layout of a sample that has at least one row.
     pub(super) fn detect(
-        sample: &Sample<'_>,
+        rows: &[Row<'_>],
         separator: Separator,
         options: &ImportOptions,
     ) -> Result<Self, ReadError> {
-        let rows = &sample.rows[..];
         let ambiguous =
             |row: usize, cause| ReadError::Ambiguous { offset: rows[row].offset, cause };
 
@@ -52,12 +46,11 @@ impl Layout {
         let skipped = titles + usize::from(header.is_some());
         let body = &rows[skipped..];
 
-        let names_from_comment = || commented_header(body, separator, options);
-        let has_no_header_row = header.is_none();
+        // The arrow in `source -> target` names no column.
+        let name = |cell: &str| if arrow_direction(cell).is_some() { "" } else { cell }.into();
         let mut names: Vec<String> = match header {
-            Some(header) if separator == Separator::Arrow => arrow_header(header),
-            Some(header) => header.cells().map(String::from).collect(),
-            None => names_from_comment().unwrap_or_default(),
+            Some(header) => header.cells().map(name).collect(),
+            None => commented_header(body, separator, options).unwrap_or_default(),
         };
         if header.is_some_and(|header| has_row_names(header, body)) {
             names.insert(0, String::new());
@@ -72,11 +65,10 @@ impl Layout {
         // Names such as `V1` and `V2` look like the ends of a link, but also head the columns of a
         // matrix. `source` is the name of the supposed source column.
         let is_matrix = |source: &str| {
-            let label_columns = 0;
             lookalike::is_labelled_matrix(&names, body)
                 || (names::could_be_nodes(source)
                     && !names::are_all_known(names.iter().map(String::as_str))
-                    && lookalike::is_matrix(body, label_columns, sample.is_complete))
+                    && lookalike::is_matrix(body, 0))
         };
 
         // In order of precedence: the options, the cells around an arrow, the names in the header,
@@ -90,17 +82,14 @@ impl Layout {
             (_, Some(ends)) if !is_matrix(&names[ends[0]]) => {
                 // Keep the columns in file order if the header is a comment, so that a comment
                 // cannot change how nodes are numbered.
-                if has_no_header_row { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
+                if header.is_none() { [ends[0].min(ends[1]), ends[0].max(ends[1])] } else { ends }
             }
-            _ => {
-                if let Some(format) = lookalike::format(sample, skipped) {
-                    return Err(ambiguous(0, Ambiguity::Resembles(format)));
-                }
-                unnamed_ends(&names, body, separator, options).map_err(|(row, cause)| {
-                    // Point at the offending row, or else at the first row below the titles.
-                    ambiguous(row.map_or(titles, |it| skipped + it), cause)
-                })?
+            _ if options.is_current()
+                && let Some(format) = lookalike::format(rows, skipped) =>
+            {
+                return Err(ambiguous(0, Ambiguity::Resembles(format)));
             }
+            _ => unnamed_ends(&names, body, options).map_err(|cause| ambiguous(titles, cause))?,
         };
 
         Ok(Self { skipped, titles, names, ends, arrow })
@@ -203,7 +192,7 @@ fn is_named_header(
 fn has_requested_names(row: &Row<'_>, options: &ImportOptions) -> Option<bool> {
     let names = options.columns.iter().flat_map(|columns| &columns.0);
     let found = names.filter_map(|column| match column {
-        Column::Name(name) => Some(row.cells().any(|cell| cell.to_lowercase() == *name)),
+        Column::Name(name) => Some(row.cells().any(|cell| same_name(cell, name))),
         Column::Number(_) => None,
     });
     found.reduce(|one, other| one && other)
@@ -229,7 +218,7 @@ fn resembles_link(row: &Row<'_>, links: &[Row<'_>]) -> bool {
 /// where the rows below have numbers.
 fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     let starts_with_digit = |cell: &str| cell.starts_with(|c: char| c.is_ascii_digit());
-    let is_word = |cell: &str| !starts_with_digit(cell) && !is_number(cell) && !is_missing(cell);
+    let is_word = |cell: &str| !starts_with_digit(cell) && !is_number(cell) && !is_blank(cell);
     // Whether at least half of the rows below have a number in this column.
     let is_numeric = |column: usize| {
         let numbers = below.iter().filter(|row| starts_with_digit(row.cell(column)));
@@ -237,7 +226,8 @@ fn is_heading(row: &Row<'_>, below: &[Row<'_>]) -> bool {
     };
 
     // pandas and R leave the name of the index column empty.
-    if row.cell(0).is_empty() && below.iter().all(|row| !row.cell(0).is_empty()) {
+    let lacks_first = row.cell(0).is_empty() && row.filled().count() >= 2;
+    if lacks_first && below.iter().all(|row| !row.cell(0).is_empty()) {
         return true;
     }
 
@@ -277,14 +267,6 @@ fn commented_header(
     (fits && header.width() == first.width()).then(|| header.cells().map(String::from).collect())
 }
 
-/// The column names of an arrow-separated file. The arrow in `source -> target` gets an empty name.
-fn arrow_header(header: &Row<'_>) -> Vec<String> {
-    header
-        .cells()
-        .map(|name| if arrow_direction(name).is_some() { "" } else { name }.into())
-        .collect()
-}
-
 /// Whether the rows start with a name that the header has no cell for, as R's `write.table` and
 /// pandas' `to_string` write them.
 fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
@@ -303,40 +285,25 @@ fn has_row_names(header: &Row<'_>, body: &[Row<'_>]) -> bool {
 fn column_index(column: &Column, names: &[String], rows: &[Row<'_>]) -> Result<usize, ImportError> {
     let found = match column {
         Column::Number(number) => rows.iter().any(|row| row.width() >= *number).then(|| number - 1),
-        Column::Name(name) => names.iter().position(|other| other.to_lowercase() == *name),
+        Column::Name(name) => names.iter().position(|other| same_name(other, name)),
     };
     found.ok_or_else(|| ImportError::NoColumn {
         column: column.clone(),
-        found: quoted_names(rows[0].cells()),
+        found: rows[0].cells().map(excerpt).collect(),
     })
 }
 
-fn quoted_names<'n>(names: impl Iterator<Item = &'n str>) -> Vec<String> {
-    names.take(LISTED_COLUMNS_MAX).map(|name| format!("`{}`", excerpt(name))).collect()
-}
-
 /// Guesses the node columns of a table that has no header, or whose header does not identify them.
-/// An error includes the index of the row in `body` that shows the problem, if there is one.
 fn unnamed_ends(
     names: &[String],
     body: &[Row<'_>],
-    separator: Separator,
     options: &ImportOptions,
-) -> Result<[usize; 2], (Option<usize>, Ambiguity)> {
+) -> Result<[usize; 2], Ambiguity> {
     let mut columns = used_columns(body);
     if names.is_empty() {
-        if separator.delimiter().is_none()
-            && let Some(row) = lookalike::name_with_spaces(body)
-        {
-            return Err((Some(row), Ambiguity::ExtraColumns(excerpt(body[row].line))));
-        }
         return match columns[..] {
-            [a, b, c, ..] if lookalike::has_row_numbers(body, [a, b, c]) => {
-                Err((None, Ambiguity::RowNumbers))
-            }
-            // In `host port host port`, the names of the first column recur only in the third.
-            [a, b, c, ..] if !options.is_legacy && skips_a_column(body, [a, b, c]) => {
-                Err((None, Ambiguity::Columns(quoted_names(body[0].cells()))))
+            [a, b, c] if options.is_current() => {
+                check_third_column(body, [a, b, c]).map(|()| [a, b])
             }
             [source, target, ..] => Ok([source, target]),
             _ => Ok([0, 1]),
@@ -364,12 +331,21 @@ fn unnamed_ends(
         || (share_values(body, source, target)
             && !counts_rows(body, source)
             && !others.iter().any(could_be_nodes));
-    let unclear = || (None, Ambiguity::Columns(quoted_names(names.iter().map(String::as_str))));
-    if is_clear { Ok([source, target]) } else { Err(unclear()) }
+    if is_clear { Ok([source, target]) } else { Err(Ambiguity::Columns(names.to_vec())) }
 }
 
-/// Whether the columns `a` and `c` have names in common, whereas `b` has none of them.
-fn skips_a_column(body: &[Row<'_>], [a, b, c]: [usize; 3]) -> bool {
-    !share_values(body, a, b)
-        && (&values(body, a) & &values(body, c)).iter().any(|it| !is_number(it))
+/// Without a header, the first two columns must hold nodes, and the third must not. That is not so
+/// in `a binds b`, or if a name contains the separator.
+fn check_third_column(body: &[Row<'_>], [a, b, c]: [usize; 3]) -> Result<(), Ambiguity> {
+    let is_word = |cell: &&str| !is_quantity(cell) && !is_blank(cell) && !has_attributes(cell);
+    let words = |column| values(body, column).into_iter().filter(is_word).collect::<BTreeSet<_>>();
+    let is_clear = match share_values(body, a, b) {
+        true => words(c).is_disjoint(&(&words(a) | &words(b))),
+        false => words(c).is_empty() && (words(b).is_empty() || !words(a).is_empty()),
+    };
+
+    if lookalike::has_row_numbers(body, [a, b, c]) {
+        return Err(Ambiguity::RowNumbers);
+    }
+    if is_clear { Ok(()) } else { Err(Ambiguity::Columns(body[0].cells().map(excerpt).collect())) }
 }

@@ -1,7 +1,5 @@
 //! Recognises common column names in the header of an edge list.
 //!
-//! The *ends* are the source and target columns. A *strong* pair of names, such as `source` and
-//! `target`, identifies them anywhere. A *weak* pair, such as `a` and `b`, needs further evidence.
 //! Names are compared by their *stem*: the name in lower case, without punctuation and without
 //! words such as `node` or `id`.
 
@@ -135,6 +133,11 @@ pub(super) fn is_row_number(name: &str) -> bool {
     // A name without letters or digits normalises to the empty string, which is in the list. Accept
     // such a name only if it is ASCII, such as `#`.
     ROW_NUMBERS.contains(&normalised.as_str()) && (!normalised.is_empty() || name.is_ascii())
+}
+
+/// Whether a column with this name is unused by default: an index, an id, a label or a weight.
+pub(super) fn is_unused(name: &str) -> bool {
+    is_row_number(name) || ["weight", "label"].contains(&normalise(name).as_str())
 }
 
 /// Whether a column with this name describes a link. A cell such as `latency=1ms` is a value, not a

@@ -1,7 +1,4 @@
 //! The first rows of an edge list, from which its dialect is decided.
-//!
-//! These rows are called the *sample*. The dialect is the separator, the header and the choice of
-//! columns.
 
 use std::collections::BTreeSet;
 
@@ -21,29 +18,18 @@ const SEARCHED_COLUMNS_MAX: usize = 1000;
 /// The maximum number of columns that are compared with each other.
 pub(super) const COMPARED_COLUMNS_MAX: usize = 32;
 
-pub(super) struct Sample<'a> {
-    pub(super) rows: Vec<Row<'a>>,
-    /// Whether the file has no more rows.
-    pub(super) is_complete: bool,
-}
-
-impl<'a> Sample<'a> {
-    pub(super) fn take(mut source: Rows<'a>) -> Result<Self, ReadError> {
-        let mut rows = Vec::new();
-        let mut row = Row::default();
-        let mut bytes = 0;
-        while source.next(&mut row)? {
-            let is_large_enough = bytes > SAMPLE_BYTES && rows.len() >= SAMPLE_ROWS_MIN;
-            if rows.len() == SAMPLE_ROWS || is_large_enough {
-                return Ok(Self { rows, is_complete: false });
-            }
-            // Count one separator byte for each cell.
-            let separator_bytes = row.width();
-            bytes += separator_bytes + row.cells().map(str::len).sum::<usize>();
-            rows.push(row.clone());
-        }
-        Ok(Self { rows, is_complete: true })
+pub(super) fn take(mut source: Rows<'_>) -> Result<Vec<Row<'_>>, ReadError> {
+    let mut rows = Vec::new();
+    let mut row = Row::default();
+    let mut bytes = 0;
+    while rows.len() < SAMPLE_ROWS
+        && (bytes <= SAMPLE_BYTES || rows.len() < SAMPLE_ROWS_MIN)
+        && source.next(&mut row)?
+    {
+        bytes += row.cells().map(|cell| cell.len() + 1).sum::<usize>();
+        rows.push(row.clone());
     }
+    Ok(rows)
 }
 
 /// The distinct values of a column.

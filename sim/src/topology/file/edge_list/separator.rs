@@ -2,10 +2,7 @@
 //!
 //! Each candidate separator is tried on the first lines. These are *masked* first: separators
 //! inside quotes and parentheses are replaced with `_`, so that they do not count.
-//!
-//! A *title* is a line of free text above the table. A *delimiter* is the separator of a CSV
-//! dialect: a tab, semicolon, comma or pipe. The *ends* of a row are its first two cells, which
-//! should be the nodes of a link.
+//! A *delimiter* is the separator of a CSV dialect: a tab, semicolon, comma or pipe.
 
 use std::collections::BTreeSet;
 
