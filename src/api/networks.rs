@@ -269,7 +269,7 @@ pub(crate) enum Health {
         followed_nodes: Box<[FollowedNode]>,
         /// The members that the command could see; absent unless the network is a cluster.
         #[serde(skip_serializing_if = "Option::is_none")]
-        cluster: Option<ClusterView>,
+        cluster: Option<Box<ClusterView>>,
     },
     /// A network whose record cannot be read.
     Broken {
@@ -337,7 +337,7 @@ pub(crate) struct FollowedNode {
     /// Their largest lag in time.
     pub(crate) lag_us: u64,
     /// Each of them, the slowest first; null for a node on another host.
-    pub(crate) followers: Option<Vec<Follower>>,
+    pub(crate) lags: Option<Vec<Follower>>,
 }
 
 /// A `follow-messages` command, an HTTP stream or a subscription of the library.

@@ -59,12 +59,13 @@ Examples:
 const MANUAL: &str = "share/doc/gossip-network/manual/index.html";
 
 /// Options that only `--help` shows, so that `-h` fits on a screen.
-const RARE: [&str; 21] = [
+const RARE: [&str; 22] = [
     "color",
     "undirected",
     "largest_piece",
     "separator",
     "columns",
+    "map_column",
     "header",
     "encoding",
     "limits",

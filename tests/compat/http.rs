@@ -95,11 +95,13 @@ fn cursors_of_0_2_0_resume_in_its_data_directory() {
         assert_eq!(texts(&ask("POST /v1/reads", CURSOR_0_2_0)["items"]), json!(["quince"]));
 
         fs::write(lab.directory().join("cursor"), CURSOR_FILE_0_2_0).unwrap();
-        let output = lab.ok("follow-messages 7 --topic-prefix fru --cursor cursor -n 1 --json");
+        let output = lab.ok("follow-messages 7 --topic-prefix fru --cursor cursor -n 2 --json");
         let items: Vec<Value> =
             output.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         // `quince` has evicted one more message since the cursor's gap.
-        let [gap, next] = &items[..] else { panic!("{output}") };
-        assert_eq!((&gap["count"], &next["text"]), (&json!(1), &json!("pear")));
+        let (gaps, messages): (Vec<_>, Vec<_>) =
+            items.into_iter().partition(|it| it["event"] == "gap");
+        assert_eq!(Vec::from_iter(gaps.iter().map(|gap| &gap["count"])), [1]);
+        assert_eq!(texts(&messages.into()), json!(["pear", "plum"]));
     });
 }

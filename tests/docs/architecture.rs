@@ -81,6 +81,7 @@ const NODE_LAYERS: [&[&str]; 5] = [
         "requester",
         "retained",
         "secret_file",
+        "backlog",
         "spool",
         "spool_files",
         "storage",

@@ -23,8 +23,7 @@ const MEMORY_MESSAGES: usize = 50;
 const HISTORY: History = History { bytes_max: 32_000, latency: millis(2) };
 
 fn cluster(nodes: u32, seed: u64, latency: Duration) -> Simulation {
-    let mut limits = Limits::default();
-    limits.messages_max = MEMORY_MESSAGES;
+    let limits = Limits { messages_max: MEMORY_MESSAGES, ..Limits::default() };
     let mut simulation = unstarted_cluster(nodes, seed, |options| {
         options.limits = Arc::new(limits);
         options.latency = latency;
@@ -84,6 +83,20 @@ fn a_host_that_was_down_fetches_the_night() {
     simulation.crash(3);
     stream(&mut simulation, 1, 150);
     stream(&mut simulation, 2, 150);
+    simulation.start(3);
+
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+#[test]
+fn a_failed_write_is_fetched_again_from_the_only_source() {
+    let mut simulation = three_hosts();
+    simulation.crash(3);
+    stream(&mut simulation, 1, 300);
+    simulation.leave(2);
+    simulation.run_for(secs(5)).unwrap();
+    simulation.fail_history_write(3);
     simulation.start(3);
 
     settle(&mut simulation).unwrap();
@@ -224,6 +237,9 @@ fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus)
         (Life::Up, 6) => return simulation.damage_history(node, rng.random_range(0..1_000)),
         (Life::Up, _) => Action::Heal,
         (_, choice) => {
+            if choice == 9 {
+                simulation.fail_history_write(node);
+            }
             if choice < 3 {
                 simulation.replace_disk(node);
             }
@@ -231,6 +247,15 @@ fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus)
         }
     };
     simulation.act(&action);
+}
+
+/// In turn: a member returns during a round; a chain of restarts; a source is still writing; a slow disk skips.
+#[test]
+#[ignore = "slow"]
+fn former_failures_pass() {
+    for seed in [25, 17, 1_799_436_000_365, 1_799_436_000_848] {
+        run_with(seed, MissPolicy::Fail).into_result(seed, "history").unwrap();
+    }
 }
 
 #[test]

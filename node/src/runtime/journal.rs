@@ -17,10 +17,9 @@
 //! syncs, so it is rare. A *read mark* records that a message has been shown to a user. A *sender* is a
 //! local client that waits for its messages to be saved.
 //!
-//! A transaction also moves the messages that stay after their turn for eviction to another table,
-//! so it can write more than a batch. Say a node with a full store fetches an old backlog. Eviction
-//! passes over the node's newer messages, and the next transaction moves them all. They take up to
-//! 13/16 of the retention (52 MiB by default), and retained values come on top.
+//! Pruning also copies the messages that stay after their turn for eviction to the database. Say a node with
+//! a full store fetches an old backlog. Eviction passes over the node's newer messages, which take up to
+//! 13/16 of the retention. So they are copied a batch at a time, and the pruning waits for the last.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -468,7 +467,9 @@ impl Journal {
         saved: &mut Range<u64>,
     ) -> Checkpoint {
         let mut checkpoint = Checkpoint::default();
-        if self.should_prune(now, node) {
+        if self.must_prune(node)
+            || (self.should_prune(now, node) && self.values.add_ahead(node, &mut checkpoint))
+        {
             let first = node.stored().start;
             checkpoint.prune = Some((first, node.save_evicted()));
             *saved = first..saved.end.max(first);
@@ -492,15 +493,17 @@ impl Journal {
             stored.start - self.saved.start > (stored.end - stored.start) / divisor;
         let is_due =
             self.needs_pruning(node) && (self.is_closing || self.pruned_at + SLOW_INTERVAL <= now);
-        // What a start loads must have no hole and no repeat.
+        has_many_evicted || is_due
+    }
+
+    fn must_prune(&self, node: &Node) -> bool {
+        let stored = node.stored();
+        // What a start loads must have no hole and no repeat, and be at most twice the retention.
         let breaks_sequence = stored.start > self.saved.end || node.repeats_from(self.saved.end);
+        let is_overdue = stored.start - self.saved.start > self.backlog.retention_messages();
 
         // A failed transaction may have pruned.
-        self.error.is_some()
-            || self.history.is_outdated
-            || breaks_sequence
-            || has_many_evicted
-            || is_due
+        self.error.is_some() || self.history.is_outdated || breaks_sequence || is_overdue
     }
 
     /// Ends the transaction in progress. If it failed, its checkpoint counts as unsaved again.

@@ -27,8 +27,7 @@ use self::index::{BLOCK_BYTES, Index};
 pub(crate) use self::reader::ArchiveReader;
 use self::room::Room;
 use self::segment::{SegmentId, Source, Writer};
-use super::directory::ignoring;
-use super::volume::Volume;
+use super::volume::{Volume, ignoring};
 
 /// With a retention age, a segment spans this fraction of it, and at least [`SPAN_MIN`].
 const SPANS: u32 = 8;

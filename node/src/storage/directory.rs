@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::ErrorCause;
 use super::header;
-use super::volume::{Folder, Volume};
+use super::volume::{FILE_MODE, Folder, Volume, ignoring};
 
 const VERSION: u32 = 2;
 /// The name of the format marker, up to the version. The marker is an empty file, so it cannot be
@@ -25,7 +25,6 @@ pub(super) const DRAFT_DATABASE: &str = "gossip.redb.new";
 pub(super) const ARCHIVE: &str = "log";
 
 const DIRECTORY_MODE: u32 = 0o700;
-pub(super) const FILE_MODE: u32 = 0o600;
 
 /// What an acceptable directory holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,10 +214,6 @@ impl Drop for Directory {
         // to exec shares the descriptor.
         let _ = self.handle.unlock();
     }
-}
-
-pub(super) fn ignoring(kind: ErrorKind, result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == kind { Ok(()) } else { Err(error) })
 }
 
 fn marker_version(name: &str) -> Option<u32> {

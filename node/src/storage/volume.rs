@@ -6,7 +6,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
-use super::directory::FILE_MODE;
+/// Only the owner may read a data directory's files.
+pub(super) const FILE_MODE: u32 = 0o600;
 
 /// A directory of files. A new entry is durable after [`Volume::sync`].
 pub(crate) trait Volume: Debug + Send + Sync {
@@ -97,4 +98,8 @@ impl VolumeFile for File {
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
     }
+}
+
+pub(super) fn ignoring(kind: io::ErrorKind, result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == kind { Ok(()) } else { Err(error) })
 }

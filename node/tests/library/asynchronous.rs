@@ -137,8 +137,7 @@ async fn subscription_reports_a_partition() -> Result<(), Error> {
 #[tokio::test]
 async fn a_stream_replays_the_history() {
     let directory = tempfile::tempdir().unwrap();
-    let mut limits = gossip_node::Limits::default();
-    limits.messages_max = 32;
+    let limits = gossip_node::Limits { messages_max: 32, ..Default::default() };
     let node = builder().limits(limits).data_dir(directory.path()).spawn_async().unwrap();
     let sent = Vec::from_iter((0..2_000).map(|number| number.to_string()));
     node.blocking().send_all("t", &sent, &mut Vec::new()).unwrap();

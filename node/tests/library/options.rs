@@ -122,9 +122,10 @@ fn restored_backup_reuses_no_id() {
     let ahead = builder().data_dir(directory.path()).clock_skew_secs(86_400);
     ahead.spawn().unwrap().shutdown().unwrap();
     let ids = [TempDir::new(), TempDir::new()].map(|restored| {
-        std::fs::create_dir_all(restored.path()).unwrap();
-        for file in std::fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
-            std::fs::copy(file.path(), restored.path().join(file.file_name())).unwrap();
+        // No message has been sent, so the log is empty.
+        std::fs::create_dir_all(restored.path().join("log")).unwrap();
+        for name in ["gossip-format-2", "gossip.redb"] {
+            std::fs::copy(directory.path().join(name), restored.path().join(name)).unwrap();
         }
         let node = builder().data_dir(restored.path()).spawn().unwrap();
         let id = node.send("", "value").unwrap();

@@ -43,6 +43,11 @@ pub(crate) struct Archive {
     pub(crate) archived: IdSet,
     /// The ids in the write that is in progress.
     pub(crate) writing: IdSet,
+    /// The index after the last saved message of the store, and whether any before it was not saved.
+    pub(crate) saved_end: u64,
+    pub(crate) has_skipped: bool,
+    /// The store's revision when the last write began.
+    pub(crate) packed_revision: u64,
     pub(crate) abandoned: IdSet,
     /// The abandoned ids that are not fetched even if they turn up.
     pub(crate) declined: IdSet,

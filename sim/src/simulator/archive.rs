@@ -58,6 +58,8 @@ pub(super) struct Archive {
     /// The loads that are left until `ready_at`.
     loads: Cell<u32>,
     ready_at: u64,
+    /// Whether the next write of fetched messages fails.
+    pub(super) fails_fetched_write: bool,
     /// Since when it has had each message that can be read.
     pub(super) since: BTreeMap<MessageId, u64>,
     /// All messages that it has had, and those that it has dropped.
@@ -77,6 +79,7 @@ impl Archive {
             jobs: Vec::new(),
             loads: Cell::new(LOADS_PER_LATENCY),
             ready_at: 0,
+            fails_fetched_write: false,
             since: BTreeMap::new(),
             ever: BTreeSet::new(),
             dropped: BTreeSet::new(),
@@ -122,6 +125,14 @@ impl Archive {
     /// Does what a driver's storage threads do.
     pub(super) fn drive(&mut self, at: u64, now: Now, node: &mut Node, disk: &mut Disk) {
         if let Some(write) = self.write.take_if(|write| write.ends_at <= at) {
+            if !write.fetched.is_empty() && std::mem::take(&mut self.fails_fetched_write) {
+                node.report_storage(Err("the disk has failed".into()));
+                self.report(node);
+                self.write = Some(self.begin_write(at, node, disk));
+                return;
+            }
+
+            node.report_storage(Ok(()));
             self.apply(at, write, disk, |runs, is_fetched| node.on_archived(now, runs, is_fetched));
             self.trim(at, node);
             self.report(node);

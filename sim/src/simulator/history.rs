@@ -28,6 +28,15 @@ impl Simulation {
             .for_each(|it| it.damage(self.at, choice));
     }
 
+    /// Makes a node's next write of fetched messages fail.
+    #[doc(hidden)]
+    pub fn fail_history_write(&mut self, node: u32) {
+        self.members[node as usize - 1]
+            .archive
+            .iter_mut()
+            .for_each(|it| it.fails_fetched_write = true);
+    }
+
     /// Describes a node that has not got the history of all others, or does not know that it has.
     #[doc(hidden)]
     #[must_use]
@@ -142,6 +151,7 @@ mod tests {
         }
 
         let id = simulation.send(1, "a message", 1).unwrap();
+        simulation.run_for(HELD_FOR).unwrap();
         let mut judge = |action| {
             simulation.act(&action);
             simulation.run_for(REACHABLE_AFTER).unwrap();

@@ -277,8 +277,7 @@ impl Observed {
     pub(super) fn could_know_at(&self, member: &Member, sent_at: u64) -> Option<u64> {
         let Storage { received_at, started_at, .. } = self.members.get(&member.id)?;
         let first = received_at.get(received_at.partition_point(|at| *at < sent_at))?;
-        // With an archive, a node reports only later what it has given up, perhaps after a restart.
-        Some(if member.archive.is_some() { *first } else { *first.max(started_at) })
+        Some(*first.max(started_at))
     }
 
     /// Skips the messages that a member has restored from its disk.

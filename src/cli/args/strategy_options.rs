@@ -35,8 +35,7 @@ pub(crate) struct Switches {
     /// not reach every node
     #[arg(long, value_name = "on|off", default_value_t, value_enum)]
     repair: OnOff,
-    /// Whether nodes replace lost neighbours [default: healing; in a study, fixed unless partners
-    /// are everybody]
+    /// Replace lost neighbours [default: healing; fixed in most studies]
     #[arg(long, value_name = "healing|fixed", value_enum)]
     overlay: Option<Overlay>,
     /// Send copies to neighbours only, or to any node [default: neighbours, or everybody on a full

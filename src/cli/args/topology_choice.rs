@@ -39,9 +39,9 @@ pub(crate) struct TopologyWords {
     /// or by number from 1; in JSON, the two keys of a link [default: detected]
     #[arg(long, value_name = "A,B")]
     columns: Option<Columns>,
-    /// What columns or attributes of the topology file hold, such as time=latency_ms,id=unused:
-    /// latency, rtt, jitter, packet_loss or bandwidth, with a unit, or unused; * is all others
-    #[arg(long, value_name = "COLUMN=PROPERTY,…")]
+    /// What the topology file's columns hold, as in time=latency_ms: latency, rtt, jitter,
+    /// packet_loss, bandwidth or unused; * is all others
+    #[arg(long, value_name = "NAME=WHAT,…")]
     map_column: Option<ColumnMap>,
     /// Whether an edge list has a header row [default: detected]
     #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]

@@ -161,8 +161,7 @@ pub(crate) struct Args {
     /// Write all datagrams to a capture for Wireshark (dissector: scripts/gossip.lua); - is stdout
     #[arg(long, value_name = "FILE.pcapng")]
     capture: Option<PathBuf>,
-    /// Write a row per node and message: the node's region and bandwidths, and the delivery time or
-    /// why there was none; - is stdout
+    /// Write each delivery time, or why there was none; - is stdout
     #[arg(long, value_name = "FILE.csv")]
     csv: Option<PathBuf>,
 }

@@ -135,7 +135,7 @@ fn one(record: &Record, options: &SurveyOptions) -> (String, api::Health) {
         awaited_members: missing,
         histories,
         followed_nodes: followed,
-        cluster: cluster::json(&cluster),
+        cluster: cluster::json(&cluster).map(Box::new),
     };
     (text, document)
 }

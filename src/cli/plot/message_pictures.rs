@@ -13,8 +13,8 @@ use crate::picture::{self, Annotations, Scene};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pictures {
-    /// Draw the infection tree as DOT, or with Graphviz if FILE ends in .svg, .png, .jpg, .gif,
-    /// .pdf, .ps or .eps; - writes only the drawing to stdout
+    /// Draw the infection tree as DOT, or with Graphviz as .svg, .png, .jpg, .gif, .pdf, .ps or .eps;
+    /// - writes only the drawing to stdout
     #[arg(long, value_name = "FILE")]
     dot: Option<PathBuf>,
     /// Write a self-contained HTML page that replays the spread; - for stdout

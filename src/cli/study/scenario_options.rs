@@ -25,8 +25,7 @@ pub(crate) struct ScenarioOptions {
     #[arg(short, long, value_name = "M", default_value_t = Scenario::default().messages)]
     #[arg(value_parser = |text: &str| value::integer(text, MESSAGES))]
     messages: u32,
-    /// Number of unmeasured messages to send first, if they let a tree form or congestion windows
-    /// open [default: 1]
+    /// Unmeasured messages that form a tree or open windows [default: 1]
     #[arg(long, value_name = "W")]
     #[arg(value_parser = |text: &str| value::integer(text, WARM_UP))]
     warm_up: Option<u32>,

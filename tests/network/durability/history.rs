@@ -134,8 +134,7 @@ fn a_stuck_follower_shows_its_lag_and_its_stop_names_any_loss() {
         let _node = start(&lab, 1, &format!("1 {options} {SMALL}"));
         let follower = Background::follow(&lab, "1 --topic orders --cursor c --exec false");
         lab.ok("send-message 1 order --topic orders");
-        let lag =
-            |status: &Value| status["networks"][0]["followed_nodes"][0]["followers"][0].clone();
+        let lag = |status: &Value| status["networks"][0]["followed_nodes"][0]["lags"][0].clone();
         lab.until("status", |it| {
             lag(it)["lag_messages"] == 1 && lag(it)["lag_us"].as_u64() > Some(0)
         });
@@ -147,8 +146,7 @@ fn a_stuck_follower_shows_its_lag_and_its_stop_names_any_loss() {
 }
 
 fn embedded(lab: &Lab) -> Handle {
-    let mut limits = Limits::default();
-    limits.messages_max = 100;
+    let limits = Limits { messages_max: 100, ..Limits::default() };
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into()).limits(limits);
     builder.number(NodeId(1)).data_dir(lab.directory().join("data")).spawn().unwrap()
 }

@@ -11,6 +11,7 @@ use super::{BATCH_BYTES, BATCH_MESSAGES};
 pub(super) struct Backlog {
     messages_max: u64,
     bytes_max: u64,
+    retention_messages: u64,
     /// How much of [`Node::bytes_ever_stored`] transactions have taken.
     bytes_taken: u64,
 }
@@ -22,8 +23,13 @@ impl Backlog {
         Self {
             messages_max: BATCH_MESSAGES.min(limits.share_messages()) as u64,
             bytes_max: BATCH_BYTES.min(limits.share_bytes()) as u64,
+            retention_messages: limits.messages_max as u64,
             bytes_taken: node.bytes_ever_stored(),
         }
+    }
+
+    pub(super) fn retention_messages(&self) -> u64 {
+        self.retention_messages
     }
 
     /// Notes that a transaction has these indexes. If it leaves some, all count as equally large.

@@ -14,6 +14,7 @@ use std::ops::Range;
 
 use gossip_protocol::Node;
 
+use super::BATCH_BYTES;
 use crate::storage::Checkpoint;
 
 /// The indexes in the data directory's table of retained values.
@@ -43,6 +44,23 @@ impl SavedValues {
         self.unknown.extend(self.rows.get(&index));
     }
 
+    /// Adds up to a batch of the rows that the next pruning needs. Returns whether that was all of them.
+    pub(super) fn add_ahead(&mut self, node: &Node, checkpoint: &mut Checkpoint) -> bool {
+        let mut bytes = 0;
+        for index in node.retained_indexes().filter(|index| *index < node.stored().start) {
+            if bytes >= BATCH_BYTES {
+                return false;
+            }
+            if self.rows.insert(index) {
+                let message = node.save_message(index);
+                bytes += message.as_ref().map_or(0, Vec::len);
+                self.writing.insert(index);
+                checkpoint.retained.push((index, message));
+            }
+        }
+        true
+    }
+
     /// Adds the rows to set or delete to a checkpoint that prunes. `saved` is the range of the log after
     /// that checkpoint.
     pub(super) fn add_changes(
@@ -53,10 +71,11 @@ impl SavedValues {
     ) {
         let rows: BTreeSet<u64> =
             node.retained_indexes().filter(|it| !saved.contains(it)).collect();
-        self.writing = std::mem::take(&mut self.unknown);
-        self.writing.extend(rows.symmetric_difference(&self.rows));
+        let mut changed = std::mem::take(&mut self.unknown);
+        changed.extend(rows.symmetric_difference(&self.rows));
         self.rows = rows;
-        for &index in &self.writing {
+        self.writing.extend(&changed);
+        for index in changed {
             let message = self.rows.get(&index).and_then(|index| node.save_message(*index));
             checkpoint.retained.push((index, message));
         }

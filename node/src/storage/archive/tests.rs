@@ -144,12 +144,12 @@ fn a_flipped_bit_is_harmless_or_noticed() {
         let volume = Memory::with(damaged.clone());
 
         // The store needs them all, or the directory is refused as it is.
-        let is_harmless = match open(&volume, 0, 1 << 20) {
-            Ok((_, messages)) => {
-                messages.into_iter().eq((0..8).map(message)) || panic!("{name} {at}")
-            }
-            Err(error) => !matches!(error, ErrorCause::Corrupt(_)) && panic!("{error:?}"),
-        };
+        let opened = open(&volume, 0, 1 << 20).map(|(_, messages)| messages);
+        let is_harmless = opened.is_ok();
+        match opened {
+            Ok(messages) => assert!(messages.into_iter().eq((0..8).map(message)), "{name} {at}"),
+            Err(error) => assert_matches!(error, ErrorCause::Corrupt(_)),
+        }
         assert!(volume.files() == damaged);
 
         // As history, they cost one commit at most.

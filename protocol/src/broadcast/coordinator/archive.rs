@@ -76,7 +76,15 @@ impl Broadcast {
             }
         }
 
-        self.store.ledger.archive.iter_mut().for_each(|it| it.writing.extend(ids.iter().copied()));
+        if let Some(archive) = &mut self.store.ledger.archive {
+            archive.writing.extend(ids);
+            // A slow disk has skipped messages. Those that are still held are holes once they are evicted.
+            let has_skipped = archive.saved_end < first;
+            archive.has_skipped |= has_skipped;
+            let has_evicted = std::mem::replace(&mut archive.packed_revision, self.store.revision)
+                != self.store.revision;
+            archive.has_new_holes |= has_skipped || (archive.has_skipped && has_evicted);
+        }
         end
     }
 
@@ -104,6 +112,7 @@ impl Broadcast {
         delivery.unsaved = Some(store.suffix_from(unsaved, saved_end.max(unsaved.first)));
 
         if let Some(archive) = &mut store.ledger.archive {
+            archive.saved_end = saved_end;
             let written = std::mem::take(&mut archive.writing);
             let has_failed = |ids| archive.archived.ids().missing_in(ids).next().is_some();
             archive.has_new_holes |= written.ids().iter().any(has_failed);

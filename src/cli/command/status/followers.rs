@@ -29,7 +29,7 @@ pub(super) fn survey(
             follower_count,
             lag_messages: gauge("follower_lag_messages")?,
             lag_us: gauge("follower_lag_us")?,
-            followers: followers.map(json),
+            lags: followers.map(json),
         })
     };
 
@@ -53,7 +53,7 @@ pub(super) fn text(nodes: &[api::FollowedNode]) -> String {
     let mut lines = Vec::new();
     for it in nodes {
         let node = node_text(it.node, it.name.as_deref());
-        let Some(followers) = &it.followers else {
+        let Some(followers) = &it.lags else {
             let (followers, lag) =
                 (count(it.follower_count, "follower"), lag(it.lag_messages, it.lag_us));
             lines.push(format!("{node} has {followers}, and the slowest is {lag}"));

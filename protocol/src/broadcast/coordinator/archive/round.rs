@@ -83,6 +83,7 @@ pub(super) struct Round {
     members_revision: u64,
     /// When ids last became sought.
     sought_at: Monotonic,
+    has_asked_again: bool,
     /// The members that have answered that they keep no archive.
     without_archive: BTreeSet<NodeId>,
     /// When the ledger was last scanned, and its version then.
@@ -277,7 +278,7 @@ impl Round {
         self.has_begun = true;
         self.has_compared_whole = false;
         self.answered.clear();
-        self.sought_at = fx.now;
+        (self.sought_at, self.has_asked_again) = (fx.now, false);
         self.without_archive.retain(|node| conditions.presence(*node) != Presence::Ended);
         if !fx.config.spreading.repair {
             return;
@@ -416,7 +417,13 @@ impl Round {
             let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
             let token = &mut self.last_token;
             self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions.age_max));
-        } else if self.candidates.is_empty() && (self.sought.is_empty() || is_overdue) {
+        } else if !self.candidates.is_empty() || !(self.sought.is_empty() || is_overdue) {
+            // The round goes on.
+        } else if !self.sought.is_empty() && !std::mem::replace(&mut self.has_asked_again, true) {
+            // An archive may have been writing them when it was asked.
+            let archives = self.answered.keys().filter(|it| !self.without_archive.contains(it));
+            self.candidates.extend(archives.map(|node| (*node, Candidate::new(fx.now))));
+        } else {
             self.abandon(fx, store);
             self.has_ended = true;
         }
