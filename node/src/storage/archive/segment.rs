@@ -7,7 +7,10 @@ use crate::storage::volume::{Mode, Volume, VolumeFile};
 
 /// Zeros are written ahead of shorter commits, so that a sync changes none of the file system's metadata.
 const SHORT_COMMIT_BYTES: usize = 16 << 10;
-static ZEROS: [u8; 256 << 10] = [0; _];
+const AHEAD_BYTES: u64 = 256 << 10;
+/// They are written a page at a time. A longer write makes Linux cache them as one large folio, all of which
+/// each commit would dirty.
+const ZEROS: [u8; 4_096] = [0; _];
 
 /// Where the messages of a segment come from. Each has segments of its own, so that old history does not
 /// keep newer messages company when it is dropped.
@@ -110,10 +113,11 @@ impl Writer {
         let marked = u64::from(self.len) + (bytes + HEADER_BYTES) as u64;
 
         if marked > self.file_bytes {
-            let ahead = planned_bytes.saturating_sub(marked).min(ZEROS.len() as u64) as usize;
-            let zeros = &ZEROS[..if bytes < SHORT_COMMIT_BYTES { ahead } else { 0 }];
-            self.file_bytes = marked + zeros.len() as u64;
-            file.write(marked, zeros)?;
+            let ahead = if bytes < SHORT_COMMIT_BYTES { AHEAD_BYTES } else { 0 };
+            self.file_bytes = planned_bytes.clamp(marked, marked + ahead);
+            for offset in (marked..self.file_bytes).step_by(ZEROS.len()) {
+                file.write(offset, &ZEROS[..ZEROS.len().min((self.file_bytes - offset) as usize)])?;
+            }
         }
 
         let mut offset = self.len;
