@@ -137,9 +137,10 @@ impl Query {
                 Ok(value) => (known[index].0.set)(&mut query, &value),
                 Err(_) => Err("it is not UTF-8".into()),
             };
-            set.map_err(|why| {
-                Status::BAD_REQUEST.refuse(format!("invalid value for '{name}'"), why)
-            })?;
+            // No schema can say which times are in the past.
+            let is_time = name == FROM.name && !seen.contains(&index);
+            let status = if is_time { Status::UNPROCESSABLE } else { Status::BAD_REQUEST };
+            set.map_err(|why| status.refuse(format!("invalid value for '{name}'"), why))?;
             seen.push(index);
         }
 

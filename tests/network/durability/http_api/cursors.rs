@@ -38,5 +38,5 @@ fn reads_and_streams_replay_the_history_from_a_time() {
 
     let mut stream = Lines::of(open(&lab, "GET /v1/messages?from=1h", AUTHORIZED, ""));
     assert_eq!(next_event(&mut stream)["id"], "1.1");
-    ask(&lab, "GET /v1/messages?from=2999-01-01", "", 400);
+    ask(&lab, "GET /v1/messages?from=2999-01-01", "", 422);
 }
