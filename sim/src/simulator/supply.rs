@@ -42,9 +42,7 @@ impl Simulation {
         let known_at = observed.could_know_at(member, sent.at).unwrap_or(self.at).min(told_at);
         let waited = Duration::from_nanos(self.at - known_at);
 
-        // A node with an archive reports a gap later than it gives it up, when the cost is no longer visible.
-        let is_early = waited < gap_timeout(member) && member.archive.is_none();
-        let error = if is_early && !is_costly() {
+        let error = if waited < gap_timeout(member) && !is_costly() {
             format!("gave up {id} after at most {waited:?}")
         } else if let Some(holder) = self.archived_at(member, id) {
             format!("gave up {id}, which the history of node {holder} has")
