@@ -141,6 +141,7 @@ impl Store {
                 }
                 if needs_room {
                     self.leave_line(slot);
+                    self.uncount_own(slot);
                     self.enter_room(now, slot, limits, counters);
                 }
                 continue;
@@ -150,6 +151,9 @@ impl Store {
             let record = if is_in_log { self.pop_log() } else { self.remove_kept(slot) };
             let (Some(date), Some(record)) = (date, record) else { break };
 
+            if step == Step::LeaveRoom && record.is_own() {
+                self.own.add(&record);
+            }
             let is_spared = step != Step::Expire
                 && record.is_own()
                 && self.should_spare(&record, limits, peers);

@@ -44,7 +44,8 @@ pub(super) struct Kept {
     spared_from: u64,
 }
 
-/// The number of a node's own messages that are spared or not yet evicted, and their in-flight bytes.
+/// The number of a node's own messages that are spared or in line for eviction, and their in-flight bytes.
+/// Those in the waiting room do not count, or they would displace newer ones.
 #[derive(Debug, Default)]
 pub(super) struct Own {
     messages: usize,
@@ -113,6 +114,12 @@ impl Store {
         self.kept.as_mut()?.records.remove(&slot.0)
     }
 
+    /// Call this for a message that moves to the waiting room.
+    pub(super) fn uncount_own(&mut self, slot: Slot) {
+        let record = self.kept.as_ref().and_then(|kept| kept.records.get(&slot.0));
+        record.into_iter().filter(|it| it.is_own()).for_each(|it| self.own.remove(it));
+    }
+
     pub(super) fn outlasts_eviction(&self, id: MessageId) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.slots.contains_key(&id))
     }
@@ -125,7 +132,7 @@ impl Store {
         peers: &impl Peers,
     ) -> bool {
         let spared = self.kept.as_ref().map_or(0, |kept| kept.spared.len());
-        // `own` still counts this record and those in the waiting room, and `len` does not.
+        // `own` still counts this record, and `len` does not.
         let is_displaced_by_others = self.own.messages - spared <= self.len() + self.room_len();
         let is_needed = || record.is_unshared() || peers.may_lack(record);
         self.spares && is_displaced_by_others && self.own.fit(limits) && is_needed()

@@ -219,6 +219,22 @@ fn only_copies_are_spared_when_they_leave_the_room() {
 }
 
 #[test]
+fn own_messages_in_the_room_do_not_displace_newer_ones() {
+    let mut fixture = Fixture::small();
+    fixture.store.spares = true;
+    let held_back = (2..=5).map(|sequence| MessageId::new(2, 1, sequence));
+    let newer = (1..=64).map(|sequence| MessageId::new(2, 2, sequence));
+    for id in held_back.chain(newer.clone()) {
+        fixture.store.insert(&Arrival::of(id, b"x", 0, &[]), SentCopies::default());
+        fixture.evict();
+    }
+    assert_eq!(fixture.store.room_len(), 4);
+
+    fixture.stream(100);
+    assert!(newer.into_iter().all(|id| fixture.store.get(id).is_some()));
+}
+
+#[test]
 fn full_room_survives_a_restart() {
     let mut fixture = Fixture::with_hole(10, 0);
     (2..=8).for_each(|sequence| fixture.receive(MessageId::new(4, 1, sequence)));
