@@ -118,7 +118,9 @@ impl Losses {
             }
             (Since::FirstBatch(began, version), Some(sender)) => {
                 let is_new = store.last_sent_before(began, now, last).is_none();
-                sender.version > version && (is_new || (was_here && !follows_value))
+                // A full archive drops its oldest messages all the time, also those that it has just fetched.
+                let was_missed = was_here && !follows_value && store.ledger.archive.is_none();
+                sender.version > version && (is_new || was_missed)
             }
         }
     }
