@@ -47,6 +47,7 @@ impl Simulation {
         // A node that has forgotten a sender may await its messages a second time.
         let may_have_waited = |id: &MessageId| {
             held_back.binary_search(id).is_ok()
+                || observed.has_overtaken(member, *id)
                 || observed.stored_at(member, *id).is_none()
                 || self.has_many_senders(member)
         };

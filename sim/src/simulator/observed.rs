@@ -42,6 +42,8 @@ struct Storage {
     limit: Option<usize>,
     /// Those since its latest start, and when.
     since_start: BTreeMap<MessageId, u64>,
+    /// Those that it has stored just before an earlier one of their sender, at the same instant.
+    overtook: BTreeSet<MessageId>,
     /// Those that it has stored or restored since then, and that no audit has found evicted.
     held: Vec<(MessageId, u64)>,
     /// When an audit found each of the others evicted.
@@ -230,6 +232,7 @@ impl Observed {
         storage.links.clear();
         storage.requested.clear();
         storage.pushed.clear();
+        storage.overtook.clear();
         storage.restored.clear();
         storage.held.clear();
         storage.evicted.clear();
@@ -316,7 +319,13 @@ impl Observed {
             Event::Accepted { id, .. } | Event::Delivered { id, .. } => Some(*id),
             _ => None,
         });
-        let mut ids: BTreeSet<MessageId> = reported.collect();
+        let mut ids = BTreeSet::new();
+        for id in reported {
+            let later = id..=MessageId { sequence: u64::MAX, ..id };
+            let in_earlier_step = storage.since_start.range(later.clone()).filter(|it| *it.1 == at);
+            storage.overtook.extend(ids.range(later).chain(in_earlier_step.map(|(id, _)| id)));
+            ids.insert(id);
+        }
 
         // A silent member has no events, so list its messages as `get-messages` does.
         let is_short = |ids: &BTreeSet<_>| first + (ids.len() as u64) < stored.end;
@@ -394,6 +403,11 @@ impl Observed {
             turns_after.insert(*id, *turn);
         }
         held_back
+    }
+
+    /// Whether a message was held back for a part of one instant, which [`Observed::held_back`] cannot see.
+    pub(super) fn has_overtaken(&self, member: &Member, id: MessageId) -> bool {
+        self.members[&member.id].overtook.contains(&id)
     }
 
     /// Like [`Observed::stored_at`], for the start before.
