@@ -249,11 +249,22 @@ fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus)
     simulation.act(&action);
 }
 
-/// In turn: a member returns during a round; a chain of restarts; a source is still writing; a slow disk skips.
+const FORMER_FAILURES: &[u64] = &[
+    25,                // A member returns during a round.
+    17,                // A chain of restarts.
+    47,                // An earlier start has given a hole up.
+    1_799_436_000_365, // A source is still writing.
+    1_799_436_000_848, // A slow disk skips.
+    1_799_437_000_136, // The only holder returns while the node cannot fetch.
+    1_799_437_000_276, // Own messages are in the waiting room.
+    1_799_437_000_374, // Fetched history is dropped before a new follower has read it.
+    1_799_437_000_476, // A full waiting room cuts the gap timeout short.
+];
+
 #[test]
 #[ignore = "slow"]
 fn former_failures_pass() {
-    for seed in [25, 17, 1_799_436_000_365, 1_799_436_000_848] {
+    for &seed in FORMER_FAILURES {
         run_with(seed, MissPolicy::Fail).into_result(seed, "history").unwrap();
     }
 }

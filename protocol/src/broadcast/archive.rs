@@ -57,6 +57,8 @@ pub(crate) struct Archive {
     pub(crate) version: u64,
     /// Whether ids may have become sought without a change of the ledger.
     pub(crate) has_new_holes: bool,
+    /// Whether a hole was given up without its timeout: to free the messages behind it, or by an earlier start.
+    pub(crate) has_given_up_early: bool,
     /// The messages that could not be read back, and those that came from other archives.
     pub(crate) damaged_messages: u64,
     pub(crate) fetched_messages: u64,

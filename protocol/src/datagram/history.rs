@@ -47,8 +47,6 @@ impl WantHistory {
 /// What an archive has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Catalogue {
-    /// Whether its node has fetched all that others have.
-    pub(crate) is_whole: bool,
     /// Oldest first, each with whether the node also holds it in memory.
     pub(crate) ranges: Vec<(IdRange, bool)>,
 }

@@ -1,7 +1,7 @@
 //! Fills the node's [archive](crate::broadcast::archive) from those of other members.
 //!
 //! **A node with an archive fetches every message that it lacks and another archive has.** That one rule
-//! covers an outage, a new host, a slow disk and a damaged segment. [`round`] decides whom to ask,
+//! covers an outage, a new host, a slow disk and a damaged segment. [`round`] decides when to ask [`sources`],
 //! [`download`] fetches from one member, and [`serve`] answers others.
 //!
 //! What is fetched goes straight to the disk. It is neither stored nor relayed, so it evicts nothing and
@@ -25,6 +25,7 @@ use crate::time::Monotonic;
 mod download;
 mod round;
 pub(super) mod serve;
+mod sources;
 
 pub use download::Fetched;
 pub use serve::PageJob;
@@ -203,9 +204,8 @@ impl Broadcast {
     }
 
     pub(super) fn on_want_history(&mut self, fx: &Effects, from: NodeId, frame: &WantHistory) {
-        let is_whole = self.is_history_whole();
         if let Some(exchange) = self.exchange.as_mut().filter(|_| fx.is_relaying) {
-            let catalogue = |max, age| serve::catalogue(fx, &self.store, is_whole, max, age);
+            let catalogue = |max, age| serve::catalogue(fx, &self.store, max, age);
             exchange.streams.on_request(fx, &mut self.transport, from, frame, catalogue);
         }
     }
@@ -239,7 +239,7 @@ impl Broadcast {
             return;
         }
 
-        let conditions = round::Conditions {
+        let conditions = sources::Conditions {
             can_fetch: self.can_fetch_history(),
             gap_timeout: self.gap_timeout(fx),
             partition_wait: self.partition_wait(fx),

@@ -79,11 +79,8 @@ pub(super) struct Download {
     /// All that the catalogue has offered, and the part that is not requested yet.
     wanted: IdSet,
     unrequested: VecDeque<IdRange>,
-    pub(super) is_source_whole: bool,
     requested_at: Monotonic,
     progress_at: Monotonic,
-    /// When the driver last got messages.
-    pub(super) fetched_at: Option<Monotonic>,
 }
 
 impl Download {
@@ -100,10 +97,8 @@ impl Download {
             pages: BTreeMap::new(),
             wanted: IdSet::default(),
             unrequested: VecDeque::new(),
-            is_source_whole: false,
             requested_at: fx.now,
             progress_at: fx.now,
-            fetched_at: None,
         };
         let age_max_ms = age_max.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         download.open(fx, last_token, Wanted::Catalogue { bytes_max, age_max_ms });
@@ -186,9 +181,6 @@ impl Download {
     ) -> Vec<Fetched> {
         let mut taken = Vec::new();
         self.advance(fx, store, last_token, Some(&mut taken));
-        if !taken.is_empty() {
-            self.fetched_at = Some(fx.now);
-        }
         taken
     }
 
@@ -242,7 +234,6 @@ impl Download {
     fn on_catalogue(&mut self, fx: &Effects, store: &Store, catalogue: &Catalogue) {
         let ledger = &store.ledger;
         let Some(archive) = &ledger.archive else { return };
-        self.is_source_whole = catalogue.is_whole;
 
         for &(ids, is_held) in catalogue.ranges.iter().filter(|(ids, _)| ids.last().is_some()) {
             // Repair fetches what the source holds, unless this node is done with it or its neighbours lack it.

@@ -1,111 +1,64 @@
-//! Decides which archives to ask, and when a sought message is abandoned.
+//! Decides when to ask other archives, and when a sought message is abandoned.
 //!
-//! A *round* begins when the node has caught up, and whenever ids become sought. It probes the members
-//! for the capability, and downloads from those that have it, one after the other. It ends once nothing is
-//! sought and a whole archive has been compared, or no member is left to ask. What is still sought then is
-//! abandoned.
+//! A *round* compares this archive with each of its [sources](super::sources), one after the other. There is
+//! one when the node has caught up. After that, **rounds repeat for as long as the archive lacks anything:**
+//! at once when ids become sought, and otherwise at growing intervals. So a missed event only delays a fetch.
 //!
-//! Members are asked directly, because every neighbour may be new or have no disk. One that is unreachable
-//! is awaited as in a [partition](super::super::gaps), unless it is known to have no archive.
+//! Sought ids are abandoned by a round that has begun after all waiting has ended. The wait is for archives
+//! to write what they have just received, and for members that are silent.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use super::download::{Download, Fetched};
+use super::sources::{Conditions, Sources};
 use crate::broadcast::archive::Archive;
-use crate::broadcast::coordinator::{Presence, Reachability};
+use crate::broadcast::coordinator::Presence;
 use crate::broadcast::ledger::Ledger;
-use crate::broadcast::links::Links;
 use crate::broadcast::store::Store;
-use crate::datagram::frame::Frame;
 use crate::datagram::transfer::Chunk;
 use crate::effects::Effects;
-use crate::ids::set::IdSet;
-use crate::ids::{Incarnation, NodeId, Origin, PeerAddr};
+use crate::ids::NodeId;
+use crate::ids::set::{IdRange, IdSet};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
 
-/// The most members that a round asks.
-const MEMBERS_MAX: usize = 64;
 /// The least time between two scans of the ledger, and the interval at which a round is checked.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The probes to a silent member slow down to this interval.
-const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// The longest pause between two rounds while abandoned messages are missing.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// Subscriptions wait this long for a node that cannot fetch, and for an archive that answers but sends
 /// nothing.
 const STALL_MAX: Duration = Duration::from_secs(300);
 
-/// A round lasts at least this fraction of a gap timeout before it abandons anything.
-const NEWS_DIVISOR: u32 = 5;
-
-/// What a round depends on.
-pub(super) struct Conditions<'a> {
-    pub(super) can_fetch: bool,
-    pub(super) gap_timeout: Duration,
-    pub(super) partition_wait: Duration,
-    pub(super) age_max: Option<Duration>,
-    pub(super) links: &'a Links,
-    pub(super) members: Option<&'a dyn Reachability>,
-}
-
-impl Conditions<'_> {
-    fn presence(&self, node: NodeId) -> Presence {
-        match self.members {
-            Some(members) => members.presence(node),
-            None if self.links.to(node).is_some() => Presence::Linked,
-            None => Presence::Ended,
-        }
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Round {
     pub(super) timer: Due,
-    /// What was sought when the round began. Some of it may have been fetched since.
+    /// What was sought at the last scan. Some of it may have been fetched since.
     sought: IdSet,
-    /// The members that have yet to be compared.
-    candidates: BTreeMap<NodeId, Candidate>,
+    /// The part that is abandoned next, by a round that begins at `decides_from` or later.
+    doomed: IdSet,
+    decides_from: Monotonic,
+    sources: Sources,
     download: Option<Download>,
-    /// Whether the driver is writing what it has taken from the download.
+    /// Whether the driver is writing what it has taken from the download, and when it last took any.
     is_writing: bool,
-    has_compared_whole: bool,
+    fetched_at: Monotonic,
     /// Whether the last download was cut short, so that a member has had more than this archive.
     lacks_offered: bool,
-    /// Whether a round has begun, and whether one has ended, since the node was last unable to fetch.
-    has_begun: bool,
+    /// When the latest round began, and whether one has ended, since the node was last unable to fetch.
+    began: Option<Monotonic>,
     has_ended: bool,
+    /// When ids last became sought or the members changed. The pauses grow from then on.
+    news_at: Monotonic,
+    /// Whether ids have become sought since the latest round began.
+    has_new_ids: bool,
+    members_revision: u64,
     /// Since when the node has been unable to fetch what it seeks.
     blocked_since: Option<Monotonic>,
-    /// The members that have answered since the round began, and which of their starts.
-    answered: BTreeMap<NodeId, Incarnation>,
-    has_new_members: bool,
-    members_revision: u64,
-    /// When ids last became sought.
-    sought_at: Monotonic,
-    has_asked_again: bool,
-    /// The members that have answered that they keep no archive.
-    without_archive: BTreeSet<NodeId>,
     /// When the ledger was last scanned, and its version then.
     scanned_at: Monotonic,
     scanned_version: u64,
     last_token: u64,
-}
-
-#[derive(Debug)]
-struct Candidate {
-    /// When the round first asked it, or last got anything from its archive.
-    since: Monotonic,
-    probe_at: Monotonic,
-    /// When it answered the latest probe. The first to answer is the nearest.
-    answered_at: Option<Monotonic>,
-    has_archive: bool,
-}
-
-impl Candidate {
-    fn new(now: Monotonic) -> Self {
-        Self { since: now, probe_at: now, answered_at: None, has_archive: false }
-    }
 }
 
 impl Round {
@@ -130,7 +83,9 @@ impl Round {
     pub(super) fn take_fetched(&mut self, fx: &mut Effects, store: &Store) -> Vec<Fetched> {
         let Some(download) = &mut self.download else { return Vec::new() };
         let pages = download.take_pages(fx, store, &mut self.last_token);
-        self.is_writing |= !pages.is_empty();
+        if !pages.is_empty() {
+            (self.is_writing, self.fetched_at) = (true, fx.now);
+        }
         pages
     }
 
@@ -159,26 +114,15 @@ impl Round {
     }
 
     pub(super) fn on_answer(&mut self, fx: &Effects, from: NodeId, has_archive: bool) {
-        let Some(candidate) = self.candidates.get_mut(&from) else { return };
-        let now = fx.now;
-        self.answered.insert(from, fx.sessions.incarnation_of(from).unwrap_or(0));
-        if has_archive {
-            candidate.has_archive = true;
-            candidate.answered_at.get_or_insert(now);
-            self.without_archive.remove(&from);
-        } else {
-            self.candidates.remove(&from);
-            self.without_archive.insert(from);
+        if self.sources.on_answer(fx.now, from, has_archive) {
+            self.timer.at(fx.now);
         }
-        self.timer.at(now);
     }
 
     /// A member that has joined or returned may have what is missing.
     pub(super) fn on_members_changed(&mut self, now: Monotonic) {
-        if self.has_begun {
-            self.has_new_members = true;
-            self.timer.at((self.scanned_at + INTERVAL).max(now));
-        }
+        self.news_at = now;
+        self.timer.at((self.scanned_at + INTERVAL).max(now));
     }
 
     /// Sets the timer if there is news.
@@ -193,13 +137,13 @@ impl Round {
             self.on_members_changed(now);
         }
         if !can_fetch {
-            (self.has_begun, self.has_ended) = (false, false);
             // A write that has failed has lost pages, so the next round asks anew.
-            self.abort_download();
+            (self.began, self.has_ended, self.sources) = Default::default();
+            self.abort_download(now);
         }
 
         let has_new_holes = ledger.archive.as_ref().is_some_and(|archive| archive.has_new_holes);
-        if can_fetch && !self.has_begun {
+        if can_fetch && self.began.is_none() {
             self.timer.at(now);
         } else if has_new_holes
             || ledger.version != self.scanned_version
@@ -217,27 +161,16 @@ impl Round {
     ) {
         self.check_download(fx, conditions);
         self.seek_offered(&mut store.ledger);
-        self.sought = self.still_sought(&store.ledger);
-        let is_busy = self.download.is_some() || self.is_writing;
-
-        // Ids that become sought meanwhile get a round of their own, so that this one can end.
-        let is_asking = self.candidates.values().any(|candidate| candidate.answered_at.is_some());
-        let has_news = !is_busy && !is_asking && self.scan(&mut store.ledger);
+        self.sought = still_sought(&self.sought, &store.ledger);
+        if self.scan(&mut store.ledger) {
+            (self.news_at, self.has_new_ids) = (fx.now, true);
+        }
         self.scanned_at = fx.now;
+        self.doom(fx.now, &mut store.ledger, conditions);
 
         if conditions.can_fetch {
             self.blocked_since = None;
-            if has_news || !self.has_begun {
-                self.begin(fx, conditions);
-            }
-            if std::mem::take(&mut self.has_new_members) && self.lacks_any(&store.ledger) {
-                self.add_newcomers(fx, conditions);
-            }
-            self.drop_candidates(fx.now, conditions);
-            self.probe(fx, conditions);
-            if !is_busy {
-                self.go_on(fx, store, conditions);
-            }
+            self.go_on(fx, store, conditions);
         } else if !self.sought.is_empty() {
             let wait = STALL_MAX.max(conditions.partition_wait);
             if fx.now.since(*self.blocked_since.get_or_insert(fx.now)) >= wait {
@@ -245,17 +178,9 @@ impl Round {
             }
         }
 
-        let is_probing = conditions.can_fetch && !self.candidates.is_empty();
-        if is_probing || is_busy || !self.sought.is_empty() {
+        if self.download.is_some() || self.is_writing || !self.sought.is_empty() {
             self.timer.at(fx.now + INTERVAL);
         }
-    }
-
-    fn still_sought(&self, ledger: &Ledger) -> IdSet {
-        let Some(archive) = &ledger.archive else { return IdSet::default() };
-        let unsettled = self.sought.ids().iter().flat_map(|ids| archive.unsettled(ids));
-        let unheld = unsettled.flat_map(|ids| ledger.held().missing_in(ids));
-        unheld.filter(|ids| ledger.entry(ids.origin).is_some()).collect()
     }
 
     /// Adds the ids that have become sought, and returns whether there are any.
@@ -273,77 +198,101 @@ impl Round {
         !new.is_empty()
     }
 
-    /// Makes every member a candidate again. Those that are still silent keep their deadlines.
-    fn begin(&mut self, fx: &Effects, conditions: &Conditions<'_>) {
-        self.has_begun = true;
-        self.has_compared_whole = false;
-        self.answered.clear();
-        (self.sought_at, self.has_asked_again) = (fx.now, false);
-        self.without_archive.retain(|node| conditions.presence(*node) != Presence::Ended);
-        if !fx.config.spreading.repair {
+    /// Begins the wait of the sought ids, once earlier ones have ended theirs.
+    fn doom(&mut self, now: Monotonic, ledger: &mut Ledger, conditions: &Conditions<'_>) {
+        self.doomed = still_sought(&self.doomed, ledger);
+        if !self.doomed.is_empty() || self.sought.is_empty() {
             return;
         }
+        self.doomed = self.sought.clone();
 
-        let mut others = conditions.members.map(Reachability::others).unwrap_or_default();
-        others.sort_by_key(|node| matches!(conditions.presence(*node), Presence::Unreachable(_)));
-        for node in conditions.links.alive().map(|link| link.node).chain(others) {
-            if self.candidates.len() < MEMBERS_MAX {
-                self.candidates.entry(node).or_insert(Candidate::new(fx.now));
-            }
-        }
+        // A full waiting room cuts the gap timeout short to free memory. A wait for the disk takes none.
+        let is_awaited = |ids: IdRange| ids.last_id().is_some_and(|id| ledger.awaits_up_to(id));
+        let has_yet_to_time_out = self.doomed.ids().iter().any(is_awaited)
+            | ledger.archive.as_mut().is_some_and(|it| std::mem::take(&mut it.has_given_up_early));
+        let wait = if has_yet_to_time_out { conditions.gap_timeout } else { conditions.reaction() };
+        self.decides_from = now + wait;
     }
 
     /// Whether another archive could still have something to offer.
     fn lacks_any(&self, ledger: &Ledger) -> bool {
-        let Some(archive) = &ledger.archive else { return false };
-        self.lacks_offered || !self.sought.is_empty() || archive.unobtainable() > 0
+        let has_abandoned = ledger.archive.as_ref().is_some_and(|it| it.unobtainable() > 0);
+        !self.has_ended || self.lacks_offered || !self.sought.is_empty() || has_abandoned
     }
 
-    /// Makes the reachable members candidates whose current start has not answered.
-    fn add_newcomers(&mut self, fx: &Effects, conditions: &Conditions<'_>) {
-        self.answered.retain(|&node, &mut incarnation| {
-            let origin = Origin { node, incarnation };
-            conditions.presence(node) != Presence::Ended
-                && fx.sessions.incarnation_of(node).is_none_or(|it| it == incarnation)
-                && conditions.members.is_none_or(|members| members.is_current(origin))
-        });
+    /// Probes the sources, and begins the next download or round.
+    fn go_on(&mut self, fx: &mut Effects, store: &mut Store, conditions: &Conditions<'_>) {
+        let began = *self.began.get_or_insert(fx.now);
+        if !self.lacks_any(&store.ledger) {
+            self.sources.forget_questions();
+            return;
+        }
 
-        let others = conditions.members.map(Reachability::others).unwrap_or_default();
-        for node in conditions.links.alive().map(|link| link.node).chain(others) {
-            if matches!(conditions.presence(node), Presence::Linked | Presence::Listed)
-                && !self.answered.contains_key(&node)
-                && self.candidates.len() + self.answered.len() < 3 * MEMBERS_MAX
-                && fx.config.spreading.repair
-            {
-                self.candidates.entry(node).or_insert(Candidate::new(fx.now)).probe_at = fx.now;
-                self.has_compared_whole = false;
-            }
+        if fx.config.spreading.repair {
+            self.sources.update(fx.now, conditions);
+        }
+        let awaited = self.sources.probe(fx, conditions, !self.sought.is_empty());
+        let is_late = |since: &Monotonic| fx.now.since(*since) > conditions.reaction();
+        if awaited.iter().any(is_late) {
+            self.decides_from = self.decides_from.max(fx.now);
+        }
+        if !awaited.is_empty() {
+            self.timer.at(fx.now + INTERVAL);
+        }
+
+        if self.download.is_some() || self.is_writing {
+            return;
+        }
+        if let Some(peer) = self.sources.nearest() {
+            let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
+            let token = &mut self.last_token;
+            self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions.age_max));
+            return;
+        }
+        if !awaited.iter().all(is_late) {
+            return;
+        }
+
+        // The round has heard from all that answer.
+        self.has_ended |= awaited.is_empty();
+        let may_decide = awaited.is_empty() && !self.doomed.is_empty();
+        if may_decide && began >= self.decides_from {
+            self.abandon(fx, store);
+        }
+
+        let pause =
+            began.since(self.news_at).clamp(conditions.gap_timeout.min(PAUSE_MAX), PAUSE_MAX);
+        let is_deciding = may_decide && began < self.decides_from && self.decides_from <= fx.now;
+        if std::mem::take(&mut self.has_new_ids) || is_deciding || began + pause <= fx.now {
+            self.began = Some(fx.now);
+            self.sources.begin_round(fx.now);
+            self.timer.at(fx.now);
+        } else if self.lacks_any(&store.ledger) {
+            self.timer.at(began + pause);
         }
     }
 
     /// Ends the download if it is complete, or its source has failed.
     fn check_download(&mut self, fx: &mut Effects, conditions: &Conditions<'_>) {
         let Some(download) = &mut self.download else { return };
-        let peer = download.peer;
-        let is_reachable = matches!(conditions.presence(peer), Presence::Linked | Presence::Listed);
-
         if download.has_ended() {
-            self.has_compared_whole |= download.is_source_whole;
-            self.candidates.remove(&peer);
+            self.sources.on_compared(download.peer);
             self.lacks_offered = false;
             self.download = None;
-        } else if !is_reachable || !download.keep_alive(fx, conditions.gap_timeout) {
-            self.abort_download();
+        } else if conditions.presence(download.peer) == Presence::Ended
+            || !download.keep_alive(fx, conditions.gap_timeout)
+        {
+            self.abort_download(fx.now);
         }
     }
 
-    fn abort_download(&mut self) {
+    fn abort_download(&mut self, now: Monotonic) {
         let Some(download) = self.download.take() else { return };
         self.lacks_offered |= !download.wanted().is_empty();
-        self.answered.remove(&download.peer);
-        if let Some(candidate) = self.candidates.get_mut(&download.peer) {
-            candidate.answered_at = None;
-            candidate.since = download.fetched_at.unwrap_or(candidate.since);
+
+        let since = self.sources.on_failed(download.peer, self.fetched_at);
+        if since.is_some_and(|since| now.since(since) >= STALL_MAX) {
+            self.sources.on_compared(download.peer);
         }
     }
 
@@ -358,79 +307,9 @@ impl Round {
         }
     }
 
-    /// Stops asking the members whose time is up, and all of them if there is nothing left to find.
-    fn drop_candidates(&mut self, now: Monotonic, conditions: &Conditions<'_>) {
-        let is_complete = self.sought.is_empty() && self.has_compared_whole;
-        let source = self.download.as_ref().map(|download| download.peer);
-
-        self.candidates.retain(|node, candidate| {
-            let awaits = !self.sought.is_empty() && !self.without_archive.contains(node);
-            let absence = if awaits { conditions.partition_wait } else { Duration::ZERO };
-            let deadline = match conditions.presence(*node) {
-                Presence::Linked | Presence::Listed if candidate.has_archive => {
-                    candidate.since + STALL_MAX
-                }
-                // By then, a member that has just failed has its verdict.
-                Presence::Linked | Presence::Listed => candidate.since + conditions.gap_timeout * 2,
-                // It may be this node that was away, so each is at least asked.
-                Presence::Unreachable(lost_at) => (lost_at.min(candidate.since) + absence)
-                    .max(candidate.since + absence.min(conditions.gap_timeout * 2)),
-                Presence::Unknown => candidate.since + absence,
-                Presence::Ended => now,
-            };
-            // One that has answered only waits for its turn.
-            if candidate.answered_at.is_some() && Some(*node) != source {
-                candidate.since = now;
-            }
-            Some(*node) == source || (!is_complete && now < deadline)
-        });
-    }
-
-    fn probe(&mut self, fx: &mut Effects, conditions: &Conditions<'_>) {
-        // A probe on its sender's own behalf asks for the capabilities. Its address is not used.
-        let me =
-            PeerAddr { node: fx.config.node, addr: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) };
-        let probe = Frame::Probe { on_behalf_of: Some(me) };
-
-        for (node, candidate) in &mut self.candidates {
-            if candidate.answered_at.is_none() && candidate.probe_at <= fx.now {
-                let interval =
-                    (fx.now.since(candidate.since) / 4).clamp(INTERVAL, PROBE_INTERVAL_MAX);
-                candidate.probe_at = fx.now + interval;
-                match conditions.members.and_then(|members| members.address(*node)) {
-                    Some(address) if conditions.links.to(*node).is_none() => {
-                        fx.send_to(address, &probe)
-                    }
-                    _ => fx.send(*node, &probe),
-                }
-            }
-        }
-    }
-
-    /// Begins the next download, or ends the round.
-    fn go_on(&mut self, fx: &mut Effects, store: &mut Store, conditions: &Conditions<'_>) {
-        let answered =
-            self.candidates.iter().filter_map(|(node, it)| Some((it.answered_at?, *node)));
-        // The ids may have come from a member that has just started, and got here before the news of that.
-        let is_overdue = fx.now.since(self.sought_at) >= conditions.gap_timeout / NEWS_DIVISOR;
-        if let Some((_, peer)) = answered.min() {
-            let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
-            let token = &mut self.last_token;
-            self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions.age_max));
-        } else if !self.candidates.is_empty() || !(self.sought.is_empty() || is_overdue) {
-            // The round goes on.
-        } else if !self.sought.is_empty() && !std::mem::replace(&mut self.has_asked_again, true) {
-            // An archive may have been writing them when it was asked.
-            let archives = self.answered.keys().filter(|it| !self.without_archive.contains(it));
-            self.candidates.extend(archives.map(|node| (*node, Candidate::new(fx.now))));
-        } else {
-            self.abandon(fx, store);
-            self.has_ended = true;
-        }
-    }
-
     fn abandon(&mut self, fx: &Effects, store: &mut Store) {
-        for ids in std::mem::take(&mut self.sought).ids().iter() {
+        for ids in std::mem::take(&mut self.doomed).ids().iter() {
+            self.sought.subtract(ids);
             let date = store.ledger.entry(ids.origin).map(|entry| entry.date);
             let date = date.filter(|date| Some(date.sequence) >= ids.last());
             let age = Duration::from_millis(date.map_or(0, |date| date.age_ms(fx.now)));
@@ -438,4 +317,11 @@ impl Round {
             store.revision += 1;
         }
     }
+}
+
+fn still_sought(ids: &IdSet, ledger: &Ledger) -> IdSet {
+    let Some(archive) = &ledger.archive else { return IdSet::default() };
+    let unsettled = ids.ids().iter().flat_map(|ids| archive.unsettled(ids));
+    let unheld = unsettled.flat_map(|ids| ledger.held().missing_in(ids));
+    unheld.filter(|ids| ledger.entry(ids.origin).is_some()).collect()
 }

@@ -214,7 +214,6 @@ impl Streams {
 pub(super) fn catalogue(
     fx: &Effects,
     store: &Store,
-    is_whole: bool,
     bytes_max: u64,
     age_max: Option<Duration>,
 ) -> Catalogue {
@@ -247,5 +246,5 @@ pub(super) fn catalogue(
     }
     ranges.sort_by_cached_key(|(ids, _)| archive.run_from(ids.first_id()).map(|it| it.first_stamp));
     ranges.drain(..ranges.len().saturating_sub(CATALOGUE_RANGES_MAX));
-    Catalogue { is_whole, ranges }
+    Catalogue { ranges }
 }

@@ -1,0 +1,217 @@
+//! The members that may have an archive, and which of them a [round](super::round) has yet to hear from.
+//!
+//! Members are asked directly, because every neighbour may be new or have no disk. A probe finds out whether
+//! one has an archive. A silent one is awaited as in a [partition](super::super::gaps), unless it is known to
+//! have none.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use crate::broadcast::coordinator::{Presence, Reachability};
+use crate::broadcast::links::Links;
+use crate::datagram::frame::Frame;
+use crate::effects::Effects;
+use crate::ids::{NodeId, PeerAddr};
+use crate::time::Monotonic;
+
+/// The most members that a round asks.
+const MEMBERS_MAX: usize = 64;
+/// The probes to a silent member slow down from the first interval to the second.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
+
+/// What a round depends on.
+pub(super) struct Conditions<'a> {
+    pub(super) can_fetch: bool,
+    pub(super) gap_timeout: Duration,
+    pub(super) partition_wait: Duration,
+    pub(super) age_max: Option<Duration>,
+    pub(super) links: &'a Links,
+    pub(super) members: Option<&'a dyn Reachability>,
+}
+
+impl Conditions<'_> {
+    pub(super) fn presence(&self, node: NodeId) -> Presence {
+        match self.members {
+            Some(members) => members.presence(node),
+            None if self.links.to(node).is_some() => Presence::Linked,
+            None => Presence::Ended,
+        }
+    }
+
+    fn is_reachable(&self, node: NodeId) -> bool {
+        matches!(self.presence(node), Presence::Linked | Presence::Listed)
+    }
+
+    /// The time in which a member answers, and saves what it has received.
+    pub(super) fn reaction(&self) -> Duration {
+        self.gap_timeout / 5
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sources(BTreeMap<NodeId, Source>);
+
+#[derive(Debug)]
+struct Source {
+    /// `None` once this round is done with it.
+    question: Option<Question>,
+    is_reachable: bool,
+    has_no_archive: bool,
+}
+
+#[derive(Debug)]
+struct Question {
+    /// Since when the member has been asked in vain, also in earlier rounds.
+    since: Monotonic,
+    probed_at: Option<Monotonic>,
+    /// When it answered that it has an archive. The first to answer is the nearest.
+    answered_at: Option<Monotonic>,
+}
+
+impl Question {
+    fn new(since: Monotonic) -> Self {
+        Self { since, probed_at: None, answered_at: None }
+    }
+}
+
+impl Source {
+    /// Returns until when its answer is awaited. `is_seeking` says whether subscriptions wait too.
+    fn deadline(
+        &self,
+        presence: Presence,
+        conditions: &Conditions<'_>,
+        is_seeking: bool,
+    ) -> Option<Monotonic> {
+        let since = self.question.as_ref()?.since;
+        let may_have_sought = is_seeking && !self.has_no_archive;
+        let absence = if may_have_sought { conditions.partition_wait } else { Duration::ZERO };
+        // By then, a member that has just failed has its verdict.
+        let answer = conditions.gap_timeout * 2;
+
+        match presence {
+            Presence::Linked | Presence::Listed => Some(since + answer),
+            // It may be this node that was away, so each is at least asked.
+            Presence::Unreachable(lost_at) => {
+                Some((lost_at.min(since) + absence).max(since + absence.min(answer)))
+            }
+            Presence::Unknown => Some(since + absence),
+            Presence::Ended => None,
+        }
+    }
+}
+
+impl Sources {
+    /// Asks every member again.
+    pub(super) fn begin_round(&mut self, now: Monotonic) {
+        for source in self.0.values_mut() {
+            let since = source.question.as_ref().map_or(now, |question| question.since);
+            source.question = Some(Question::new(since));
+        }
+    }
+
+    /// Ends the round, because nothing is missing. A member that is not asked is not silent.
+    pub(super) fn forget_questions(&mut self) {
+        self.0.values_mut().for_each(|source| source.question = None);
+    }
+
+    /// Follows the membership. A member that has joined or returned is asked afresh.
+    pub(super) fn update(&mut self, now: Monotonic, conditions: &Conditions<'_>) {
+        self.0.retain(|node, source| {
+            let presence = conditions.presence(*node);
+            let is_reachable = conditions.is_reachable(*node);
+            if is_reachable && !source.is_reachable {
+                source.question = Some(Question::new(now));
+            }
+            source.is_reachable = is_reachable;
+
+            let is_listed = !matches!(presence, Presence::Ended | Presence::Unknown);
+            is_listed || source.deadline(presence, conditions, true) > Some(now)
+        });
+
+        let others = conditions.members.map(Reachability::others).unwrap_or_default();
+        for node in conditions.links.alive().map(|link| link.node).chain(others) {
+            let is_reachable = conditions.is_reachable(node);
+            if self.0.contains_key(&node) || (!is_reachable && self.0.len() >= MEMBERS_MAX) {
+                continue;
+            }
+            if self.0.len() >= MEMBERS_MAX {
+                let mut absent = self.0.extract_if(.., |_, source| !source.is_reachable);
+                let Some(_) = absent.next() else { break };
+            }
+            let question = Some(Question::new(now));
+            self.0.insert(node, Source { question, is_reachable, has_no_archive: false });
+        }
+    }
+
+    /// Probes the silent members, and returns since when those that are still awaited have been silent.
+    /// The others get one probe in each round, and more only while subscriptions wait.
+    pub(super) fn probe(
+        &mut self,
+        fx: &mut Effects,
+        conditions: &Conditions<'_>,
+        is_seeking: bool,
+    ) -> Vec<Monotonic> {
+        let mut awaited = Vec::new();
+        for (&node, source) in &mut self.0 {
+            let is_awaited =
+                source.deadline(conditions.presence(node), conditions, is_seeking) > Some(fx.now);
+            let Some(question) = source.question.as_mut().filter(|it| it.answered_at.is_none())
+            else {
+                continue;
+            };
+            awaited.extend(is_awaited.then_some(question.since));
+
+            let interval =
+                (fx.now.since(question.since) / 4).clamp(PROBE_INTERVAL_MIN, PROBE_INTERVAL_MAX);
+            let is_due = |at| (is_awaited || is_seeking) && fx.now.since(at) >= interval;
+            if question.probed_at.is_none_or(is_due) {
+                question.probed_at = Some(fx.now);
+                send_probe(fx, conditions, node);
+            }
+        }
+        awaited
+    }
+
+    /// Returns whether the answer was to an open question.
+    pub(super) fn on_answer(&mut self, now: Monotonic, from: NodeId, has_archive: bool) -> bool {
+        let Some(source) = self.0.get_mut(&from) else { return false };
+        let Some(question) = &mut source.question else { return false };
+
+        question.answered_at.get_or_insert(now);
+        source.has_no_archive = !has_archive;
+        source.question.take_if(|_| !has_archive);
+        true
+    }
+
+    /// Returns the archive to download from next.
+    pub(super) fn nearest(&self) -> Option<NodeId> {
+        let answered_at = |source: &Source| source.question.as_ref()?.answered_at;
+        let answered = self.0.iter().filter_map(|(node, it)| Some((answered_at(it)?, *node)));
+        answered.min().map(|(_, node)| node)
+    }
+
+    pub(super) fn on_compared(&mut self, node: NodeId) {
+        self.0.entry(node).and_modify(|source| source.question = None);
+    }
+
+    /// Asks a member again whose download has failed. Returns since when it has been asked in vain, but no
+    /// earlier than `fetched_at`: until then it was sending, or waiting for its turn.
+    pub(super) fn on_failed(&mut self, node: NodeId, fetched_at: Monotonic) -> Option<Monotonic> {
+        let question = self.0.get_mut(&node)?.question.as_mut()?;
+        *question = Question::new(question.since.max(fetched_at));
+        Some(question.since)
+    }
+}
+
+fn send_probe(fx: &mut Effects, conditions: &Conditions<'_>, to: NodeId) {
+    // A probe on its sender's own behalf asks for the capabilities. Its address is not used.
+    let me = PeerAddr { node: fx.config.node, addr: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) };
+    let probe = Frame::Probe { on_behalf_of: Some(me) };
+
+    match conditions.members.and_then(|members| members.address(to)) {
+        Some(address) if conditions.links.to(to).is_none() => fx.send_to(address, &probe),
+        _ => fx.send(to, &probe),
+    }
+}
