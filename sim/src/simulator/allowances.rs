@@ -275,6 +275,12 @@ impl Simulation {
         let observed = &self.checker.observed;
         let sent = &self.checker.sent;
 
+        // On disk, the messages behind a hole fill the room until the first of them is dropped.
+        let dropped = member.archive.as_ref().and_then(|it| it.dropped.range(last..).next());
+        if dropped.is_some_and(|id| id.origin == last.origin) {
+            return self.allowances.grant(Allowance::OlderThanHistory, true);
+        }
+
         let mut held_back = observed.held_back(member, self.at, self.checker.predecessors());
         held_back.retain(|id| member.holds(*id) && !self.is_requested_early(member, *id));
         let is_behind = |id: &&MessageId| id.origin.node == last.origin.node && **id > last;
