@@ -1255,6 +1255,9 @@ local extensions = {
     local ranges = e.wanted.body.count or 0
     if ranges > 32 then refuse("%d ranges", ranges) end
   end),
+  [42] = extension_kind("answer_time", { { "timestamp", option(u32) } }, function()
+    return "measures the way back"
+  end),
 }
 
 -- The body of an extension. Nodes skip an unknown kind, an invalid body and bytes after the known

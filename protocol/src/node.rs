@@ -385,6 +385,7 @@ impl Node {
             Frame::Want(ids) => broadcast.on_want(fx, sender, ids),
             Frame::Lacks(ids) => broadcast.on_lacks(fx, sender, ids),
             Frame::Timestamp(stamp) => {
+                broadcast.transport.stamp_answer(fx, from);
                 fx.send_ack_delay(from, fx.socket_wait);
                 fx.send_for(Purpose::of_echo(frames), from, &Frame::Echo(*stamp));
             }

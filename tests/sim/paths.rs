@@ -19,6 +19,7 @@ mod congestion;
 mod duplicates;
 mod encrypted;
 mod large_messages;
+mod mobile;
 mod narrow_radio;
 mod retention;
 mod sites;

@@ -26,7 +26,7 @@
 //! complete copy therefore takes as many times longer as it has neighbours. Meanwhile it does not
 //! offer the message to other nodes, which would all turn to it.
 //!
-//! A node fetches about 128 medium messages of over 4,096 bytes per RTT from one peer, which is
+//! A node fetches about 128 medium messages of over 16 KiB per RTT from one peer, which is
 //! 1,600 a second at 80 ms.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -147,6 +147,7 @@ impl Recovery {
         flow.repeat(fx, from.node);
         if let Some(source) = self.repair.sources.get_mut(&from.node).filter(|_| lacks_any) {
             source.is_owed_answer |= !knows_any;
+            source.has_probed = true;
         } else if !knows_any {
             // Everything is being downloaded. An empty answer shows that the link still works.
             fx.send(from.node, &Frame::Got(Vec::new()));
@@ -225,7 +226,7 @@ impl Recovery {
         flow: &mut FlowControl,
         transport: &mut Transport,
     ) {
-        self.acks.flush(fx, store, links, flow);
+        self.acks.flush(fx, store, links, flow, transport);
         self.replies.flush(fx, store, transport);
     }
 

@@ -42,8 +42,10 @@ pub(super) mod form;
 mod lasting_loss;
 mod policer;
 mod received;
+mod reserve;
 mod saturation;
 mod uploads;
+mod way_back;
 
 /// Traffic below this many bytes per period (38 kbit/s) bypasses congestion control.
 const LIGHT_BYTES: usize = 2_400;
@@ -61,6 +63,14 @@ const BACKLOG_MEMORY_MIN: Duration = Duration::from_millis(250);
 /// Once uploads lag by this much, those requested within this many milliseconds may swap places.
 const SHUFFLE_FROM: Duration = Duration::from_millis(100);
 const SHUFFLE_MS: u64 = 200;
+
+/// A peer that lags by more has no dip of its link, but needs other sources.
+const FED_LAG_MAX: Duration = Duration::from_secs(3);
+/// A peer with more unacknowledged messages is behind.
+const BEHIND_ABOVE: usize = 256;
+/// A stream is heavy with more unacknowledged messages and bytes. That is 800 kB/s at 40 ms of RTT.
+const HEAVY_ABOVE: usize = 8;
+const HEAVY_ABOVE_BYTES: u64 = 32_000;
 
 /// Announcements wait for each other for one RTT, up to this, so that they share a datagram.
 const ANNOUNCEMENT_DELAY_MAX: Duration = Duration::from_millis(50);
@@ -96,7 +106,13 @@ pub(super) struct Channel {
     pub(super) queue: VecDeque<Queued>,
     /// While only announcements are queued, when they are due.
     pub(super) gathers_until: Monotonic,
+    /// Until when further acknowledgements wait for each other, and whether any does.
+    acks_wait_until: Monotonic,
+    has_waiting_acks: bool,
     pub(super) duplicates: Duplicates,
+    /// Whether no other channel lags, and whether the peer has got a message of its backlog elsewhere.
+    pub(super) lags_alone: bool,
+    pub(super) is_overtaken: bool,
     /// The chunk frames that the current flush has found lost.
     lost_frames: u64,
     flight: Flight,
@@ -137,6 +153,10 @@ impl Transport {
                 queue: VecDeque::new(),
                 gathers_until: Monotonic(0),
                 duplicates: Duplicates::default(),
+                acks_wait_until: Monotonic(0),
+                has_waiting_acks: false,
+                lags_alone: false,
+                is_overtaken: false,
                 lost_frames: 0,
                 flight: Flight::new(fx.now, fx.datagram_bytes_max(node), self.first_packet),
                 uploads: Uploads::default(),
@@ -193,15 +213,34 @@ impl Transport {
     /// Queues a copy. If the queue is very long, the copy is dropped unless it `is_first` on its
     /// link.
     pub(super) fn queue(&mut self, fx: &Effects, to: NodeId, copy: Queued, is_first: bool) {
-        let Channel { queue, gathers_until, duplicates, flight, .. } = self.channel(fx, to);
-        if !duplicates.announces(fx.now, copy.id) {
-            *gathers_until = Monotonic(0);
-        } else if queue.is_empty() {
-            *gathers_until = fx.now + flight.rtt().min(ANNOUNCEMENT_DELAY_MAX);
+        let channel = self.channel(fx, to);
+        if !channel.gathers(fx, copy.id, copy.is_bare) {
+            channel.gathers_until = Monotonic(0);
+        } else if channel.queue.is_empty() {
+            channel.gathers_until = fx.now + channel.gathering_time();
         }
-        if is_first || queue.len() < QUEUED_REPEATS_MAX {
-            queue.push_back(copy);
+        if is_first || channel.queue.len() < QUEUED_REPEATS_MAX {
+            channel.queue.push_back(copy);
         }
+    }
+
+    /// Whether a copy waits for others to share its datagram, even if the window has room.
+    pub(super) fn gathers(&self, fx: &Effects, to: NodeId, id: MessageId, is_bare: bool) -> bool {
+        self.search(to).is_ok_and(|index| self.channels[index].gathers(fx, id, is_bare))
+    }
+
+    /// Returns whether acknowledgements may go to a peer now. If not, the node wakes up when they may.
+    pub(super) fn may_acknowledge(&mut self, fx: &Effects, to: NodeId) -> bool {
+        let Ok(index) = self.search(to) else { return true };
+        let channel = &mut self.channels[index];
+
+        channel.has_waiting_acks = fx.now < channel.acks_wait_until;
+        if channel.has_waiting_acks {
+            channel.mark_dirty();
+        } else if channel.is_far_and_full(fx) {
+            channel.acks_wait_until = fx.now + channel.gathering_time() / 2;
+        }
+        !channel.has_waiting_acks
     }
 
     /// Whether copies for a peer wait for its window.
@@ -275,6 +314,25 @@ impl Transport {
     pub(crate) fn on_ack_delay(&mut self, from: NodeId, delay: Duration) {
         if let Some(channel) = self.get_mut(from) {
             channel.flight.ack_delay = delay;
+        }
+    }
+
+    /// Takes the peer's timestamp of its next answer, or without one, its request for such timestamps.
+    pub(crate) fn on_answer_time(&mut self, fx: &Effects, from: NodeId, stamp: Option<u32>) {
+        match stamp {
+            None => self.channel(fx, from).flight.way_back.on_request(fx.now),
+            Some(stamp) => {
+                self.get_mut(from)
+                    .into_iter()
+                    .for_each(|it| it.flight.way_back.on_stamp(fx.now, stamp));
+            }
+        }
+    }
+
+    /// Call this before an echo.
+    pub(crate) fn stamp_answer(&self, fx: &mut Effects, to: NodeId) {
+        if let Ok(index) = self.search(to) {
+            self.channels[index].flight.way_back.stamp_answer(fx, to);
         }
     }
 
@@ -399,6 +457,19 @@ impl Channel {
         self
     }
 
+    /// On such a path, a datagram for each message of a stream can fill the way back, and so stall the stream.
+    fn is_far_and_full(&self, fx: &Effects) -> bool {
+        self.duplicates.is_full_either_way(fx.now) && fx.sessions.rtt(self.node).is_far()
+    }
+
+    fn gathers(&self, fx: &Effects, id: MessageId, is_bare: bool) -> bool {
+        self.duplicates.announces(fx.now, id) || (is_bare && self.is_far_and_full(fx))
+    }
+
+    fn gathering_time(&self) -> Duration {
+        self.flight.rtt().min(ANNOUNCEMENT_DELAY_MAX)
+    }
+
     /// Whether a short message may be sent now. If not, the node wakes up when one may.
     pub(super) fn may_send(&mut self, now: Monotonic) -> bool {
         let may_send = self.mark_dirty().flight.may_send_short(now);
@@ -429,13 +500,38 @@ impl Channel {
         }
 
         let controller = &self.flight.controller;
-        form::IN_PARTS_BYTES_MAX.min(controller.window()).min(controller.burst_bytes())
+        let burst = controller.burst_bytes().max(controller.window() / 4);
+        form::IN_PARTS_BYTES_MAX.min(controller.window()).min(burst)
     }
 
     /// Whether copies or chunks wait so long that the peer may be better served by another source.
     pub(super) fn lags(&self, now: Monotonic) -> bool {
         let copies = self.queue.front().map_or(Duration::ZERO, |copy| now.since(copy.since));
         copies.max(self.uploads.lag(now)) > SHUFFLE_FROM
+    }
+
+    /// Whether the flood's origin goes on pushing its stream to a peer that lags, which then reads the store in
+    /// order, as with TCP. Requests would cost round trips on a path that has just stalled.
+    ///
+    /// Peers that lag together may share a link, and had better supply each other.
+    pub(super) fn is_fed(&self, now: Monotonic) -> bool {
+        let is_recent = |copy: &Queued| now.since(copy.since) < FED_LAG_MAX;
+        self.lags_alone && !self.is_overtaken && self.queue.front().is_some_and(is_recent)
+    }
+
+    /// Takes what the peer has yet to acknowledge, to see whether duplicates would do more harm than good.
+    ///
+    /// A peer that is behind needs the room to catch up. And a heavy stream to another site has to be ready
+    /// for a dip, so it has duplicates only while they make up for losses.
+    pub(super) fn on_unacked(&mut self, fx: &Effects, messages: usize, bytes: u64) {
+        let is_behind = messages > BEHIND_ABOVE && self.duplicates.is_full(fx.now);
+        let is_heavy = bytes > HEAVY_ABOVE_BYTES
+            && messages > HEAVY_ABOVE
+            && fx.sessions.rtt(self.node).is_far()
+            && !fx.sessions.is_lossy(fx.now, self.node);
+        if is_behind || is_heavy {
+            self.duplicates.on_full(fx.now);
+        }
     }
 
     /// Whether a large upload is in progress, behind which a pushed message would block the queue.
@@ -486,6 +582,9 @@ impl Channel {
         if self.gathers_until > fx.now {
             timer.at(self.gathers_until);
         }
+        if self.has_waiting_acks && self.acks_wait_until > fx.now {
+            timer.at(self.acks_wait_until);
+        }
 
         let awaits_handshake = !self.has_session(fx) && links.to(self.node).is_some();
         self.acknowledge(fx);
@@ -519,6 +618,9 @@ impl Channel {
             return;
         }
 
+        if flight.bytes() > LIGHT_BYTES {
+            flight.way_back.request_stamps(fx, *node);
+        }
         if let Some(deadline) = flight.check_path(fx, *node) {
             self.used_at = fx.now;
             timer.at(deadline);
@@ -532,6 +634,7 @@ impl Channel {
     /// Acknowledges the peer's packets, if that is due.
     fn acknowledge(&mut self, fx: &mut Effects) {
         if let Some(ack) = self.received.take_ack() {
+            self.flight.way_back.stamp_answer(fx, self.node);
             fx.send_ack_delay(self.node, fx.now.since(self.received_at));
             fx.send_transfer(self.node, &TransferFrame::Ack(ack));
         }

@@ -69,6 +69,7 @@ const COMING: u32 = 35;
 const OVERDUE: u32 = 36;
 const FETCHING: u32 = 37;
 const WANT_HISTORY: u32 = 41;
+const ANSWER_TIME: u32 = 42;
 
 /// A decoded extension frame. The numbers are extension kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,6 +115,8 @@ pub(crate) enum Extension {
     Fetching(Vec<Fetching>),
     /// 41: requests what the receiver has on disk.
     WantHistory(WantHistory),
+    /// 42: the sender's timestamp for its next echo or acknowledgement; `None` requests those of the receiver.
+    AnswerTime(Option<u32>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -347,6 +350,7 @@ impl Extension {
             Self::CaughtUp(frame) => (CAUGHT_UP, codec::encode(frame)),
             Self::Fetching(frame) => (FETCHING, codec::encode(frame)),
             Self::WantHistory(frame) => (WANT_HISTORY, codec::encode(frame)),
+            Self::AnswerTime(stamp) => (ANSWER_TIME, codec::encode(stamp)),
             Self::AckDelay(micros) => (ACK_DELAY, codec::encode(micros)),
             Self::WantHeads(after) => (WANT_HEADS, codec::encode(after)),
             Self::Heads(page) => (HEADS_PAGE, codec::encode(page)),
@@ -387,6 +391,7 @@ impl Extension {
             CAUGHT_UP => Self::CaughtUp(prefix(body)?),
             FETCHING => Self::Fetching(prefix(body)?),
             WANT_HISTORY => Self::WantHistory(prefix(body)?),
+            ANSWER_TIME => Self::AnswerTime(prefix(body)?),
             ACK_DELAY => Self::AckDelay(prefix(body)?),
             WANT_HEADS => Self::WantHeads(prefix(body)?),
             HEADS_PAGE => Self::Heads(prefix(body)?),
@@ -406,6 +411,7 @@ impl Extension {
             | Self::CatchingUp(_)
             | Self::CaughtUp(_)
             | Self::AckDelay(_)
+            | Self::AnswerTime(_)
             | Self::WantHeads(_) => true,
             Self::Heads(HeadsPage { heads, .. })
             | Self::Search { step: SearchStep::Overdue(heads), .. } => {

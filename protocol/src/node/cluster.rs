@@ -210,6 +210,9 @@ impl Node {
                     self.broadcast.on_custom_signal(&mut self.fx, sender, &signal);
                 }
             }
+            Extension::AnswerTime(stamp) => {
+                self.broadcast.transport.on_answer_time(&self.fx, from.node, stamp);
+            }
             Extension::AckDelay(micros) => {
                 self.broadcast
                     .transport

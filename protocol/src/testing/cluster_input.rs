@@ -140,6 +140,7 @@ impl Input<'_> {
                 };
                 Extension::Search { token: self.skewed_u64(), step }
             }
+            17 if self.flag() => Extension::AnswerTime(self.flag().then(|| self.skewed_u32())),
             17 => Extension::AckDelay(self.skewed_u32()),
             16 => Extension::CatchingUp(CatchingUp {
                 began: Monotonic(self.skewed_u64()),

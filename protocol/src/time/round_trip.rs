@@ -72,6 +72,11 @@ impl RoundTrip {
         self.smoothed = smooth(self.smoothed, sample, 8).max(1);
     }
 
+    /// Whether the peer is known to be at another site.
+    pub(crate) fn is_far(&self) -> bool {
+        self.lowest().is_some_and(|rtt| rtt >= SITE_RTT_MAX)
+    }
+
     /// Adds a sample of a path's RTT, which is measured rarely.
     ///
     /// With so few samples, an outlier would distort the average for long, so two kinds of sample

@@ -236,6 +236,7 @@ fn skips_same_extensions_as_node() {
         "gossip.catching_up",
         "gossip.caught_up",
         "gossip.ack_delay",
+        "gossip.answer_time",
         "gossip.long_back_pressure",
         "gossip.sought",
         "gossip.held",

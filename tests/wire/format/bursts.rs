@@ -20,6 +20,18 @@ fn late_echo_states_its_delay() {
 }
 
 #[test]
+fn echo_has_a_timestamp_only_on_request() {
+    const REQUEST: &str = "17 2a 01 00";
+    assert!(is_documented(REQUEST));
+    let mut fixture = Fixture::started_separately();
+    assert_eq!(fixture.feed(10, TIMESTAMP), [(addr(10), hex(ECHO))]);
+
+    fixture.feed(10, REQUEST);
+    let [(_, time), (_, echo)] = &fixture.feed(10, TIMESTAMP)[..] else { panic!("two frames") };
+    assert_eq!((&time[..2], time[3], echo), (&hex("17 2a")[..], 1, &hex(ECHO)));
+}
+
+#[test]
 fn burst_has_the_effect_of_its_datagrams() {
     assert!(is_documented(PADDING));
     let [single, burst] = [false, true].map(|is_burst| {

@@ -14,10 +14,14 @@ impl Broadcast {
     /// Handles duplicates. If they have payloads, the peer sent them before it had this node's copies.
     /// It learns the same from those, or from a prune if they carry no payloads.
     pub(super) fn on_crossing(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>]) {
-        let Rumor { id, payload, repaired, .. } = run[0];
-        if payload.len() <= ANNOUNCED_ABOVE_BYTES || repaired {
-            return;
+        if run[0].payload.len() > ANNOUNCED_ABOVE_BYTES {
+            self.on_crossed(fx, from, run);
         }
+    }
+
+    /// Like [`Self::on_crossing`], for copies with payloads or manifests.
+    pub(super) fn on_crossed(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>]) {
+        let Rumor { id, repaired: false, .. } = run[0] else { return };
         let is_full = self.on_redundant(fx, from, id);
         if (is_full || (!fx.is_relaying && self.recovery.acks.are_implicit))
             && id.origin.node != from
@@ -27,12 +31,30 @@ impl Broadcast {
         }
     }
 
+    /// A peer prunes while its path to this node is full. If both it and the origin are at another site, the
+    /// origin's stream shares that link, whose way back is rarely any wider. On a lossy path, duplicates
+    /// are worth finding that out.
+    pub(super) fn on_prune(&mut self, fx: &Effects, peer: NodeId, id: MessageId) {
+        self.on_redundant(fx, peer, id);
+
+        let nodes = [peer, id.origin.node];
+        let is_far = nodes.iter().all(|node| fx.sessions.rtt(*node).is_far());
+        if is_far && self.recovery.acks.are_implicit && !fx.sessions.is_lossy(fx.now, peer) {
+            for node in nodes {
+                self.transport
+                    .duplicates(node)
+                    .into_iter()
+                    .for_each(|it| it.on_way_back_full(fx.now));
+            }
+        }
+    }
+
     /// Notes that a peer has another supplier. Returns whether the path to it is full.
-    pub(super) fn on_redundant(&mut self, fx: &Effects, peer: NodeId, id: MessageId) -> bool {
+    fn on_redundant(&mut self, fx: &Effects, peer: NodeId, id: MessageId) -> bool {
         let is_flood_relay = self.recovery.acks.are_implicit && id.origin.node != fx.config.node;
         self.transport.duplicates(peer).filter(|_| is_flood_relay).is_some_and(|duplicates| {
             duplicates.on_redundant(fx.now, id);
-            duplicates.is_full(fx.now)
+            duplicates.is_full_either_way(fx.now)
         })
     }
 

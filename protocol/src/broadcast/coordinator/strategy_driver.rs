@@ -77,7 +77,7 @@ impl Broadcast {
         about: &[About],
     ) {
         if let (frame::Signal::Prune, [about]) = (signal, about) {
-            self.on_redundant(fx, from.node, about.id);
+            self.on_prune(fx, from.node, about.id);
         }
         self.pass_signal(fx, from, &Signal::new(SignalKind(Kind::Standard(signal)), about, &[]));
     }

@@ -140,7 +140,10 @@ impl Broadcast {
         let is_oversize = manifest.length as usize > fx.config.limits.message_bytes_max();
         match copy {
             // A copy of a known message is an ordinary duplicate.
-            Some(copy) if self.store.knows(id) => return self.on_rumor(fx, from, copy, None),
+            Some(copy) if self.store.knows(id) => {
+                self.on_crossed(fx, from.node, std::slice::from_ref(copy));
+                return self.on_rumor(fx, from, copy, None);
+            }
             // The message is refused, so repair stops waiting for it and requests other messages.
             Some(copy) if !self.may_keep(fx, from, copy, manifest.length as usize) => {
                 self.cancel_download(id);

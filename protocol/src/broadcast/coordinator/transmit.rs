@@ -31,7 +31,8 @@ mod choice;
 /// A copy that has been queued for this long is *late*, which means that the peer is far behind.
 /// All its neighbours have queued the same messages for it. They therefore send late copies without
 /// the payload, and the peer requests each message from only one of them. With one parent per sender,
-/// a copy is late only once its link is pruned, or the peer has the message.
+/// a copy is late only once its link is pruned, or the peer has the message. Nor is one late while the origin
+/// [feeds](Channel::is_fed) the peer.
 pub(super) const LATE_AFTER: Duration = Duration::from_secs(1);
 /// A payload of up to this size costs less than announcing and requesting it.
 pub(super) const ANNOUNCED_ABOVE_BYTES: usize = 64;
@@ -46,7 +47,14 @@ impl Broadcast {
         // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
         let is_one_site = OnceCell::new();
+        let lagging = transport.channels_mut().filter(|channel| channel.lags(fx.now)).count();
         for channel in transport.channels_mut() {
+            channel.lags_alone = lagging == 1;
+            if let Some(link) = self.links.to(channel.node) {
+                let unacked = &link.in_flight;
+                channel.on_unacked(fx, unacked.messages as usize, unacked.bytes);
+            }
+
             let mut bare_run_end = None;
             while channel.gathers_until <= fx.now
                 && let Some(&copy) = channel.queue.front()
@@ -55,6 +63,7 @@ impl Broadcast {
             {
                 channel.queue.drain(..count);
             }
+            channel.is_overtaken &= !channel.queue.is_empty();
         }
 
         let downloads = self.downloads.as_deref_mut();
@@ -118,7 +127,10 @@ impl Broadcast {
         // leads to a node that need not be a neighbour.
         let expects_ack = is_repair_on && copy.link.virtual_peer().is_none();
         let has_one_parent = self.strategy.handlers.peer_has_one_parent(copy.link);
-        let has_waited = fx.now.since(copy.since) > LATE_AFTER;
+        let is_own_first = self.recovery.acks.are_implicit && record.is_own() && on_link.sent == 1;
+        channel.is_overtaken |= is_own_first && on_link.ack == Ack::Settled;
+        let feeds = is_own_first && expects_ack && channel.is_fed(fx.now);
+        let has_waited = !feeds && fx.now.since(copy.since) > LATE_AFTER;
         let is_late = expects_ack && self.is_late(copy, on_link.ack, has_one_parent, has_waited);
 
         // A late copy is still worth sending only if it is the first on its link.
@@ -137,14 +149,14 @@ impl Broadcast {
         let annotation = &self.store.annotation_at(slot, fx.now);
         let rumor = Rumor { annotation, ..record.first_copy() };
         let bytes = rumor.payload.len();
-        let is_flood_origin =
-            self.recovery.acks.are_implicit && record.is_own() && on_link.sent == 1 && !has_waited;
+        let is_flood_origin = is_own_first && !has_waited;
         let relays_stream =
             self.recovery.acks.are_implicit && !record.is_own() && channel.queue.len() > 1;
         let situation = Situation {
             peer_has_payload: copy.is_bare || on_link.peer_has_payload(is_repair_on),
             is_parent: has_one_parent,
             is_flood_origin,
+            feeds,
             unacked: self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize),
             expects_ack,
             is_late,

@@ -12,6 +12,7 @@ use super::{Answer, IDS_PER_FRAME_MAX};
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
+use crate::broadcast::transport::Transport;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::datagram::transfer::CHUNK_BYTES;
@@ -83,6 +84,7 @@ impl Acks {
         store: &mut Store,
         links: &Links,
         flow: &mut FlowControl,
+        transport: &mut Transport,
     ) {
         if self.queued.is_empty() {
             return;
@@ -92,8 +94,13 @@ impl Acks {
         flow.check_lag(fx, store, links);
 
         self.queued.sort_unstable();
+        let mut waiting = Vec::new();
         for acks in self.queued.chunk_by(|a, b| a.0 == b.0) {
             let to = acks[0].0;
+            if !transport.may_acknowledge(fx, to) {
+                waiting.extend_from_slice(acks);
+                continue;
+            }
             for batch in acks.chunks(IDS_PER_FRAME_MAX) {
                 let ids = batch.iter().map(|(_, id)| *id).collect();
                 send(fx, store, to, set::to_ranges(ids));
@@ -101,6 +108,7 @@ impl Acks {
             flow.repeat(fx, to);
         }
         self.queued.clear();
+        self.queued.append(&mut waiting);
     }
 
     /// Marks messages as acknowledged on `link`. Returns whether any of them was in flight and

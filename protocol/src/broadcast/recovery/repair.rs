@@ -28,6 +28,7 @@ use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::{Due, back_off};
 
+mod patience;
 mod source;
 
 /// The requests that all sources share, however few replies arrive.
@@ -386,6 +387,7 @@ impl Repair {
 
             let peer = self.sources.entry(node).or_default();
             peer.announces &= !peer.offers.is_empty();
+            peer.has_probed = false;
             if std::mem::take(&mut peer.is_owed_answer) && ids.is_empty() {
                 // An empty answer shows that the link still works.
                 fx.send(node, &Frame::Got(Vec::new()));
@@ -478,8 +480,8 @@ impl Repair {
                     *first = id.sequence;
                     *room = window.room(id, bytes);
                 }
-                let due = self.sources[&from].announces.then(|| stream_reached(store, id));
-                let due = due.flatten().map(|at| at + wait).filter(|due| *due > now);
+                let due = patience::request_at(store, id, (from, &self.sources[&from]), wait);
+                let due = due.filter(|due| *due > now);
                 due.into_iter().for_each(|due| self.timer.at(due));
                 fits = *room > 0 && due.is_none();
             }
@@ -793,13 +795,6 @@ fn next_source(
     wanted.other_sources.retain(|node| sources.contains_key(node));
     let has_room = |node: &NodeId| sources.get(node).is_some_and(|peer| peer.asked < asked_max);
     wanted.other_sources.iter().position(has_room)
-}
-
-/// Returns when the message before `id` arrived, if it came unasked and is its sender's latest here.
-fn stream_reached(store: &Store, id: MessageId) -> Option<Monotonic> {
-    let previous = store.get(MessageId { sequence: id.sequence - 1, ..id })?;
-    let is_latest = store.held().common_with(IdRange::starting_at(id)).next().is_none();
-    (is_latest && !previous.first_copy().repaired).then_some(previous.arrived)
 }
 
 /// Requests `ids`, in as many frames as they need.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::congestion::{Controller, PACKET_BYTES, Sent};
+use super::delay::Waits;
 use crate::time::Monotonic;
 
 /// 20 Mbit/s.
@@ -136,7 +137,7 @@ impl Flow {
         if !is_silent && let Algorithm::Gossip(controller) = &mut self.sender {
             let (sent, mut rtt) = (self.flight[last].sent, controller.rtt);
             rtt.measure_path(now.since(sent.at));
-            controller.on_rtt(now, sent, Duration::ZERO, rtt);
+            controller.on_rtt(now, sent, Waits::default(), rtt);
         }
         for packet in self.flight.drain(..=last) {
             match &mut self.sender {

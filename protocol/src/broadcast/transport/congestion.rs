@@ -35,9 +35,9 @@
 //!   measured, all neighbours take the delay for loss, and their probes add to the queue. At half
 //!   the rate of a simulated 570 kbit/s radio link, one run in ten has a p90 above 600 ms, where
 //!   the median run has 170 ms (`scripts/test narrow_radio`).
-//! - **A mobile uplink that stalls.** The sender takes the late echoes for its own queue, and slows
-//!   down although the downlink is free. On a recorded LTE link that does so, the p90 over a minute
-//!   is about five times that of TCP.
+//! - **A mobile link.** A stream keeps its window through a dip (see `reserve`), which queues up to a second
+//!   of it in front of other traffic. A peer of 0.2.0 does not show that late answers were queued on their
+//!   way back (see `way_back`), so the window then shrinks although the path there is free.
 //! - **Varying delay.** A stream takes about ten RTTs to reach its rate. An RTT that varies by more
 //!   than about half, or varies on a lossy path, can still slow it.
 //! - **Beside a bulk TCP flow.** A transfer can take one CUBIC cycle, 5 to 10 s, to start competing
@@ -51,8 +51,9 @@
 
 use std::time::Duration;
 
-use super::delay::Delay;
+use super::delay::{Delay, Waits};
 use super::policer::Policer;
+use super::reserve::Reserve;
 use crate::time::Monotonic;
 use crate::time::round_trip::RoundTrip;
 
@@ -116,6 +117,7 @@ pub(super) struct Controller {
     sampled_at: Monotonic,
     loss: Loss,
     policer: Policer,
+    reserve: Reserve,
     /// Whether a queue was ever seen. Bursts are then kept small: on a long and narrow path, a
     /// burst alone exceeds the delay target and stops the window's growth.
     has_queued: bool,
@@ -155,6 +157,7 @@ impl Controller {
             sampled_at: now,
             loss: Loss::default(),
             policer: Policer::default(),
+            reserve: Reserve::default(),
             has_queued: false,
             budget: window.max(BURST_BYTES) as f64,
             budget_at: now,
@@ -201,17 +204,12 @@ impl Controller {
     }
 
     /// Handles the delay of a packet. `rtt` already includes the sample.
-    pub(super) fn on_rtt(
-        &mut self,
-        now: Monotonic,
-        sent: Sent,
-        host_wait: Duration,
-        rtt: RoundTrip,
-    ) {
+    pub(super) fn on_rtt(&mut self, now: Monotonic, sent: Sent, waits: Waits, rtt: RoundTrip) {
         self.rtt = rtt;
-        self.sampled_at = now;
         let window = (sent.at >= self.reduced_at).then_some(sent.window);
-        self.delay.on_sample(now.since(sent.at), host_wait, window);
+        if self.delay.on_sample(now.since(sent.at), waits, window) {
+            self.sampled_at = now;
+        }
 
         if self.delay.latest() <= self.lowest_rtt || now.since(self.lowest_rtt_at) > LOWEST_RTT_LIFE
         {
@@ -240,7 +238,8 @@ impl Controller {
             self.reduce(now, 1.0, self.floor());
             self.delay.drop_lift();
         } else if is_over_target {
-            self.reduce(now, self.delay.reduction(rtt), self.floor());
+            let reserve = self.reserve.bytes(now, rtt).min(self.window);
+            self.reduce(now, self.delay.reduction(rtt), self.floor().max(reserve));
             self.delay.drop_lift();
         }
     }
@@ -249,14 +248,18 @@ impl Controller {
         self.filled_at >= sent.at
     }
 
-    /// A check would stall a stream that its path carries, so it waits until the window is the limit.
+    /// A check would stall a stream that its path carries, so it waits until the window is the limit, and that
+    /// is no dip.
     fn is_checking(&self, now: Monotonic, sent: Sent) -> bool {
-        self.delay.is_checking(now) && self.was_filled_since(sent)
+        self.delay.is_checking(now)
+            && self.was_filled_since(sent)
+            && self.reserve.bytes(now, self.delay.latest()) <= self.floor()
     }
 
     /// Grows the window: quickly while the queue is short, but by one packet per RTT near the delay
     /// target, or after slow start while competing with other flows.
     pub(super) fn on_acked(&mut self, now: Monotonic, sent: Sent) {
+        self.reserve.on_acked(now, sent.bytes, self.filled_at);
         let is_lost = false;
         if !self.record_outcome(now, sent, is_lost) {
             return;
@@ -476,7 +479,7 @@ mod tests {
                     controller.on_lost(now, sent);
                 } else {
                     estimate.measure_path(rtt);
-                    controller.on_rtt(now, sent, Duration::ZERO, estimate);
+                    controller.on_rtt(now, sent, Waits::default(), estimate);
                     controller.on_acked(now, sent);
                 }
             }
@@ -508,7 +511,7 @@ mod tests {
                 controller.on_rtt(
                     sent.at + MS * (rtt + wait),
                     sent,
-                    MS * wait,
+                    Waits { in_hosts: MS * wait, ..Waits::default() },
                     RoundTrip::default(),
                 );
             }
@@ -544,7 +547,12 @@ mod tests {
             controller.on_sent(now, bytes);
             now = now + rtt;
             estimate.measure_path(rtt);
-            controller.on_rtt(now, sent, rtt - MS, estimate);
+            controller.on_rtt(
+                now,
+                sent,
+                Waits { in_hosts: rtt - MS, ..Waits::default() },
+                estimate,
+            );
             controller.on_acked(now, sent);
             assert!(controller.window() >= window);
         }

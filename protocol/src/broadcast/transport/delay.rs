@@ -62,6 +62,14 @@ const FALL_MIN: Duration = Duration::from_millis(8);
 /// The delay is the lowest of this many samples, so that one late acknowledgement changes nothing.
 const SAMPLES: usize = 4;
 
+/// The parts of an RTT that a smaller window would not shorten.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Waits {
+    pub(super) in_hosts: Duration,
+    /// See [`way_back`](super::way_back).
+    pub(super) on_way_back: Duration,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Delay {
     /// The smoothed host wait.
@@ -89,18 +97,18 @@ pub(super) struct Delay {
 
 impl Delay {
     /// Takes an RTT sample. `window` is that under which its packet was sent, unless it has been
-    /// reduced since.
+    /// reduced since. Returns false if the sample is ignored.
     pub(super) fn on_sample(
         &mut self,
         sample: Duration,
-        host_wait: Duration,
+        Waits { in_hosts: host_wait, on_way_back }: Waits,
         window: Option<usize>,
-    ) {
+    ) -> bool {
         // One packet that took a shortcut would make the path's real RTT look like a queue.
         let is_far_below = self.samples_ever >= INITIAL_SAMPLES
             && self.base.is_some_and(|base| sample + self.target().max(base / 8) < base);
         if !std::mem::replace(&mut self.was_far_below, is_far_below) && is_far_below {
-            return;
+            return false;
         }
 
         // A wait longer than the RTT comes from a clock step. No report may lower the baseline.
@@ -108,7 +116,7 @@ impl Delay {
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
         let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
         self.host_wait = (self.host_wait * 7 + host_wait) / 8;
-        let sample = sample - host_wait;
+        let sample = sample - (host_wait + on_way_back).min(above_base);
 
         if self.base.is_some() {
             // A moving average that gives the new difference a weight of 1/8.
@@ -131,6 +139,7 @@ impl Delay {
             self.recent[self.samples % SAMPLES] = Sample { rtt: sample, window };
             self.samples += 1;
         }
+        true
     }
 
     /// See [`Saturation::on_sample`].
@@ -258,8 +267,8 @@ mod tests {
         let ms = Duration::from_millis;
         for (host_wait, expected) in [(15, 15), (25, 10), (3_600_000, 30)] {
             let mut delay = Delay::default();
-            delay.on_sample(ms(10), Duration::ZERO, None);
-            delay.on_sample(ms(30), ms(host_wait), None);
+            delay.on_sample(ms(10), Waits::default(), None);
+            delay.on_sample(ms(30), Waits { in_hosts: ms(host_wait), ..Waits::default() }, None);
             assert_eq!(delay.latest(), ms(expected), "{host_wait} ms");
         }
     }

@@ -11,9 +11,9 @@
 //! of about 10 ms can pass for a full path. A lost copy then costs a request, which raises the tail
 //! latency.
 //!
-//! If D is itself only announcing, it tells B with a *prune* that B's payloads are redundant. B's
-//! announcement of a message can reach D before C's payload does. So D requests that message only
-//! once a later one has arrived, or if none of A's has arrived for a request timeout.
+//! If D is itself only announcing, it tells B with a *prune* that B's payloads are redundant. Between
+//! sites, B may then announce too. B's announcement of a message can reach D before C's
+//! payload does, so D waits with its request; see `recovery::repair::patience`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,6 +40,8 @@ const SENDERS_MAX: usize = 1_024;
 pub(in crate::broadcast) struct Duplicates {
     full_until: Monotonic,
     pause: Duration,
+    /// Until when the way back is full, as a prune has shown.
+    way_back_full_until: Monotonic,
     senders: BTreeMap<NodeId, Supply>,
 }
 
@@ -59,12 +61,20 @@ enum Supply {
 }
 
 impl Duplicates {
-    pub(in crate::broadcast) fn is_full(&self, now: Monotonic) -> bool {
+    pub(super) fn is_full(&self, now: Monotonic) -> bool {
         now < self.full_until
     }
 
+    pub(in crate::broadcast) fn is_full_either_way(&self, now: Monotonic) -> bool {
+        self.is_full(now) || now < self.way_back_full_until
+    }
+
+    pub(in crate::broadcast) fn on_way_back_full(&mut self, now: Monotonic) {
+        self.way_back_full_until = now + PAUSE_MIN;
+    }
+
     pub(in crate::broadcast) fn announces(&self, now: Monotonic, id: MessageId) -> bool {
-        self.is_full(now)
+        self.is_full_either_way(now)
             && matches!(self.senders.get(&id.origin.node), Some(Supply::Redundant { .. }))
     }
 

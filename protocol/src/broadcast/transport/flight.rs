@@ -17,8 +17,10 @@ use std::time::Duration;
 
 use super::black_hole::BlackHole;
 use super::congestion::{Controller, PACKET_BYTES, Sent};
+use super::delay::Waits;
 use super::lasting_loss::LastingLoss;
 use super::received::is_acked;
+use super::way_back::WayBack;
 use super::{LIGHT_BYTES, LIGHT_PERIOD};
 use crate::datagram::frame::Frame;
 use crate::datagram::header::{HEADER_BYTES_MAX, TAG_BYTES};
@@ -44,6 +46,9 @@ const OUTAGE_AFTER: Duration = Duration::from_secs(1);
 const OUTAGE_PROBES: u8 = 3;
 /// The most batches that wait for an echo. Beyond that, the oldest two are merged.
 const BATCHES_MAX: usize = 1_024;
+
+/// The most batches into which a full window is cut.
+const BLOCKED_BATCHES_MAX: usize = 32;
 
 /// The most unanswered pings that are remembered.
 const PINGS_MAX: usize = 64;
@@ -92,6 +97,7 @@ pub(super) struct Flight {
     last_ack: Option<PacketAck>,
     /// The delay that the peer has reported for its next echo or acknowledgement.
     pub(super) ack_delay: Duration,
+    pub(super) way_back: WayBack,
     /// Whether the path has reordered packets.
     reorders: bool,
     /// When something was last sent or acknowledged, and the probes since the last answer.
@@ -127,6 +133,7 @@ impl Flight {
             ack_requested_at: Monotonic::default(),
             last_ack: None,
             ack_delay: Duration::ZERO,
+            way_back: WayBack::default(),
             reorders: false,
             active_at: now,
             probes: 0,
@@ -229,7 +236,12 @@ impl Flight {
     pub(super) fn close_batch_if_due(&mut self, fx: &mut Effects, to: NodeId, is_blocked: bool) {
         let is_large_enough =
             self.open_batch_bytes >= self.controller.batch_bytes().max(LIGHT_BYTES);
-        if is_large_enough || (is_blocked && self.open_batch_bytes > 0) {
+        // Each echo makes room for as much as it answers, so tiny batches would stay tiny (RFC 813).
+        let blocked_min = match self.batches.is_empty() {
+            true => 1,
+            false => (self.controller.window() / BLOCKED_BATCHES_MAX).max(PACKET_BYTES / 2),
+        };
+        if is_large_enough || (is_blocked && self.open_batch_bytes >= blocked_min) {
             self.close_batch(fx, to);
         }
     }
@@ -256,7 +268,7 @@ impl Flight {
     /// Earlier batches, whose own echo is missing, count as lost, unless the path reorders.
     pub(super) fn on_echo(&mut self, fx: &Effects, from: NodeId, stamp: u32) {
         let now = fx.now;
-        let host_wait = self.take_host_wait(fx);
+        let waits = self.take_waits(fx);
 
         // Timestamps wrap around, so compare their ages instead of their values.
         let age = round_trip::since_timestamp(now, stamp);
@@ -275,7 +287,7 @@ impl Flight {
         while let Some(sent) = self.batches.pop_front_if(|sent| age_of(sent) >= age) {
             self.batch_bytes -= sent.bytes;
             if age_of(&sent) == age {
-                self.controller.on_rtt(now, sent, host_wait, fx.sessions.rtt(from));
+                self.controller.on_rtt(now, sent, waits, fx.sessions.rtt(from));
                 self.controller.on_acked(now, sent);
             } else if self.reorders {
                 self.skipped_batches.push_back((now, sent));
@@ -291,9 +303,11 @@ impl Flight {
         self.has_new_loss = true;
     }
 
-    /// Returns how much of the current answer's RTT was spent waiting on the two hosts.
-    fn take_host_wait(&mut self, fx: &Effects) -> Duration {
-        std::mem::take(&mut self.ack_delay).saturating_add(fx.socket_wait)
+    fn take_waits(&mut self, fx: &Effects) -> Waits {
+        Waits {
+            in_hosts: std::mem::take(&mut self.ack_delay).saturating_add(fx.socket_wait),
+            on_way_back: self.way_back.take_queued().saturating_sub(fx.socket_wait),
+        }
     }
 
     fn on_answer(&mut self, now: Monotonic) {
@@ -362,7 +376,7 @@ impl Flight {
         mut on_acked: impl FnMut(Chunks),
     ) {
         let now = fx.now;
-        let host_wait = self.take_host_wait(fx);
+        let waits = self.take_waits(fx);
 
         // Ignore the acknowledgement of a packet that was never sent.
         if ack.largest >= self.next_packet {
@@ -385,7 +399,7 @@ impl Flight {
             if newest.number == ack.largest
                 && fx.sessions.on_rtt_sample(now, from, now.since(newest.sent.at))
             {
-                self.controller.on_rtt(now, newest.sent, host_wait, fx.sessions.rtt(from));
+                self.controller.on_rtt(now, newest.sent, waits, fx.sessions.rtt(from));
             }
 
             // Every packet up to the largest acknowledged one leaves the flight. Those that have

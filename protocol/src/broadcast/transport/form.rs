@@ -15,7 +15,7 @@ use crate::ids::set::IdSet;
 /// The longest payload that is pushed as one frame, which packing cuts into parts.
 pub(in crate::broadcast) const IN_PARTS_BYTES_MAX: usize = 32_000;
 /// The same for a repair. A download of a longer one is cheap for its size, and can change its source.
-const REPAIR_IN_PARTS_BYTES_MAX: usize = 4 << 10;
+const REPAIR_IN_PARTS_BYTES_MAX: usize = 16 << 10;
 
 /// How a message can go to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

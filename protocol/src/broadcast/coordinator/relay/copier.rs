@@ -191,8 +191,7 @@ impl<'a> Copier<'a> {
         CopyFlags { is_first, is_bare, is_awaited }: CopyFlags,
     ) -> bool {
         let Self { run, longest, components: Components { transport, .. }, stats, .. } = self;
-        if is_awaited && transport.duplicates(to).is_some_and(|it| it.announces(fx.now, run[0].id))
-        {
+        if is_awaited && transport.gathers(fx, to, run[0].id, is_bare) {
             return false;
         }
 

@@ -9,7 +9,7 @@
 //! | Whole | `Whole` | The message is short |
 //! | Bare | `Bare` | The peer has the payload, is far behind, or has a full path |
 //! | In parts | `Whole` | A sole supplier has a medium message, and a clean, wide path |
-//! | Pushed chunks | `Manifest` | A sole supplier has any other medium message, and the peer keeps up |
+//! | Pushed chunks | `Manifest` | A sole supplier has any other medium message, and the peer keeps up or is fed |
 //! | Bare run | `Bare` | A relay of the flood has several medium messages queued, within one site |
 //! | Fetched chunks | `Manifest` | Any other medium message, and every large one |
 //! | Whole on every link | `Whole` | The strategy pushes medium messages |
@@ -18,7 +18,7 @@
 //! have the message. A relay therefore announces a stream in bare runs, and a peer that lacks a
 //! message requests it. But only a manifest lets a peer wait for a nearer holder, instead of
 //! fetching from the first that it hears of. So a node with a neighbour at another site keeps to
-//! manifests. Short messages right behind a medium one stay in its run: no follower could read them
+//! manifests until a path is full. Short messages right behind a medium one stay in its run: no follower could read them
 //! before it.
 
 use super::ANNOUNCED_ABOVE_BYTES;
@@ -37,6 +37,8 @@ pub(super) struct Situation {
     pub(super) is_parent: bool,
     /// This node is the flood's origin, and no neighbour can have the message yet.
     pub(super) is_flood_origin: bool,
+    /// It also goes on pushing although the peer lags; see [`Channel::is_fed`].
+    pub(super) feeds: bool,
     /// The messages that the peer has yet to acknowledge.
     pub(super) unacked: usize,
     pub(super) expects_ack: bool,
@@ -78,6 +80,7 @@ impl Choice {
             peer_has_payload,
             is_parent,
             is_flood_origin,
+            feeds,
             unacked,
             expects_ack,
             is_late,
@@ -90,7 +93,8 @@ impl Choice {
             (is_parent || is_flood_origin) && bytes <= MEDIUM_BYTES_MAX && channel.has_session(fx);
 
         // Only repair recovers a copy that has lost a part.
-        let may_use_parts = takes_push && expects_ack && !is_late && !channel.lags(fx.now);
+        let may_use_parts =
+            takes_push && expects_ack && !is_late && (feeds || !channel.lags(fx.now));
         let in_parts_bytes_max = if may_use_parts { channel.whole_bytes_max(fx) } else { 0 };
         let whole_bytes_max = in_parts_bytes_max.max(strategy_whole_bytes_max(fx));
 
@@ -109,13 +113,14 @@ impl Choice {
             _ if is_bare_run => Form::Bare,
             Form::Whole if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => Form::Bare,
             Form::Manifest if is_late && takes_push => Form::Bare,
+            Form::Manifest if is_announced && bytes <= IN_PARTS_BYTES_MAX => Form::Bare,
             form => form,
         };
 
-        // A neighbour of the flood's origin that lags fetches instead, so it can choose another source.
+        // A neighbour of the flood's origin that lags and is not fed fetches instead, so it can choose another source.
         let pushes_chunks = form == Form::Manifest
             && takes_push
-            && (is_parent || channel.keeps_up(fx.now, bytes, unacked))
+            && (is_parent || feeds || channel.keeps_up(fx.now, bytes, unacked))
             && !channel.has_bulk();
         Self {
             form,

@@ -23,6 +23,8 @@ pub(crate) struct Source {
     pub(in crate::broadcast) is_owed_answer: bool,
     /// Whether the peer has announced a message, which may have overtaken the payload from another.
     pub(in crate::broadcast) announces: bool,
+    /// Whether it has probed for a missing message since the last flush.
+    pub(in crate::broadcast) has_probed: bool,
     /// The send time of the newest request that the peer has answered.
     pub(crate) answered: Monotonic,
     /// When its latest reply arrived.
