@@ -170,8 +170,8 @@ struct HandshakeState {
     ended: Vec<Ended>,
 }
 
-/// A session that was ended by a key change or by crossing handshakes. It is remembered for as long
-/// as a replay of its handshake could recreate it.
+/// A session that was ended by a key change, by forgeries or by crossing handshakes. It is remembered
+/// for as long as a replay of its handshake could recreate it.
 #[derive(Debug)]
 struct Ended {
     id: SessionId,

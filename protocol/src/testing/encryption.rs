@@ -7,6 +7,7 @@ use std::assert_matches;
 use std::time::Duration;
 
 use super::network::{KEY, MODES, TestNetwork, addr};
+use crate::datagram::header::{self, Header};
 use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
 
 #[cfg(unix)]
@@ -15,6 +16,7 @@ mod mismatch;
 mod rekeying;
 mod rotation;
 mod secrets;
+mod usage_limits;
 
 const SECOND: Duration = Duration::from_secs(1);
 const NEW_KEY: Key = Key([8; 32]);
@@ -46,6 +48,18 @@ fn line(modes: &[Encryption]) -> TestNetwork {
 fn is_readable(network: &TestNetwork, from: u32, text: &str) -> bool {
     let sent = network.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
     sent.flat_map(|(.., bytes)| bytes.windows(text.len())).any(|bytes| bytes == text.as_bytes())
+}
+
+/// The ids of the keys with which a node has encrypted its datagrams, in order of use.
+fn key_ids(network: &TestNetwork, from: u32) -> Vec<[u8; 2]> {
+    let sent = network.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
+    let id = |(.., bytes): &(u32, u32, Vec<u8>)| match header::read(bytes).unwrap().header {
+        Header::Encrypted { key, .. } => Some(key.0),
+        _ => None,
+    };
+    let mut ids: Vec<_> = sent.filter_map(id).collect();
+    ids.dedup();
+    ids
 }
 
 /// Sends a message from each node every 20 ms, for `time`, and returns the total number sent.

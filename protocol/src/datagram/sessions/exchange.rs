@@ -18,6 +18,10 @@
 //! sent or first answered an initiation, it sends none for one retransmission timeout, of 200 ms to
 //! 5 s. Rekeying does not interrupt a link, and costs two or three datagrams, or twice that if both
 //! ends initiate.
+//!
+//! Keys also wear out by use (RFC 9001, section 6.6), and both ciphers are held to the lower of their
+//! limits. A key is replaced long before it has encrypted [`SEALED_MAX`] datagrams, and a session
+//! ends once [`FORGED_MAX`] datagrams have failed authentication in it.
 
 use std::time::Duration;
 
@@ -55,6 +59,16 @@ const UNUSED_KEPT: Duration = Duration::from_secs(30);
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 /// The maximum number of key generations kept, which is enough for both ends to rekey at once.
 const GENERATIONS_MAX: usize = 4;
+/// The most datagrams that one key encrypts: the confidentiality limit of AES-GCM.
+const SEALED_MAX: u64 = 1 << 23;
+/// A key that has encrypted this many datagrams is due for rekeying.
+pub(crate) const SEALED_BEFORE_REKEYING: u64 = SEALED_MAX / 2;
+/// A key that has encrypted this many datagrams is *retired*: it only decrypts. That is checked
+/// before each flush, which seals far fewer than the two million that remain.
+pub(crate) const SEALED_BEFORE_RETIRING: u64 = SEALED_MAX / 4 * 3;
+/// The most datagrams that may fail authentication in a session, over all of its keys: the integrity
+/// limit of ChaCha20-Poly1305.
+pub(crate) const FORGED_MAX: u64 = 1 << 36;
 
 /// A datagram of the key exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +132,14 @@ struct Generation {
     created_at: Monotonic,
     /// When the peer last used these keys or repeated their initiation.
     used_at: Monotonic,
+    /// The number of datagrams that this end has encrypted with these keys.
+    sealed: u64,
+}
+
+impl Generation {
+    fn needs_rekeying(&self, now: Monotonic, age_max: Duration) -> bool {
+        now.since(self.created_at) >= age_max || self.sealed >= SEALED_BEFORE_REKEYING
+    }
 }
 
 /// An initiation that awaits its response.
@@ -145,6 +167,8 @@ pub(super) struct Exchange {
     /// Whether this end has completed a handshake as initiator, and has yet to send anything with
     /// the new keys.
     pub(super) owes_confirmation: bool,
+    /// The number of decryptions that have failed.
+    forged: u64,
 }
 
 impl std::fmt::Debug for Exchange {
@@ -176,6 +200,27 @@ impl Exchange {
     /// The keys to send with, once a handshake is complete.
     pub(super) fn ciphers(&self) -> Option<&Ciphers> {
         self.sending_generation().map(|generation| &*generation.ciphers)
+    }
+
+    /// Like [`Exchange::ciphers`], for one datagram that is about to be encrypted.
+    pub(super) fn use_ciphers(&mut self) -> Option<&Ciphers> {
+        let generation = self.generations.iter_mut().find(|it| Some(it.number) == self.sending)?;
+        debug_assert!(generation.sealed < SEALED_MAX, "a worn key is retired in time");
+        generation.sealed += 1;
+        self.owes_confirmation = false;
+        Some(&generation.ciphers)
+    }
+
+    /// Stops sending with keys that no exchange has replaced in time.
+    pub(super) fn retire_worn_keys(&mut self) {
+        if self.sending_generation().is_some_and(|it| it.sealed >= SEALED_BEFORE_RETIRING) {
+            self.sending = None;
+        }
+    }
+
+    /// Whether so many datagrams were forged that the session decrypts no more, and must end.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.forged >= FORGED_MAX
     }
 
     /// Drops, and thereby zeroes, old keys. They must not stay in memory just because the peer is
@@ -213,7 +258,7 @@ impl Exchange {
         let is_required = ring.security.encryption == Encryption::Required;
         let age_max = if goes_first { rekey_after - rekey_after / 8 } else { rekey_after };
         let interval = match self.sending_generation() {
-            Some(generation) if now.since(generation.created_at) < age_max => return None,
+            Some(generation) if !generation.needs_rekeying(now, age_max) => return None,
             Some(_) => rekey_timeout(rtt),
             None if is_required => RETRY_INTERVAL_WAITING,
             None if self.attempts == TRANSITION_ATTEMPTS => rekey_after,
@@ -304,25 +349,32 @@ impl Exchange {
             is_confirmed: messages.is_none(),
             created_at: now,
             used_at: now,
+            sealed: 0,
         });
     }
 
     /// Decrypts a datagram's frames into `plaintext`, and returns the generation of its key.
     pub(super) fn decrypt(
-        &self,
+        &mut self,
         id: KeyId,
         counter: u64,
         datagram: &Sealed<'_>,
         plaintext: &mut Vec<u8>,
     ) -> Option<u64> {
         let (frames, tag) = datagram.noise_message()?;
-        let mut candidates = self.generations.iter().filter(|it| it.ciphers.id == id);
-        let found = candidates.find(|generation| {
+        for generation in self.generations.iter().filter(|it| it.ciphers.id == id) {
+            if self.is_exhausted() {
+                break;
+            }
+
             plaintext.clear();
             plaintext.extend_from_slice(frames);
-            generation.ciphers.decrypt(counter, plaintext, tag)
-        });
-        found.map(|generation| generation.number)
+            if generation.ciphers.decrypt(counter, plaintext, tag) {
+                return Some(generation.number);
+            }
+            self.forged += 1;
+        }
+        None
     }
 
     /// Records that a datagram encrypted with generation `number` was accepted. Returns whether it
@@ -351,6 +403,14 @@ impl Exchange {
     #[cfg(any(test, feature = "inspect"))]
     pub(super) fn with_id(&self, id: KeyId) -> impl Iterator<Item = &Ciphers> {
         self.generations.iter().map(|it| &*it.ciphers).filter(move |ciphers| ciphers.id == id)
+    }
+
+    /// Counts datagrams as encrypted with the current keys, and as forged.
+    #[cfg(test)]
+    pub(super) fn wear(&mut self, sealed: u64, forged: u64) {
+        let sending = self.generations.iter_mut().filter(|it| Some(it.number) == self.sending);
+        sending.for_each(|generation| generation.sealed += sealed);
+        self.forged += forged;
     }
 }
 

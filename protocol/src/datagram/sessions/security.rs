@@ -58,16 +58,19 @@ impl Entry {
         self.newest.as_ref().is_some_and(Session::can_encrypt) || self.sends_in_previous()
     }
 
-    /// Ends the sessions whose network key is gone.
-    fn retain_keys(&mut self, now: Monotonic, ring: &Keyring) {
+    fn exchanges(&mut self) -> impl Iterator<Item = &mut Exchange> {
+        self.newest.iter_mut().chain(self.previous.as_deref_mut()).filter_map(Session::exchange_mut)
+    }
+
+    fn end_sessions(&mut self, now: Monotonic, must_end: impl Fn(&Session) -> bool) {
         let sessions = self.newest.iter().chain(self.previous.as_deref());
-        let gone: Vec<_> = sessions.filter(|it| !ring.has(it.serial)).map(Ended::of).collect();
+        let gone: Vec<_> = sessions.filter(|it| must_end(it)).map(Ended::of).collect();
         gone.into_iter().for_each(|ended| self.handshake_state().note_ended(now, ended));
         // Assignment drops a session in place, which zeroes its keys without leaving a copy.
-        if self.previous.as_ref().is_some_and(|session| !ring.has(session.serial)) {
+        if self.previous.as_deref().is_some_and(&must_end) {
             self.previous = None;
         }
-        if self.newest.as_ref().is_some_and(|session| !ring.has(session.serial)) {
+        if self.newest.as_ref().is_some_and(&must_end) {
             self.newest = self.previous.take().map(|session| *session);
         }
     }
@@ -114,13 +117,12 @@ impl Sessions {
         }
     }
 
-    /// Zeroes the encryption keys that are too old.
+    /// Zeroes the encryption keys that are too old, and ends the sessions with too many forgeries.
     pub(crate) fn expire_keys(&mut self, now: Monotonic) {
         let Some(ring) = &self.keyring else { return };
-        for Entry { newest, previous, .. } in &mut self.peers {
-            for session in newest.iter_mut().chain(previous.as_deref_mut()) {
-                session.expire_keys(now, ring.security.rekey_after);
-            }
+        for entry in &mut self.peers {
+            entry.exchanges().for_each(|exchange| exchange.expire(now, ring.security.rekey_after));
+            entry.end_sessions(now, |it| it.exchange().is_some_and(Exchange::is_exhausted));
         }
     }
 
@@ -129,6 +131,8 @@ impl Sessions {
         let is_on = |ring: &&mut Keyring| ring.security.encryption != Encryption::Off;
         let Some(ring) = self.keyring.as_deref_mut().filter(is_on) else { return true };
         let entry = &mut self.peers[index];
+        entry.exchanges().for_each(Exchange::retire_worn_keys);
+
         let goes_first = me < entry.node;
         let rtt = entry.rtt.or(self.overall_rtt);
         let may_send = ring.security.encryption != Encryption::Required || entry.can_encrypt();
@@ -278,7 +282,7 @@ impl Sessions {
             let peer =
                 peer.map(|it| (PeerAddr { node: entry.node, addr: it.addr }, it.incarnation));
 
-            entry.retain_keys(now, ring);
+            entry.end_sessions(now, |session| !ring.has(session.serial));
             if let Some(peer) = peer {
                 // The peer keeps sending in the old session until a datagram opens the new one.
                 // Schedule a summary, so that there is such a datagram.
@@ -316,6 +320,13 @@ impl Sessions {
             let mut plaintext = frames.to_vec();
             theirs.decrypt(counter, &mut plaintext, tag).then_some((plaintext, hash))
         })
+    }
+
+    /// See [`Exchange::wear`].
+    #[cfg(test)]
+    pub(crate) fn wear(&mut self, sealed: u64, forged: u64) {
+        let exchanges = self.peers.iter_mut().flat_map(Entry::exchanges);
+        exchanges.for_each(|exchange| exchange.wear(sealed, forged));
     }
 
     /// Returns the peers in the session table.

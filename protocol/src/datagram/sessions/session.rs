@@ -118,7 +118,7 @@ impl Session {
             return Err(Dropped::Replayed);
         }
         let generation =
-            self.exchange.as_ref().and_then(|it| it.decrypt(key, counter, datagram, plaintext));
+            self.exchange.as_mut().and_then(|it| it.decrypt(key, counter, datagram, plaintext));
         let generation = generation.ok_or(Dropped::Tag)?;
         let receipt = self.accept(now, from, counter)?;
         let exchange = self.exchange.as_mut();
@@ -176,14 +176,12 @@ impl Session {
         self.exchange.as_deref()
     }
 
-    pub(super) fn owes_confirmation(&self) -> bool {
-        self.can_encrypt() && self.exchange().is_some_and(|exchange| exchange.owes_confirmation)
+    pub(super) fn exchange_mut(&mut self) -> Option<&mut Exchange> {
+        self.exchange.as_deref_mut()
     }
 
-    pub(super) fn expire_keys(&mut self, now: Monotonic, rekey_after: Duration) {
-        if let Some(exchange) = &mut self.exchange {
-            exchange.expire(now, rekey_after);
-        }
+    pub(super) fn owes_confirmation(&self) -> bool {
+        self.can_encrypt() && self.exchange().is_some_and(|exchange| exchange.owes_confirmation)
     }
 
     /// Appends a datagram, which is encrypted if the session has the keys for that.
@@ -193,7 +191,7 @@ impl Session {
         to: &mut Vec<u8>,
         frames: impl FnOnce(&mut Vec<u8>),
     ) {
-        let Some(ciphers) = self.exchange.as_ref().and_then(|exchange| exchange.ciphers()) else {
+        let Some(ciphers) = self.exchange.as_deref_mut().and_then(Exchange::use_ciphers) else {
             return self.seal_clear(config, to, frames);
         };
 
@@ -209,10 +207,6 @@ impl Session {
         frames(to);
         let tag = ciphers.encrypt(counter, &mut to[start..]);
         to.extend_from_slice(&tag);
-
-        if let Some(exchange) = &mut self.exchange {
-            exchange.owes_confirmation = false;
-        }
     }
 
     /// Appends a datagram that is only authenticated.

@@ -4,20 +4,7 @@
 
 use super::*;
 use crate::datagram::frame::Frame;
-use crate::datagram::header::{self, Header};
 use crate::datagram::sessions::exchange::Step;
-
-/// The ids of the keys with which a node has encrypted its datagrams, in order of use.
-fn key_ids(network: &TestNetwork, from: u32) -> Vec<[u8; 2]> {
-    let sent = network.recorded.iter().flatten().filter(|(sender, ..)| *sender == from);
-    let id = |(.., bytes): &(u32, u32, Vec<u8>)| match header::read(bytes).unwrap().header {
-        Header::Encrypted { key, .. } => Some(key.0),
-        _ => None,
-    };
-    let mut ids: Vec<_> = sent.filter_map(id).collect();
-    ids.dedup();
-    ids
-}
 
 /// Simultaneous hellos (handshake requests) create two sessions, and each end sends its data in a
 /// different one. An end must keep rekeying its session, although the peer sends only key exchange

@@ -2,7 +2,6 @@
 //! contains no keys.
 
 use super::*;
-use crate::datagram::header;
 use crate::datagram::sessions::noise::OPERATIONS;
 
 /// An outsider replays the datagrams of two nodes, both unchanged and sealed with a wrong key.
