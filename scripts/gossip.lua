@@ -65,6 +65,7 @@
 --
 -- Encryption. `gossip.kind && !gossip.key_initiation && !gossip.key_response` finds frames in clear text
 --   key_initiation, key_response  The Noise messages, with ephemeral and tag. An initiation also has required
+--                        and offers_aes. A response has choice if it chooses AES
 --   key_id               The keys of a datagram. It changes with each rekeying
 --   encrypted            The encrypted frames, unless there are none
 --
@@ -913,10 +914,32 @@ local function say_ack(ack)
   return ("acknowledges packets up to %s%s"):format(tostring(ack.largest.value), except)
 end
 
--- A byte of flags, of which only bit 0 has a meaning.
+-- Bit 0 of a byte of flags.
 local lowest_bit = leaf(function(abbr, name)
   return ProtoField.bool(abbr, name, 8, nil, 0x01)
 end, function(reader) return reader:byte() % 2 == 1 end, true)
+
+-- Bit 1 of the byte that was just read.
+local second_bit = {
+  declare = function(abbr, name) fields[abbr] = ProtoField.bool(abbr, label(name), 8, nil, 0x02) end,
+  read = function(part, reader)
+    part.from = reader.at - 1
+    part.value = reader.bytes:byte(reader.at) % 4 >= 2
+  end,
+  show = lowest_bit.show,
+}
+
+-- The encrypted payload of a key response. Only the choice of AES has one, of one byte before the tag.
+local cipher_choice = {
+  declare = raw(1).declare,
+  read = function(part, reader)
+    part.value = reader.upto - reader.at > 16
+    if part.value then reader:take(1) end
+  end,
+  show = function(part, tree, tvb, abbr)
+    if part.value then tree:add(fields[abbr], bytes_of(part, tvb)) end
+  end,
+}
 
 -- What a receipt says about its messages.
 local verdicts = { [0] = "does not store", [1] = "is stopping, and has", [2] = "keeps" }
@@ -1115,11 +1138,17 @@ local extensions = {
     { "ephemeral", raw(32) },
     { "tag", raw(16) },
     { "required", lowest_bit },
+    { "offers_aes", second_bit },
   }, function(e)
-    return "starts a key exchange" .. (e.required.value and ", and requires encryption" or "")
+    local offer = e.offers_aes.value and " with an offer of AES" or ""
+    return "starts a key exchange" .. offer .. (e.required.value and ", and requires encryption" or "")
   end),
-  [12] = extension_kind("key_response", { { "ephemeral", raw(32) }, { "tag", raw(16) } }, function()
-    return "answers a key exchange"
+  [12] = extension_kind("key_response", {
+    { "ephemeral", raw(32) },
+    { "choice", cipher_choice },
+    { "tag", raw(16) },
+  }, function(e)
+    return "answers a key exchange" .. (e.choice.value and ", and chooses AES" or "")
   end),
   [13] = extension_kind("custom_signal", {
     { "strategy", raw(4) },

@@ -513,6 +513,7 @@ impl Builder {
         let mut security = Security::default();
         security.encryption = self.encryption.unwrap_or(Encryption::default_on(listen.ip()));
         security.label.clone_from(&self.label);
+        security.has_fast_aes = has_fast_aes();
         security
     }
 
@@ -602,4 +603,18 @@ impl Builder {
 
 fn random<const N: usize>() -> Result<[u8; N], runtime::Error> {
     key::random().map_err(|error| runtime::Error::Io("get random bytes", error))
+}
+
+/// Whether this processor has the instructions with which `ring` computes AES-GCM.
+fn has_fast_aes() -> bool {
+    cfg_select! {
+        any(target_arch = "x86", target_arch = "x86_64") => {
+            is_x86_feature_detected!("aes") && is_x86_feature_detected!("pclmulqdq")
+        }
+        // This feature includes the carry-less multiplication.
+        all(target_arch = "aarch64", target_endian = "little") => {
+            std::arch::is_aarch64_feature_detected!("aes")
+        }
+        _ => false,
+    }
 }

@@ -43,6 +43,11 @@ pub struct Security {
     /// A shorter time exposes less traffic if a node's memory is read, and costs more CPU. The
     /// default is two minutes, as in WireGuard. Keys that are not replaced expire one minute later.
     pub rekey_after: Duration,
+    /// Whether the processor has instructions for AES-GCM. Two nodes that both say so encrypt with
+    /// AES-256-GCM, which is then faster than ChaCha20-Poly1305, and otherwise far slower. The default
+    /// is `false`. It describes the host, so it is not serialised.
+    #[serde(skip)]
+    pub has_fast_aes: bool,
 }
 
 /// An invalid [`Security`] value.
@@ -68,7 +73,12 @@ pub enum SecurityError {
 
 impl Default for Security {
     fn default() -> Self {
-        Self { encryption: Encryption::Off, label: None, rekey_after: Duration::from_secs(120) }
+        Self {
+            encryption: Encryption::Off,
+            label: None,
+            rekey_after: Duration::from_secs(120),
+            has_fast_aes: false,
+        }
     }
 }
 

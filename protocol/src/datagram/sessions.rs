@@ -57,6 +57,7 @@ mod loss;
 pub(crate) mod mismatch;
 #[cfg_attr(not(feature = "encryption"), path = "sessions/noise_absent.rs")]
 pub(crate) mod noise;
+pub(crate) mod noise_message;
 pub(crate) mod packing;
 mod replay_window;
 mod rtt;

@@ -10,6 +10,7 @@ use super::network::{KEY, MODES, TestNetwork, addr};
 use crate::datagram::header::{self, Header};
 use crate::{Encryption, Event, Key, Keys, NodeId, Notice, Security};
 
+mod ciphers;
 #[cfg(unix)]
 mod erasure;
 mod mismatch;
@@ -21,9 +22,11 @@ mod usage_limits;
 const SECOND: Duration = Duration::from_secs(1);
 const NEW_KEY: Key = Key([8; 32]);
 
-/// Sets a node's encryption mode and cluster label. The node rekeys every five seconds.
+/// Sets a node's encryption mode and cluster label. The node rekeys every five seconds. The first
+/// two nodes have AES, so a line of three uses both ciphers.
 fn secure(network: &mut TestNetwork, node: u32, encryption: Encryption, label: Option<&str>) {
-    let security = Security { encryption, label: label.map(String::from), rekey_after: SECOND * 5 };
+    let label = label.map(String::from);
+    let security = Security { encryption, label, rekey_after: SECOND * 5, has_fast_aes: node <= 2 };
     network.node(node).secure(&security, [node as u8; 32]).unwrap();
 }
 

@@ -22,16 +22,18 @@ fn fields_are_shown_and_filterable() {
     // A Noise handshake message: an ephemeral key of 32 bytes and a tag of 16.
     let message = format!("{} {}", "11".repeat(32), "22".repeat(16));
     // The extension kinds of the two steps. An initiation needs a byte of flags after the message,
-    // in which bit 0 means that the sender requires encryption.
+    // in which bit 0 means that the sender requires encryption, and bit 1 that it offers AES.
     let (initiation, response) = (11, 12);
     let step = |kind, flags| datagram(&extension(kind, &format!("{message} {flags}")));
     let cases = [
         (step(initiation, "01"), "starts a key exchange, and requires encryption"),
-        (step(initiation, "fe 00"), "starts a key exchange"),
+        (step(initiation, "fc 00"), "starts a key exchange"),
         (step(response, ""), "answers a key exchange"),
         (encrypted(0), "confirms a key exchange"),
         (encrypted(30), "sends 30 encrypted bytes"),
         (step(initiation, ""), "sends extension 11, which is skipped: it breaks off at byte 63"),
+        (step(initiation, "02"), "starts a key exchange with an offer of AES"),
+        (step(response, "33"), "answers a key exchange, and chooses AES"),
     ];
     let tshark = Pcap::of(cases.iter().map(|(bytes, _)| bytes)).into_tshark(lab.directory());
     assert_eq!(tshark.info(), cases.map(|(_, text)| format!("node 9 {text}")));
@@ -40,7 +42,9 @@ fn fields_are_shown_and_filterable() {
     assert_eq!(matching(&format!("gossip.form == 6 && {header}")), "4 5");
     assert_eq!(matching("len(gossip.encrypted) == 30 || gossip.malformed"), "5");
     assert_eq!(matching("gossip.key_initiation.required == 1"), "1");
-    assert_eq!(matching("gossip.key_response.ephemeral[0] == 11"), "3");
+    assert_eq!(matching("gossip.key_response.ephemeral[0] == 11"), "3 8");
+    assert_eq!(matching("gossip.key_initiation.offers_aes == 1"), "7");
+    assert_eq!(matching("gossip.key_response.choice && gossip.key_response.tag[15] == 33"), "8");
 }
 
 #[test]
@@ -53,6 +57,7 @@ fn encrypted_traffic_dissects_cleanly() {
     security.encryption = Encryption::Required;
     simulation.capture();
     for node in 1..=4 {
+        security.has_fast_aes = node <= 2;
         simulation.set_security(node, &security).unwrap();
         simulation.start(node);
     }

@@ -2,12 +2,13 @@
 
 use gossip_protocol::Security;
 
-use super::noise::{Handshake, MESSAGE_BYTES, documented};
+use super::noise::{Handshake, MESSAGE_BYTES, Transport, documented};
 use super::*;
 
 // The headers of the two key exchange frames: frame kind, extension kind and length.
 const INITIATION: &str = "17 0b 31";
 const RESPONSE: &str = "17 0c 30";
+const RESPONSE_WITH_AES: &str = "17 0c 31";
 
 impl Fixture {
     /// Sets the encryption mode of a node that has not run yet. Unless the mode is `Off`, both
@@ -27,6 +28,15 @@ impl Fixture {
         self.node.secure(&security, entropy).unwrap();
     }
 
+    /// A node that requires encryption, and has the instructions for AES.
+    fn with_aes() -> Self {
+        let (mut fixture, mut security) = (Self::new(), Security::default());
+        security.encryption = Encryption::Required;
+        security.has_fast_aes = true;
+        fixture.node.secure(&security, [1; 32]).unwrap();
+        fixture
+    }
+
     /// Runs a key exchange that the peer `node` initiates.
     fn initiate(&mut self, node: u32) {
         let mut handshake = Handshake::initiator(&self.peers[&node].session.key);
@@ -40,7 +50,11 @@ impl Fixture {
 
     /// Makes the peer `node` encrypt with the keys of this completed key exchange.
     fn use_keys(&mut self, node: u32, handshake: Handshake) {
-        self.peers.get_mut(&node).unwrap().session.transport = Some(Arc::new(handshake.finish()));
+        self.use_transport(node, handshake.finish());
+    }
+
+    fn use_transport(&mut self, node: u32, transport: Transport) {
+        self.peers.get_mut(&node).unwrap().session.transport = Some(Arc::new(transport));
     }
 
     /// Like [`Fixture::feed`], but unencrypted even after a key exchange.
@@ -82,6 +96,48 @@ fn initiates_and_confirms_key_exchange() {
         assert_eq!(fixture.feed_clear(8, &response), [(addr(8), Vec::new())]);
         assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
         assert_eq!(fixture.forms_sent(), [FORM_ENCRYPTED]);
+    }
+}
+
+/// Node 8 offers AES. Node 10 makes no offer, like release 0.2.0.
+#[test]
+fn chooses_aes_if_offered_and_relays_between_ciphers() {
+    let mut fixture = Fixture::with_aes();
+    let mut handshake = Handshake::initiator(&fixture.peers[&8].session.key);
+    let flags = [3]; // requires encryption, and offers AES
+    let initiation = [&hex(INITIATION)[..], &handshake.write(), &flags].concat();
+    let (_, response) = fixture.feed_clear(8, &initiation).pop().unwrap();
+    let prefix = hex(documented(RESPONSE_WITH_AES));
+    handshake.read_choice_of_aes(response.strip_prefix(&prefix[..]).unwrap());
+    fixture.use_transport(8, handshake.finish_with_aes());
+    fixture.initiate(10);
+
+    let mut fixture = fixture.joined();
+    assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
+    assert_eq!(fixture.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
+}
+
+/// Release 0.2.0 ignores the offer, and answers without a choice.
+#[test]
+fn offers_aes_and_follows_the_response() {
+    for chooses_aes in [true, false] {
+        let mut fixture = Fixture::with_aes();
+        let (_, initiation) = fixture.feed(8, PROBE).pop().unwrap();
+        let body = initiation.strip_prefix(&hex(INITIATION)[..]).unwrap();
+        assert_eq!(body[MESSAGE_BYTES..], [3]);
+
+        let mut handshake = Handshake::responder(&fixture.peers[&8].session.key);
+        handshake.read(&body[..MESSAGE_BYTES]);
+        let (response, transport) = if chooses_aes {
+            let message = handshake.write_choice_of_aes();
+            ([&hex(RESPONSE_WITH_AES)[..], &message].concat(), handshake.finish_with_aes())
+        } else {
+            ([&hex(RESPONSE)[..], &handshake.write()].concat(), handshake.finish())
+        };
+        fixture.use_transport(8, transport);
+
+        assert_eq!(fixture.feed_clear(8, &response), [(addr(8), Vec::new())]);
+        assert_eq!(fixture.feed(8, PROBE), [(addr(8), hex(ANSWER))]);
     }
 }
 

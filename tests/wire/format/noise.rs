@@ -7,6 +7,7 @@ use gossip_protocol::testing::snow::resolvers::{
 };
 use gossip_protocol::testing::snow::types::{Cipher, Dh, Hash, Random};
 use gossip_protocol::testing::snow::{Builder, Error, HandshakeState, StatelessTransportState};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
 use super::examples_shown;
 
@@ -31,7 +32,13 @@ pub(super) struct Handshake(HandshakeState);
 #[derive(Debug)]
 pub(super) struct Transport {
     pub(super) id: [u8; 2],
-    state: StatelessTransportState,
+    keys: Keys,
+}
+
+#[derive(Debug)]
+enum Keys {
+    ChaCha(StatelessTransportState),
+    Aes { sending: [u8; 32], receiving: [u8; 32] },
 }
 
 impl Handshake {
@@ -68,23 +75,67 @@ impl Handshake {
 
     pub(super) fn finish(self) -> Transport {
         let id = *self.0.get_handshake_hash().first_chunk().unwrap();
-        Transport { id, state: self.0.into_stateless_transport_mode().unwrap() }
+        Transport { id, keys: Keys::ChaCha(self.0.into_stateless_transport_mode().unwrap()) }
+    }
+
+    /// Returns a response that chooses AES-256-GCM.
+    pub(super) fn write_choice_of_aes(&mut self) -> [u8; MESSAGE_BYTES + 1] {
+        let mut message = [0; MESSAGE_BYTES + 1];
+        assert_eq!(self.0.write_message(&[1], &mut message), Ok(MESSAGE_BYTES + 1));
+        message
+    }
+
+    pub(super) fn read_choice_of_aes(&mut self, message: &[u8]) {
+        let mut payload = [0];
+        assert_eq!((self.0.read_message(message, &mut payload), payload), (Ok(1), [1]));
+    }
+
+    pub(super) fn finish_with_aes(mut self) -> Transport {
+        let id = *self.0.get_handshake_hash().first_chunk().unwrap();
+        let (first, second) = self.0.dangerously_get_raw_split();
+        let (sending, receiving) =
+            if self.0.is_initiator() { (first, second) } else { (second, first) };
+        Transport { id, keys: Keys::Aes { sending, receiving } }
     }
 }
 
 impl Transport {
     /// Returns the encrypted frames and the tag.
     pub(super) fn encrypt(&self, counter: u64, frames: &[u8]) -> Vec<u8> {
-        let mut message = vec![0; frames.len() + TAG_BYTES];
-        self.state.write_message(counter, frames, &mut message).unwrap();
-        message
+        match &self.keys {
+            Keys::ChaCha(state) => {
+                let mut message = vec![0; frames.len() + TAG_BYTES];
+                state.write_message(counter, frames, &mut message).unwrap();
+                message
+            }
+            Keys::Aes { sending, .. } => {
+                let (key, nonce) = aes(sending, counter);
+                let mut message = frames.to_vec();
+                key.seal_in_place_append_tag(nonce, Aad::empty(), &mut message).unwrap();
+                message
+            }
+        }
     }
 
     pub(super) fn decrypt(&self, counter: u64, message: &[u8]) -> Vec<u8> {
-        let mut frames = vec![0; message.len() - TAG_BYTES];
-        self.state.read_message(counter, message, &mut frames).unwrap();
-        frames
+        match &self.keys {
+            Keys::ChaCha(state) => {
+                let mut frames = vec![0; message.len() - TAG_BYTES];
+                state.read_message(counter, message, &mut frames).unwrap();
+                frames
+            }
+            Keys::Aes { receiving, .. } => {
+                let (key, nonce) = aes(receiving, counter);
+                key.open_in_place(nonce, Aad::empty(), &mut message.to_vec()).unwrap().to_vec()
+            }
+        }
     }
+}
+
+fn aes(key: &[u8; 32], counter: u64) -> (LessSafeKey, Nonce) {
+    let nonce = [&[0; 4][..], &counter.to_be_bytes()].concat();
+    let nonce = Nonce::try_assume_unique_for_key(&nonce).unwrap();
+    (LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).unwrap()), nonce)
 }
 
 /// A resolver that supplies only an RNG, with fixed output, because snow is built without one.

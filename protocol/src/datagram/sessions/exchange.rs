@@ -10,6 +10,10 @@
 //! keep the previous keys for datagrams that are still in flight. In *transitional* mode, a node
 //! sends clear text until it has keys.
 //!
+//! An initiation offers AES if its sender has the instructions, and the response chooses it if the
+//! responder has them too. The session's tag covers both, so nobody on the path can change the
+//! [`Cipher`]. Release 0.2.0 ignores the offer.
+//!
 //! The session's counter is the AEAD nonce. No nonce is reused with a key, because the counter
 //! never decreases and keys never leave their session.
 //!
@@ -26,7 +30,8 @@
 use std::time::Duration;
 
 use super::keyring::{DERIVATION_STACK_BYTES, Keyring, derive};
-use super::noise::{self, Ciphers, Initiator, Message};
+use super::noise::{self, Ciphers, Initiator};
+use super::noise_message::{Cipher, Message, Response};
 use crate::config::{Encryption, Wiped, scrubbed};
 use crate::datagram::codec;
 use crate::datagram::frame::Frame;
@@ -39,6 +44,9 @@ const EXTENSION_FRAME: u32 = 23;
 /// The extension kinds of the two messages.
 pub(crate) const INITIATION: u32 = 11;
 pub(crate) const RESPONSE: u32 = 12;
+/// The flags of an initiation.
+const REQUIRES_ENCRYPTION: u8 = 1;
+const OFFERS_AES: u8 = 2;
 
 /// The minimum interval between initiations if encryption is required, so that frames wait for the
 /// keys.
@@ -77,8 +85,9 @@ pub(crate) enum Step {
         message: Message,
         /// Whether the initiator requires encryption.
         is_required: bool,
+        offers_aes: bool,
     },
-    Response(Message),
+    Response(Response),
     /// An encrypted datagram without frames, which shows that the initiator has the keys.
     Confirmation,
 }
@@ -89,11 +98,14 @@ impl Step {
         match *frames {
             [Frame::Extension { kind: INITIATION, body }] => {
                 let (message, rest) = body.split_first_chunk()?;
-                Some(Self::Initiation { message: *message, is_required: rest.first()? & 1 == 1 })
+                let flags = rest.first()?;
+                Some(Self::Initiation {
+                    message: *message,
+                    is_required: flags & REQUIRES_ENCRYPTION != 0,
+                    offers_aes: flags & OFFERS_AES != 0,
+                })
             }
-            [Frame::Extension { kind: RESPONSE, body }] => {
-                Some(Self::Response(*body.first_chunk()?))
-            }
+            [Frame::Extension { kind: RESPONSE, body }] => Response::of(body).map(Self::Response),
             _ => None,
         }
     }
@@ -108,10 +120,12 @@ impl Step {
     /// Returns the kind and the body of its frame.
     pub(super) fn encode(&self) -> Option<(u32, Vec<u8>)> {
         match self {
-            Self::Initiation { message, is_required } => {
-                Some((INITIATION, [&message[..], &[u8::from(*is_required)]].concat()))
+            Self::Initiation { message, is_required, offers_aes } => {
+                let flags = (u8::from(*is_required) * REQUIRES_ENCRYPTION)
+                    | (u8::from(*offers_aes) * OFFERS_AES);
+                Some((INITIATION, [&message[..], &[flags]].concat()))
             }
-            Self::Response(message) => Some((RESPONSE, message.to_vec())),
+            Self::Response(response) => Some((RESPONSE, response.as_bytes().to_vec())),
             Self::Confirmation => None,
         }
     }
@@ -126,7 +140,7 @@ struct Generation {
     ciphers: Box<Ciphers>,
     /// The initiation and the response. Only the responder keeps them, to recognise a retransmitted
     /// initiation and resend the response.
-    messages: Option<(Message, Message)>,
+    messages: Option<(Message, Response)>,
     /// Whether the peer is known to have the keys.
     is_confirmed: bool,
     created_at: Monotonic,
@@ -281,7 +295,8 @@ impl Exchange {
             })?;
             self.pending = Some(Pending { initiator, message, created_at: now });
         }
-        self.pending.as_ref().map(|it| Step::Initiation { message: it.message, is_required })
+        let message = self.pending.as_ref()?.message;
+        Some(Step::Initiation { message, is_required, offers_aes: ring.security.has_fast_aes })
     }
 
     /// Handles a step of the peer, and returns the reply.
@@ -293,7 +308,7 @@ impl Exchange {
         ring: &mut Keyring,
     ) -> Option<Step> {
         match step {
-            Step::Initiation { message, .. } => {
+            Step::Initiation { message, offers_aes, .. } => {
                 // A retransmitted initiation gets the same response, until the keys are confirmed.
                 for earlier in &mut self.generations {
                     if let Some((initiation, response)) = earlier.messages
@@ -304,8 +319,10 @@ impl Exchange {
                     }
                 }
 
+                let is_aes_fast = offers_aes && ring.security.has_fast_aes;
+                let cipher = if is_aes_fast { Cipher::Aes } else { Cipher::ChaCha };
                 let (ciphers, response) = scrubbed::<DERIVATION_STACK_BYTES, _>(|| {
-                    noise::respond(&psk(key), ring.draw_secret(), &message)
+                    noise::respond(&psk(key), ring.draw_secret(), &message, cipher)
                 })?;
                 self.add(now, ciphers, Some((message, response)));
                 // Postpone our own initiation, which would not finish sooner than this exchange.
@@ -313,6 +330,11 @@ impl Exchange {
                 Some(Step::Response(response))
             }
             Step::Response(response) => {
+                // The peer must not choose what was not offered.
+                if response.cipher() == Cipher::Aes && !ring.security.has_fast_aes {
+                    return None;
+                }
+
                 let initiator = &self.pending.as_ref()?.initiator;
                 let ciphers =
                     scrubbed::<DERIVATION_STACK_BYTES, _>(|| initiator.finish(&response))?;
@@ -332,7 +354,12 @@ impl Exchange {
     /// Adds a generation. At the limit, it replaces the oldest that neither end sends with.
     /// `messages` is `None` for the initiator, to which the response has already proved that the
     /// peer has the keys.
-    fn add(&mut self, now: Monotonic, ciphers: Box<Ciphers>, messages: Option<(Message, Message)>) {
+    fn add(
+        &mut self,
+        now: Monotonic,
+        ciphers: Box<Ciphers>,
+        messages: Option<(Message, Response)>,
+    ) {
         let current = [self.sending, self.receiving];
         if self.generations.len() >= GENERATIONS_MAX
             && let Some(oldest) =
@@ -460,6 +487,17 @@ mod tests {
         assert_ne!(second, first);
         assert_eq!(ours.on_step(30, theirs.on_step(30, first)), None);
         assert_eq!(ours.on_step(30, theirs.on_step(30, second)), Some(Step::Confirmation));
+    }
+
+    #[test]
+    fn refuses_a_cipher_that_was_not_offered() {
+        let (mut ours, mut theirs) = (End::new(2), End::new(3));
+        theirs.ring.security.has_fast_aes = true;
+        let Some(Step::Initiation { message, is_required, .. }) = ours.poll(0) else { panic!() };
+
+        let altered = Step::Initiation { message, is_required, offers_aes: true };
+        assert_eq!(ours.on_step(0, theirs.on_step(0, Some(altered))), None);
+        assert!(ours.exchange.ciphers().is_none());
     }
 
     #[test]

@@ -4,14 +4,19 @@
 //! chaining key, is therefore kept only on the stack, which the caller erases after each step of a
 //! handshake. Whatever `snow` keeps on the heap is in types from this file, which zero themselves.
 //!
-//! `ring`, which has the cipher, does not zero its keys either. Its copy of a key is made for one
-//! datagram, on the stack, which is erased in the same way.
+//! The handshake always uses ChaCha20-Poly1305. Datagrams do too, unless the initiator offers
+//! AES-256-GCM and the responder chooses it. That choice is the payload of the response, so the two
+//! ends cannot disagree about it, and no key is ever used with both ciphers.
+//!
+//! `ring`, which has the ciphers, does not zero its keys either. Its copy of a ChaCha20 key is made
+//! for one datagram, on the stack, which is erased in the same way. Expanding an AES key takes too
+//! long for that, so the result is kept in [`Schedules`].
 //!
 //! A `Wiped` is a 32-byte `Key` that is zeroed on drop, so `.0.0` is its bytes.
 //!
 //! | Secret | Erased |
 //! |---|---|
-//! | Encryption keys | Three minutes after their handshake, or 30 s after their last use once replaced |
+//! | Encryption keys and their schedules | Three minutes after their handshake, or 30 s after their last use once replaced |
 //! | An ephemeral key | When its handshake completes, or after 30 s without a response |
 //! | Chaining keys and the X25519 result | Before the call that computes them returns |
 //! | The seed of ephemeral keys | Replaced by its hash for each key, so it cannot reproduce earlier ones |
@@ -23,16 +28,17 @@
 //! and the stack for these secrets.
 
 use blake2::{Blake2s256, Digest};
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use ring::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use snow::params::{CipherChoice, DHChoice, HashChoice};
 use snow::resolvers::CryptoResolver;
-use snow::types::{Cipher, Dh, Hash, Random};
+use snow::types::{self, Dh, Hash, Random};
 use snow::{Builder, Error, HandshakeState};
 use x25519_dalek::{PublicKey, StaticSecret};
-use zeroize::Zeroizing;
+use zeroize::{Zeroize, Zeroizing};
 
 #[cfg(test)]
 pub(crate) use self::tests::{OPERATIONS, SECRETS};
+use super::noise_message::{Cipher, Message, Response};
 use crate::config::{Key, Wiped, scrubbed};
 use crate::datagram::header::{KeyId, TAG_BYTES};
 
@@ -41,9 +47,8 @@ const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 const PROLOGUE: &[u8] = b"gossip-network 2026 key exchange v1";
 /// The bytes of stack that are erased after encrypting or decrypting a datagram.
 const AEAD_STACK_BYTES: usize = 4 << 10;
-
-/// Either message of the handshake: an ephemeral public key, and the tag of an empty payload.
-pub(crate) type Message = [u8; 48];
+/// The payload of a response that chooses AES-256-GCM. Any other message has none.
+const CHOOSES_AES: [u8; 1] = [1];
 
 /// A handshake that waits for its response. It keeps only the pre-shared key and the ephemeral
 /// secret, in that order, and recomputes `snow`'s state from them when the response arrives.
@@ -54,6 +59,27 @@ pub(crate) struct Ciphers {
     pub(crate) id: KeyId,
     sending: Wiped,
     receiving: Wiped,
+    schedules: Schedules,
+}
+
+/// The expanded AES keys for sending and for receiving. It is empty for ChaCha20.
+///
+/// `ring`'s keys are opaque. A `Vec` can still zero them without unsafe code, as its spare capacity.
+#[derive(Default)]
+struct Schedules(Vec<LessSafeKey>);
+
+impl Schedules {
+    fn of(keys: [&Wiped; 2]) -> Self {
+        let expand = |key: &Wiped| UnboundKey::new(&AES_256_GCM, &key.0.0);
+        Self(keys.map(|key| LessSafeKey::new(expand(key).expect("a key has 32 bytes"))).into())
+    }
+}
+
+impl Drop for Schedules {
+    fn drop(&mut self) {
+        self.0.clear();
+        self.0.spare_capacity_mut().zeroize();
+    }
 }
 
 impl Initiator {
@@ -65,31 +91,38 @@ impl Initiator {
     }
 
     /// Returns `None` if `response` does not answer this handshake.
-    pub(crate) fn finish(&self, response: &Message) -> Option<Box<Ciphers>> {
+    pub(crate) fn finish(&self, response: &Response) -> Option<Box<Ciphers>> {
         let (mut state, _) = self.begin()?;
-        state.read_message(response, &mut []).ok()?;
-        Ciphers::of(&mut state)
+        let mut payload = [0; CHOOSES_AES.len()];
+        let length = state.read_message(response.as_bytes(), &mut payload).ok()?;
+
+        let is_known = length == 0 || payload == CHOOSES_AES;
+        is_known.then(|| Ciphers::of(&mut state, response.cipher()))?
     }
 
     /// Computes `snow`'s state and the first message. Every call gives the same result.
     fn begin(&self) -> Option<(HandshakeState, Message)> {
         let (psk, secret) = &*self.0;
         let mut state = builder(PROLOGUE, psk, secret.clone())?.build_initiator().ok()?;
-        let message = write(&mut state)?;
+        let message = write(&mut state, &[])?;
         Some((state, message))
     }
 }
 
-/// Answers the first message of a handshake.
+/// Answers the first message of a handshake, and chooses `cipher` for the datagrams.
 pub(crate) fn respond(
     psk: &Wiped,
     secret: Wiped,
     first: &Message,
-) -> Option<(Box<Ciphers>, Message)> {
+    cipher: Cipher,
+) -> Option<(Box<Ciphers>, Response)> {
     let mut state = builder(PROLOGUE, psk, secret)?.build_responder().ok()?;
     state.read_message(first, &mut []).ok()?;
-    let response = write(&mut state)?;
-    Some((Ciphers::of(&mut state)?, response))
+    let response = match cipher {
+        Cipher::ChaCha => Response::ChaCha(write(&mut state, &[])?),
+        Cipher::Aes => Response::Aes(write(&mut state, &CHOOSES_AES)?),
+    };
+    Some((Ciphers::of(&mut state, cipher)?, response))
 }
 
 fn builder<'a>(prologue: &'a [u8], psk: &'a Wiped, secret: Wiped) -> Option<Builder<'a>> {
@@ -97,31 +130,41 @@ fn builder<'a>(prologue: &'a [u8], psk: &'a Wiped, secret: Wiped) -> Option<Buil
     builder.prologue(prologue).ok()?.psk(0, &psk.0.0).ok()
 }
 
-fn write(state: &mut HandshakeState) -> Option<Message> {
-    let mut message = [0; size_of::<Message>()];
-    (state.write_message(&[], &mut message).ok()? == message.len()).then_some(message)
+fn write<const BYTES: usize>(state: &mut HandshakeState, payload: &[u8]) -> Option<[u8; BYTES]> {
+    let mut message = [0; BYTES];
+    (state.write_message(payload, &mut message).ok()? == message.len()).then_some(message)
 }
 
 impl Ciphers {
     /// Extracts the keys from `snow`, whose transport mode neither encrypts in place nor zeroes
     /// keys.
-    fn of(state: &mut HandshakeState) -> Option<Box<Self>> {
+    fn of(state: &mut HandshakeState, cipher: Cipher) -> Option<Box<Self>> {
         let id = KeyId(*state.get_handshake_hash().first_chunk()?);
         let keys = Zeroizing::new(state.dangerously_get_raw_split());
         let [first, second] = [&keys.0, &keys.1].map(|key| Wiped(Key(*key)));
         let (sending, receiving) =
             if state.is_initiator() { (first, second) } else { (second, first) };
-        Some(Box::new(Self { id, sending, receiving }))
+        let schedules = match cipher {
+            Cipher::ChaCha => Schedules::default(),
+            Cipher::Aes => Schedules::of([&sending, &receiving]),
+        };
+        Some(Box::new(Self { id, sending, receiving, schedules }))
     }
 
     /// Encrypts `frames` in place and returns the tag. No counter may be used twice.
     pub(crate) fn encrypt(&self, counter: u64, frames: &mut [u8]) -> [u8; TAG_BYTES] {
-        scrubbed::<AEAD_STACK_BYTES, _>(|| encrypt(&self.sending, counter, &[], frames))
+        scrubbed::<AEAD_STACK_BYTES, _>(|| match &self.schedules.0[..] {
+            [sending, _] => encrypt(sending, counter, &[], frames),
+            _ => encrypt(&chacha(&self.sending), counter, &[], frames),
+        })
     }
 
     /// Decrypts `frames` in place if the tag is valid.
     pub(crate) fn decrypt(&self, counter: u64, frames: &mut [u8], tag: &[u8; TAG_BYTES]) -> bool {
-        scrubbed::<AEAD_STACK_BYTES, _>(|| decrypt(&self.receiving, counter, &[], frames, tag))
+        scrubbed::<AEAD_STACK_BYTES, _>(|| match &self.schedules.0[..] {
+            [_, receiving] => decrypt(receiving, counter, &[], frames, tag),
+            _ => decrypt(&chacha(&self.receiving), counter, &[], frames, tag),
+        })
     }
 
     /// Returns the ciphers of the other end, and a hash of the key with which this end sends.
@@ -129,36 +172,39 @@ impl Ciphers {
     pub(crate) fn mirrored(&self) -> (Self, [u8; 32]) {
         let sending = self.receiving.clone();
         let receiving = self.sending.clone();
-        (Self { id: self.id, sending, receiving }, blake3::hash(&self.sending.0.0).into())
+        let schedules = Schedules(self.schedules.0.iter().rev().cloned().collect());
+        let hash = blake3::hash(&self.sending.0.0).into();
+        (Self { id: self.id, sending, receiving, schedules }, hash)
     }
 }
 
-fn encrypt(key: &Wiped, counter: u64, associated: &[u8], text: &mut [u8]) -> [u8; TAG_BYTES] {
-    let tag = aead(key).seal_in_place_separate_tag(nonce(counter), Aad::from(associated), text);
+fn encrypt(key: &LessSafeKey, counter: u64, associated: &[u8], text: &mut [u8]) -> [u8; TAG_BYTES] {
+    let tag = key.seal_in_place_separate_tag(nonce(key, counter), Aad::from(associated), text);
     let tag = tag.expect("a datagram is far shorter than the cipher's limit");
-    tag.as_ref().try_into().expect("a Poly1305 tag has 16 bytes")
+    tag.as_ref().try_into().expect("a tag has 16 bytes")
 }
 
 fn decrypt(
-    key: &Wiped,
+    key: &LessSafeKey,
     counter: u64,
     associated: &[u8],
     text: &mut [u8],
     tag: &[u8; TAG_BYTES],
 ) -> bool {
-    let (nonce, associated) = (nonce(counter), Aad::from(associated));
-    aead(key).open_in_place_separate_tag(nonce, associated, (*tag).into(), text, 0..).is_ok()
+    let (nonce, associated) = (nonce(key, counter), Aad::from(associated));
+    key.open_in_place_separate_tag(nonce, associated, (*tag).into(), text, 0..).is_ok()
 }
 
 /// "Less safe" means that the caller chooses the nonces.
-fn aead(key: &Wiped) -> LessSafeKey {
+fn chacha(key: &Wiped) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key.0.0).expect("a key has 32 bytes"))
 }
 
-/// The Noise encoding: 32 zero bits, then the counter in little-endian order.
-fn nonce(counter: u64) -> Nonce {
+/// The Noise encoding: 32 zero bits, then the counter, big-endian for AES and else little-endian.
+fn nonce(key: &LessSafeKey, counter: u64) -> Nonce {
+    let is_aes = *key.algorithm() == AES_256_GCM;
     let mut nonce = [0; 12];
-    nonce[4..].copy_from_slice(&counter.to_le_bytes());
+    nonce[4..].copy_from_slice(&if is_aes { counter.to_be_bytes() } else { counter.to_le_bytes() });
     Nonce::assume_unique_for_key(nonce)
 }
 
@@ -180,7 +226,7 @@ impl CryptoResolver for Primitives {
         (*choice == HashChoice::Blake2s).then(|| Box::new(Blake2s::default()) as _)
     }
 
-    fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
+    fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn types::Cipher>> {
         (*choice == CipherChoice::ChaChaPoly)
             .then(|| Box::new(ChaChaPoly(Wiped(Key([0; 32])))) as _)
     }
@@ -190,7 +236,7 @@ impl CryptoResolver for Primitives {
 struct ChaChaPoly(Wiped);
 
 /// `snow` checks that the output buffers are long enough.
-impl Cipher for ChaChaPoly {
+impl types::Cipher for ChaChaPoly {
     fn name(&self) -> &'static str {
         "ChaChaPoly"
     }
@@ -205,7 +251,7 @@ impl Cipher for ChaChaPoly {
     fn encrypt(&self, counter: u64, associated: &[u8], plaintext: &[u8], out: &mut [u8]) -> usize {
         let (text, tag) = out[..plaintext.len() + TAG_BYTES].split_at_mut(plaintext.len());
         text.copy_from_slice(plaintext);
-        tag.copy_from_slice(&encrypt(&self.0, counter, associated, text));
+        tag.copy_from_slice(&encrypt(&chacha(&self.0), counter, associated, text));
         plaintext.len() + TAG_BYTES
     }
 
@@ -219,7 +265,8 @@ impl Cipher for ChaChaPoly {
         let (text, tag) = sealed.split_last_chunk().ok_or(Error::Decrypt)?;
         let out = &mut out[..text.len()];
         out.copy_from_slice(text);
-        decrypt(&self.0, counter, associated, out, tag).then_some(text.len()).ok_or(Error::Decrypt)
+        let is_valid = decrypt(&chacha(&self.0), counter, associated, out, tag);
+        is_valid.then_some(text.len()).ok_or(Error::Decrypt)
     }
 }
 
@@ -398,7 +445,7 @@ mod tests {
         assert!(ends.iter().all(|end| end.get_handshake_hash() == hash));
 
         // The rest are transport messages, which go through our own ciphers.
-        let ends = ends.map(|mut end| Ciphers::of(&mut end).unwrap());
+        let ends = ends.map(|mut end| Ciphers::of(&mut end, Cipher::ChaCha).unwrap());
         for (index, (payload, ciphertext)) in messages[2..].iter().enumerate() {
             let (from, counter, mut text) = (index % 2, index as u64 / 2, payload.clone());
             let tag = ends[from].encrypt(counter, &mut text);
@@ -407,21 +454,47 @@ mod tests {
         }
     }
 
+    fn key(byte: u8) -> Wiped {
+        Wiped(Key([byte; 32]))
+    }
+
     #[test]
     fn handshake_survives_invalid_response() {
-        let key = |byte| Wiped(Key([byte; 32]));
-        let (initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
-        assert!(respond(&key(9), key(3), &first).is_none(), "another pre-shared key");
-        let (theirs, response) = respond(&key(1), key(3), &first).unwrap();
-        for index in [0, 47] {
-            let mut wrong = response;
-            wrong[index] ^= 1;
-            assert!(initiator.finish(&wrong).is_none());
+        for cipher in [Cipher::ChaCha, Cipher::Aes] {
+            let (initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
+            let finish = |bytes: &[u8]| initiator.finish(&Response::of(bytes).unwrap());
+            assert!(respond(&key(9), key(3), &first, cipher).is_none(), "another pre-shared key");
+            let (theirs, response) = respond(&key(1), key(3), &first, cipher).unwrap();
+            let response = response.as_bytes();
+            for index in [0, 32, response.len() - 1] {
+                let mut wrong = response.to_vec();
+                wrong[index] ^= 1;
+                assert!(finish(&wrong).is_none());
+            }
+            assert!(finish(&[0; 48]).is_none(), "a point of low order");
+            let (ours, mut frames) = (finish(response).unwrap(), *b"banana");
+            let tag = ours.encrypt(7, &mut frames);
+            assert!(!ours.decrypt(7, &mut frames.clone(), &tag), "each direction has its own key");
+            assert!(theirs.decrypt(7, &mut frames, &tag) && frames == *b"banana");
         }
-        assert!(initiator.finish(&[0; 48]).is_none(), "a point of low order");
-        let (ours, mut frames) = (initiator.finish(&response).unwrap(), *b"banana");
-        let tag = ours.encrypt(7, &mut frames);
-        assert!(!ours.decrypt(7, &mut frames.clone(), &tag), "each direction has its own key");
-        assert!(theirs.decrypt(7, &mut frames, &tag) && frames == *b"banana");
+    }
+
+    #[test]
+    fn choice_of_cipher_cannot_be_added_removed_or_unknown() {
+        let (initiator, first) = Initiator::new(&key(1), key(2)).unwrap();
+        let response = |cipher| respond(&key(1), key(3), &first, cipher).unwrap().1;
+
+        let mut added = response(Cipher::ChaCha).as_bytes().to_vec();
+        let mut removed = response(Cipher::Aes).as_bytes().to_vec();
+        added.insert(32, removed.remove(32));
+
+        let psk = key(1);
+        let mut state = builder(PROLOGUE, &psk, key(3)).unwrap().build_responder().unwrap();
+        state.read_message(&first, &mut []).unwrap();
+        let unknown = write::<49>(&mut state, &[2]).unwrap().to_vec();
+
+        for bytes in [added, removed, unknown] {
+            assert!(initiator.finish(&Response::of(&bytes).unwrap()).is_none());
+        }
     }
 }

@@ -3,10 +3,9 @@
 
 use std::convert::Infallible;
 
+use super::noise_message::{Cipher, Message, Response};
 use crate::config::Wiped;
 use crate::datagram::header::{KeyId, TAG_BYTES};
-
-pub(crate) type Message = [u8; 48];
 
 pub(crate) struct Initiator(Infallible);
 
@@ -20,12 +19,17 @@ impl Initiator {
         None
     }
 
-    pub(crate) fn finish(&self, _: &Message) -> Option<Box<Ciphers>> {
+    pub(crate) fn finish(&self, _: &Response) -> Option<Box<Ciphers>> {
         match self.0 {}
     }
 }
 
-pub(crate) fn respond(_: &Wiped, _: Wiped, _: &Message) -> Option<(Box<Ciphers>, Message)> {
+pub(crate) fn respond(
+    _: &Wiped,
+    _: Wiped,
+    _: &Message,
+    _: Cipher,
+) -> Option<(Box<Ciphers>, Response)> {
     None
 }
 

@@ -79,14 +79,27 @@ mod tests {
         }
     }
 
+    /// The ciphers share a test, because each search copies the secrets that the other looks for.
     #[test]
     #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn no_secret_outlives_a_dead_peer() {
+        for has_fast_aes in [false, true] {
+            assert_erased_after_peer_dies(has_fast_aes);
+        }
+    }
+
+    /// An AES schedule begins with its key, so the search finds schedules too.
+    fn assert_erased_after_peer_dies(has_fast_aes: bool) {
         let mut network = TestNetwork::with_links(2, &[(1, 2)]);
         // Other tests may run in this process. A label and entropy that none of them uses keep
         // their secrets different from these.
         let label = Some("erasure".into());
-        let security = Security { encryption: Encryption::Required, label, ..Security::default() };
+        let security = Security {
+            encryption: Encryption::Required,
+            label,
+            has_fast_aes,
+            ..Security::default()
+        };
         let entropy = |node: u32| [200 + node as u8; 32];
         let nonce = network.node(1).fx.config.start.nonce;
         // Record the first secret of each node, the seed that it derives from its entropy.

@@ -10,7 +10,10 @@ use crate::datagram::sessions::exchange::{
 
 /// Two nodes that share one session, and have used its first keys. No rekeying is due by age.
 fn pair() -> TestNetwork {
-    let mut network = TestNetwork::with_links(2, &[(1, 2)]).secured(Encryption::Required);
+    let mut network = TestNetwork::with_links(2, &[(1, 2)]);
+    let security =
+        Security { encryption: Encryption::Required, has_fast_aes: true, ..Security::default() };
+    (1..=2).for_each(|node| network.node(node).secure(&security, [node as u8; 32]).unwrap());
     stream(&mut network, SECOND / 10);
     network.recorded = Some(Vec::new());
     network

@@ -82,14 +82,17 @@ impl End {
         config.neighbours = vec![peer(1 - index)];
         // If both nodes have this launch id, they begin with a session and need no handshake.
         config.launch = (incarnation == 1 && input.flag()).then_some([5; 16]);
-        let encryption = match input.below(8) {
+        let mode = input.below(8);
+        let encryption = match mode {
             0..5 => Encryption::Required,
             5..7 => Encryption::Transitional,
             _ => Encryption::Off,
         };
+        // Either mode that encrypts comes with and without AES.
+        let has_fast_aes = !matches!(mode, 0 | 5);
         let rekey_after = Duration::from_secs([1, 3, 120][usize::from(input.below(3))]);
         let mut node = Node::new(&config, now);
-        node.secure(&Security { encryption, label: None, rekey_after }, [0; 32])
+        node.secure(&Security { encryption, label: None, rekey_after, has_fast_aes }, [0; 32])
             .expect("the options are valid");
         Self { node, encryption, delivered: BTreeSet::new() }
     }
