@@ -1,6 +1,5 @@
 //! Payloads on their way from a caller to the socket loop.
 
-use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,7 +20,6 @@ pub struct Payloads {
 #[derive(Clone)]
 enum Source {
     One(Buffer),
-    Many(Arc<Vec<Vec<u8>>>),
     Slices(Buffer, Arc<Vec<Range<usize>>>),
 }
 
@@ -37,9 +35,21 @@ impl Payloads {
         Self { source: Source::One(Arc::new(payload)), indexes: 0..1 }
     }
 
-    pub(crate) fn many(payloads: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Self {
-        let payloads = Vec::from_iter(payloads.into_iter().map(Into::into));
-        Self { indexes: 0..payloads.len(), source: Source::Many(Arc::new(payloads)) }
+    /// Copies payloads into one buffer.
+    pub(crate) fn many(payloads: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
+        let payloads = Vec::from_iter(payloads);
+        let mut buffer = Vec::with_capacity(payloads.iter().map(|it| it.as_ref().len()).sum());
+        let append = |payload: &[u8]| {
+            buffer.extend_from_slice(payload);
+            buffer.len() - payload.len()..buffer.len()
+        };
+        let ranges = payloads.iter().map(AsRef::as_ref).map(append).collect();
+        Self::slices(Arc::new(buffer), ranges)
+    }
+
+    /// The payloads at `ranges` of `buffer`.
+    pub(crate) fn slices(buffer: Buffer, ranges: Vec<Range<usize>>) -> Self {
+        Self { indexes: 0..ranges.len(), source: Source::Slices(buffer, Arc::new(ranges)) }
     }
 
     /// Takes the next part of `ranges`, which are the payloads in `buffer`. Returns `None` at the end.
@@ -48,9 +58,7 @@ impl Payloads {
         ranges: &mut impl Iterator<Item = Range<usize>>,
     ) -> Option<Self> {
         let ranges = Vec::from_iter(Self::part(ranges, Range::len));
-        let indexes = 0..ranges.len();
-        let source = Source::Slices(Arc::clone(buffer) as Buffer, Arc::new(ranges));
-        (!indexes.is_empty()).then_some(Self { source, indexes })
+        (!ranges.is_empty()).then(|| Self::slices(Arc::clone(buffer) as Buffer, ranges))
     }
 
     /// Takes as many items as suit one request. The one that crosses the byte limit is included.
@@ -82,23 +90,8 @@ impl Payloads {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         self.indexes.clone().map(|index| match &self.source {
             Source::One(payload) => (**payload).as_ref(),
-            Source::Many(payloads) => &payloads[index],
             Source::Slices(buffer, ranges) => &(**buffer).as_ref()[ranges[index].clone()],
         })
-    }
-
-    /// Returns up to `count` payloads after the first, in the form that the node takes them.
-    ///
-    /// Slices are copied here, on the loop, because glibc would keep the memory of such copies in the
-    /// arena of each client's thread.
-    pub(crate) fn after_first(&self, count: usize) -> Cow<'_, [Vec<u8>]> {
-        match &self.source {
-            Source::Many(payloads) => {
-                let later = payloads[self.indexes.clone()].get(1..).unwrap_or_default();
-                Cow::Borrowed(&later[..count.min(later.len())])
-            }
-            _ => self.iter().skip(1).take(count).map(<[u8]>::to_vec).collect(),
-        }
     }
 
     /// Removes the first `count` payloads.
@@ -121,7 +114,7 @@ impl<T: AsRef<[u8]>> Iterator for Copies<'_, T> {
 
     fn next(&mut self) -> Option<Payloads> {
         let part = Payloads::part(&mut self.0, |payload| payload.as_ref().len());
-        Some(Payloads::many(part.map(AsRef::as_ref))).filter(|part| !part.is_empty())
+        Some(Payloads::many(part)).filter(|part| !part.is_empty())
     }
 }
 
@@ -152,8 +145,7 @@ mod tests {
             payloads.advance(1);
             payloads.truncate(3);
             assert_eq!(payloads.first(), Some(&b"b"[..]));
-            assert_eq!(*payloads.after_first(1), [b"c"]);
-            assert_eq!(*payloads.after_first(9), [b"c", b"d"]);
+            assert_eq!(Vec::from_iter(payloads.iter()), [b"b", b"c", b"d"]);
         }
     }
 }

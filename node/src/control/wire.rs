@@ -38,7 +38,7 @@ pub(super) const SURVEY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 pub(super) const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The variant numbers of [`Call::SendTexts`] and [`Reply::Batch`]. These
-/// frames are also encoded by hand from borrowed parts, which avoids copying their payloads.
+/// frames are also encoded and decoded by hand, which avoids copying their payloads.
 pub(super) const SEND_TEXTS: u32 = 6;
 pub(super) const BATCH: u8 = 15;
 

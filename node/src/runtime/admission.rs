@@ -163,7 +163,7 @@ impl QueuedRequest {
         }
 
         self.ids.push(node.send_anyway_on(now, topic, first, relays)?);
-        let later = payloads.after_first(count - 1);
+        let later = Vec::from_iter(payloads.iter().take(count).skip(1));
         let mut rest = &later[..];
         while let Some((payload, more)) = rest.split_first() {
             // The node accepts several payloads at once if it can.

@@ -1,5 +1,7 @@
 //! The node's interface for applications: topics, subscriptions, gaps, replicas and handover.
 
+use smallvec::SmallVec;
+
 use super::{Node, RUN_MAX};
 use crate::broadcast::{Broadcast, Draft};
 use crate::datagram::annotation::Retain;
@@ -25,7 +27,7 @@ impl Node {
         payload: &[u8],
         relays: u8,
     ) -> Result<MessageId, Refused> {
-        self.send_run(now, topic, (payload, &[]), relays).map(|(id, _)| id)
+        self.send_run(now, topic, (payload, &[] as &[&[u8]]), relays).map(|(id, _)| id)
     }
 
     /// Like [`Node::send_on`], and also accepts the first few payloads of `more` if that is cheaper
@@ -36,7 +38,7 @@ impl Node {
         &mut self,
         now: Now,
         topic: &Topic,
-        (payload, more): (&[u8], &[Vec<u8>]),
+        (payload, more): (&[u8], &[impl AsRef<[u8]>]),
         relays: u8,
     ) -> Result<(MessageId, usize), Refused> {
         self.fx.set_time(now);
@@ -52,7 +54,8 @@ impl Node {
             return Err(Refused::Full);
         };
 
-        let mut more = &more[..room.min(more.len()).min(RUN_MAX)];
+        let more = more.iter().take(room.min(RUN_MAX)).map(AsRef::as_ref);
+        let mut more = SmallVec::<&[u8], RUN_MAX>::from_iter(more);
 
         // The window may be open for short messages only.
         let is_long = |bytes: usize| bytes > self.fx.config.limits.short_text_bytes_max;
@@ -60,11 +63,12 @@ impl Node {
             && let Some(index) = more.iter().position(|next| is_long(next.len()))
             && self.window_for(more[index].len()) == 0
         {
-            more = &more[..index];
+            more.truncate(index);
         }
 
         self.before_send();
-        let draft = Draft { topic: topic.as_str(), retain: Retain::No, payload, more, relays };
+        let draft =
+            Draft { more: &more, ..Draft::new(topic.as_str(), Retain::No, payload, relays) };
         let ids = self.broadcast.send(&mut self.fx, draft);
         // `ids.more` is the number of ids after the first.
         Ok((ids.first_id(), ids.more as usize + 1))

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use gossip_protocol::{
-    Cursor, Holding, MessageId, Node, NodeId, Now, PeerAddr, StartAt, Topic, members,
+    Cursor, Holding, MessageId, Node, NodeId, Now, PeerAddr, StartAt, Topic, codec, members,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,9 +21,10 @@ use crate::confirm_request::ConfirmRequest;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::wire::{
-    Call, Excerpt, FollowOptions, FollowSupport, MemberWait, Reply, Request, Response, names,
+    Call, Excerpt, FollowOptions, FollowSupport, MemberWait, Reply, Request, Response, SEND_TEXTS,
+    names,
 };
-use crate::control::{RESPONSE_BYTES_MAX, frame, unix};
+use crate::control::{FRAME_BYTES_MAX, RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
 use crate::retained;
 
@@ -39,6 +40,8 @@ struct Session<'a> {
     port: &'a Port,
     access: &'a Access,
     stream: Channel,
+    /// Begins with the latest request. A sender's texts stay in it until the loop has accepted them.
+    buffer: Arc<Vec<u8>>,
     /// These two are collected for a later `Follow`.
     cursor: Cursor,
     follow_options: FollowOptions,
@@ -82,6 +85,7 @@ pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result
         port,
         access,
         stream,
+        buffer: Arc::default(),
         cursor: Cursor::default(),
         follow_options: FollowOptions::default(),
         retaining: sending::Retaining::default(),
@@ -91,8 +95,8 @@ pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result
     };
 
     loop {
-        let call = frame::read(&mut session.stream)?;
-        match session.on_call(call) {
+        let length = session.read_frame()?;
+        match session.on_frame(length) {
             Ok(()) => {}
             Err(Exit::Reply(reply)) => session.write(*reply)?,
             Err(Exit::Close) => return Ok(()),
@@ -101,20 +105,49 @@ pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result
 }
 
 impl Session<'_> {
-    fn on_call(&mut self, call: Call) -> Result<(), Exit> {
-        let is_revoked = |time| time >= REVOKED_SENDER_TIMEOUT || !sending::is_of_sender(&call);
-        if self.access.revoked_for().is_some_and(is_revoked) {
-            return Err(Exit::Close);
+    /// Reads a request into the buffer, and returns its length.
+    fn read_frame(&mut self) -> io::Result<usize> {
+        // The loop may not have dropped the previous texts yet.
+        let mut buffer = Arc::into_inner(std::mem::take(&mut self.buffer)).unwrap_or_default();
+        let length = frame::read_into(&mut self.stream, FRAME_BYTES_MAX, &mut buffer)?.len();
+        self.buffer = Arc::new(buffer);
+        Ok(length)
+    }
+
+    fn on_frame(&mut self, length: usize) -> Result<(), Exit> {
+        let bytes = &self.buffer[..length];
+        if let Ok((SEND_TEXTS, _)) = codec::decode_number(bytes) {
+            let texts = sending::Texts::decode(&self.buffer, length).ok_or(Exit::Close)?;
+            self.check_sender()?;
+            let reply = self.send_texts(texts)?;
+            return Ok(self.write(reply)?);
         }
 
+        let call = codec::decode(bytes).map_err(|_| Exit::Close)?;
+        if sending::is_of_sender(&call) {
+            self.check_sender()?;
+        } else if self.access.revoked_for().is_some() {
+            return Err(Exit::Close);
+        } else {
+            // Only a busy sender has use for a large buffer. An idle one asks for a sign of life.
+            self.buffer = Arc::default();
+        }
+        self.on_call(call)
+    }
+
+    /// Fails if the key was removed so long ago that even a sender gets no answer.
+    fn check_sender(&self) -> Result<(), Exit> {
+        let is_over = self.access.revoked_for().is_some_and(|time| time >= REVOKED_SENDER_TIMEOUT);
+        if is_over { Err(Exit::Close) } else { Ok(()) }
+    }
+
+    fn on_call(&mut self, call: Call) -> Result<(), Exit> {
         let node = &self.port.node;
         let retain = self.retaining.next.take();
 
         let reply = match call {
-            Call::SendTexts { texts, relays, topic } => {
-                let request = self.request(topic, relays, retain);
-                self.send_texts(texts, request)?
-            }
+            // `on_frame` handles this one, without copying the texts.
+            Call::SendTexts { .. } => return Err(Exit::Close),
             Call::Send { bytes, relays, topic } => {
                 let request = self.request(topic, relays, retain);
                 self.send_upload(bytes, &request)?

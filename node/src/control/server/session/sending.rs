@@ -2,9 +2,10 @@
 
 use std::io::Read;
 use std::iter;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Monotonic, Refused, Topic};
+use gossip_protocol::{Monotonic, Refused, Topic, codec};
 
 use super::{Exit, Session};
 use crate::control::channel::Channel;
@@ -57,6 +58,28 @@ impl AsRef<[u8]> for Upload {
     }
 }
 
+/// A [`Call::SendTexts`] whose texts are still in its frame.
+pub(super) struct Texts {
+    payloads: Payloads,
+    relays: u8,
+    topic: Topic,
+}
+
+impl Texts {
+    /// Decodes the first `length` bytes of `buffer`.
+    pub(super) fn decode(buffer: &Arc<Vec<u8>>, length: usize) -> Option<Self> {
+        let decoded = codec::decode_prefix::<(u32, Vec<&str>, u8, Topic)>(&buffer[..length]);
+        let ((_, texts, relays, topic), _) = decoded.ok().filter(|(_, used)| *used == length)?;
+
+        let range = |text: &str| {
+            let start = text.as_ptr().addr() - buffer.as_ptr().addr();
+            start..start + text.len()
+        };
+        let ranges = texts.into_iter().map(range).collect();
+        Some(Self { payloads: Payloads::slices(Arc::clone(buffer) as _, ranges), relays, topic })
+    }
+}
+
 impl Session<'_> {
     /// Begins a send, whose payloads are still to come.
     pub(super) fn request(
@@ -73,18 +96,16 @@ impl Session<'_> {
         SendRequest { relays, retain, replicas, timeout, ..SendRequest::new(topic, ()) }
     }
 
-    pub(super) fn send_texts(
-        &mut self,
-        texts: Vec<String>,
-        request: SendRequest<()>,
-    ) -> Result<Reply, Exit> {
+    pub(super) fn send_texts(&mut self, texts: Texts) -> Result<Reply, Exit> {
+        let retain = self.retaining.next.take();
+        let request = self.request(texts.topic, texts.relays, retain);
+
         let mut ids = Vec::new();
         if self.access.revoked_for().is_some() {
             return Ok(Reply::SentTexts { ids, refused: Some(Refused::Leaving) });
         }
 
-        let request = request.with([Payloads::many(texts)]);
-        let sent = self.port.node.submit(request, None, Some(&mut ids));
+        let sent = self.port.node.submit(request.with([texts.payloads]), None, Some(&mut ids));
 
         let refused = self.refusal(sent)?;
         Ok(Reply::SentTexts { ids, refused })
@@ -185,4 +206,39 @@ fn read_upload(stream: &mut Channel, port: &Port, bytes: usize) -> Result<Payloa
     let mut payload = vec![0; bytes];
     timed(stream, IDLE_TIMEOUT).read_exact(&mut payload)?;
     Ok(Payloads::one(Upload { payload, _permit: permit }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decode(frame: &[u8]) -> Option<Texts> {
+        // What follows is left over from a longer frame.
+        Texts::decode(&Arc::new([frame, b"earlier"].concat()), frame.len())
+    }
+
+    #[test]
+    fn texts_decode_like_the_call() {
+        // More than one part of other requests has.
+        let texts = Vec::from_iter((0..5_000).map(|number| "ü".repeat(number % 200)));
+        let topic: Topic = "fruit".parse().unwrap();
+        let call = Call::SendTexts { texts: texts.clone(), relays: 3, topic: topic.clone() };
+
+        let decoded = decode(&codec::encode(&call)).unwrap();
+        assert!(decoded.payloads.iter().eq(texts.iter().map(String::as_bytes)));
+        assert_eq!((decoded.relays, decoded.topic), (3, topic));
+    }
+
+    #[test]
+    fn rejects_what_the_call_rejects() {
+        let call =
+            Call::SendTexts { texts: vec!["pear".into()], relays: 1, topic: Topic::default() };
+        let frame = codec::encode(&call);
+        let mut not_text = frame.clone();
+        not_text[4] = 0xff;
+
+        for invalid in [&not_text[..], &frame[..frame.len() - 1], &[&frame[..], &[0]].concat()] {
+            assert!(codec::decode::<Call>(invalid).is_err() && decode(invalid).is_none());
+        }
+    }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) retain: Retain,
     pub(crate) payload: &'a [u8],
     /// The payloads of the next messages, which are taken only as far as they form a run.
-    pub(crate) more: &'a [Vec<u8>],
+    pub(crate) more: &'a [&'a [u8]],
     /// The most copies that a flood sends on one link.
     pub(crate) relays: u8,
 }

@@ -83,7 +83,8 @@ mod tests {
     ) -> usize {
         let (now, node) = (network.now(), network.node(node));
         node.fx.set_time(now);
-        let (mut rest, mut runs) = (payloads, 0);
+        let payloads = Vec::from_iter(payloads.iter().map(Vec::as_slice));
+        let (mut rest, mut runs) = (&payloads[..], 0);
         while let [first, more @ ..] = rest {
             let draft = Draft { topic, retain: Retain::No, payload: first, more, relays };
             let ids = node.broadcast.send(&mut node.fx, draft);
