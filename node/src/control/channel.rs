@@ -5,7 +5,7 @@
 //! or reorder anything. A [Unix socket](super::unix) needs no records, because nothing else carries it.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::ops::Range;
 
 use constant_time_eq::constant_time_eq;
@@ -71,14 +71,24 @@ impl<S: Read> Read for Channel<S> {
 
 impl<S: Write> Write for Channel<S> {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        let Some(records) = &mut self.records else { return self.socket.write(data) };
-        if data.is_empty() {
+        self.write_vectored(&[IoSlice::new(data)])
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        let Some(records) = &mut self.records else { return self.socket.write_vectored(parts) };
+        let length = parts.iter().map(|part| part.len()).sum::<usize>().min(DATA_BYTES_MAX);
+        if length == 0 {
             return Ok(0);
         }
-        let data = &data[..data.len().min(DATA_BYTES_MAX)];
-        let length = (data.len() as u32).to_le_bytes();
-        let tag = records.outgoing.next_tag(data);
-        self.socket.write_all(&[&length, data, &tag].concat()).map(|()| data.len())
+
+        let end = LENGTH_BYTES + length;
+        let mut record = Vec::with_capacity(end + TAG_BYTES);
+        record.extend((length as u32).to_le_bytes());
+        for part in parts {
+            record.extend_from_slice(&part[..part.len().min(end - record.len())]);
+        }
+        record.extend(records.outgoing.next_tag(&record[LENGTH_BYTES..]));
+        self.socket.write_all(&record).map(|()| length)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -163,6 +173,15 @@ mod tests {
         for split in 0..30 {
             assert!(accepted(bytes[..split].chain(&bytes[split..])) == parts.concat(), "{split}");
         }
+    }
+
+    #[test]
+    fn joins_parts_up_to_a_full_record() {
+        let long = vec![7; DATA_BYTES_MAX];
+        let parts = [b"one", &long[..], b"two"];
+        let mut channel = Channel::new(Vec::new(), [1; 32], [2; 32]);
+        assert_eq!(channel.write_vectored(&parts.map(IoSlice::new)).unwrap(), DATA_BYTES_MAX);
+        assert!(accepted(&channel.socket[..]) == parts.concat()[..DATA_BYTES_MAX]);
     }
 
     #[test]

@@ -290,14 +290,14 @@ impl Client {
     }
 
     fn exchange(&mut self, call: &impl Serialize) -> Result<Reply, Error> {
-        self.write_call(call)?;
+        self.before_call()?;
+        self.connection.write(call)?;
         self.read_reply()
     }
 
-    fn write_call(&mut self, call: &impl Serialize) -> Result<(), Error> {
+    fn before_call(&mut self) -> Result<(), Error> {
         self.connection(VERSION)?;
-        self.announce_member_wait()?;
-        self.connection.write(call)
+        self.announce_member_wait()
     }
 
     fn read_reply(&mut self) -> Result<Reply, Error> {

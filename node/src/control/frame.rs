@@ -1,6 +1,6 @@
 //! Length-prefixed frames over a stream.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
 use gossip_protocol::codec;
 use serde::Serialize;
@@ -110,12 +110,19 @@ pub(super) fn write_up_to<T: Serialize>(
 /// Like [`write_up_to`], for one frame whose encoding is given in parts.
 pub(super) fn write_parts(to: &mut impl Write, parts: &[&[u8]], bytes_max: u32) -> io::Result<()> {
     let prefix = length_prefix(parts.iter().map(|part| part.len()).sum(), bytes_max)?;
-    let prefixed_parts = [&[&prefix[..]], parts].concat();
-    // Joining the parts saves system calls, but for a large payload the copy costs more.
-    if u32::from_le_bytes(prefix) as usize > READ_BYTES_MAX {
-        return prefixed_parts.iter().try_for_each(|part| to.write_all(part));
+    let mut slices = vec![IoSlice::new(&prefix)];
+    slices.extend(parts.iter().map(|part| IoSlice::new(part)));
+
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        match to.write_vectored(rest) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut rest, written),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
     }
-    to.write_all(&prefixed_parts.concat())
+    Ok(())
 }
 
 fn length_prefix(length: usize, bytes_max: u32) -> io::Result<[u8; PREFIX_BYTES]> {
@@ -188,6 +195,34 @@ mod tests {
             assert!(read_into(&mut &stream[..], u32::MAX, &mut buffer).unwrap() == frame);
         }
         assert!(buffer.capacity() < READ_BYTES_MAX);
+    }
+
+    /// A stream that takes three bytes at a time, and in which every other write is interrupted.
+    #[derive(Default)]
+    struct Narrow {
+        bytes: Vec<u8>,
+        was_interrupted: bool,
+    }
+
+    impl Write for Narrow {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.was_interrupted = !self.was_interrupted;
+            if self.was_interrupted {
+                return Err(ErrorKind::Interrupted.into());
+            }
+            self.bytes.write(&bytes[..bytes.len().min(3)])
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn parts_survive_short_and_interrupted_writes() {
+        let mut stream = Narrow::default();
+        write_parts(&mut stream, &[b"", b"b", b"", b"anana", b""], u32::MAX).unwrap();
+        assert_eq!(stream.bytes, b"\x06\0\0\0banana");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The two transports of a control connection.
 
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -11,6 +11,8 @@ use socket2::SockRef;
 /// The buffers that a Unix socket asks for, so that a request or a batch fits. They do not grow by
 /// themselves as TCP's do, and have only 8 KiB on macOS.
 const UNIX_BUFFER_BYTES: usize = 1 << 20;
+/// The most parts of one write: `IOV_MAX` on Linux, macOS and the BSDs.
+const PARTS_MAX: usize = 1_024;
 
 #[derive(Debug)]
 pub(super) enum Socket {
@@ -79,6 +81,12 @@ impl Write for Socket {
             Self::Tcp(stream) => stream.write(data),
             Self::Unix(stream) => stream.get_mut().write(data),
         }
+    }
+
+    /// Unlike std's `writev`, this raises no `SIGPIPE` in the program that embeds the node.
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        let parts = &parts[..parts.len().min(PARTS_MAX)];
+        SockRef::from(&*self).send_vectored_with_flags(parts, nix::libc::MSG_NOSIGNAL)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -14,7 +14,7 @@ use super::error::{Error, classify};
 use crate::control::channel::Channel;
 use crate::control::handshake::{Challenge, Transcript};
 use crate::control::wire::Response;
-use crate::control::{RESPONSE_BYTES_MAX, Token, frame};
+use crate::control::{FRAME_BYTES_MAX, RESPONSE_BYTES_MAX, Token, frame};
 use crate::listener::{self, timed};
 
 /// The delay before reconnecting to a busy node.
@@ -93,6 +93,11 @@ impl Connection {
 
     pub(super) fn write(&mut self, value: &impl Serialize) -> Result<(), Error> {
         frame::write(&mut self.stream, value).map_err(self.failed())
+    }
+
+    /// Writes a request whose encoding is given in parts.
+    pub(super) fn write_parts(&mut self, parts: &[&[u8]]) -> Result<(), Error> {
+        frame::write_parts(&mut self.stream, parts, FRAME_BYTES_MAX).map_err(self.failed())
     }
 
     pub(super) fn read<T: DeserializeOwned>(&mut self) -> Result<T, Error> {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use gossip_protocol::{Confirmed, MessageId, Refused, RetainError, Topic};
+use gossip_protocol::{Confirmed, MessageId, Refused, RetainError, Topic, codec};
 
 use super::error::Error;
 use super::{Client, STEP_TIMEOUT_MIN};
@@ -21,6 +21,10 @@ use crate::send::Retain;
 /// The shortest timeout for a send. It is longer than the node itself waits for the send window and
 /// the disk.
 const SEND_TIMEOUT_MIN: Duration = Duration::from_secs(SEND_TIMEOUT.as_secs() + 1);
+/// Copying a shorter text into its request costs less than another part of a vectored write.
+const UNCOPIED_BYTES_MIN: usize = 2 << 10;
+/// The most bytes of a text's length.
+const LENGTH_BYTES_MAX: usize = 5;
 
 /// The ids of the first few texts, and why the next was refused, if it was. Send the rest again if there
 /// is no refusal, or it is [`Refused::Full`].
@@ -161,8 +165,9 @@ impl Client {
 
     /// The first half of [`Client::send_texts`], for a caller that pipelines its requests.
     pub fn offer_texts(&mut self, texts: &[&str], relays: u8) -> Result<(), Error> {
-        // This tuple encodes like `Call::SendTexts`, without copying the texts.
-        self.write_send(&(SEND_TEXTS, texts, relays, self.sends.topic.clone()))
+        self.before_send()?;
+        let mut buffer = Vec::new();
+        self.connection.write_parts(&encode_texts(texts, relays, &self.sends.topic, &mut buffer))
     }
 
     /// The second half of [`Client::send_texts`].
@@ -200,7 +205,12 @@ impl Client {
         Ok(confirmed)
     }
 
-    fn write_send(&mut self, call: &impl serde::Serialize) -> Result<(), Error> {
+    fn write_send(&mut self, call: &Call) -> Result<(), Error> {
+        self.before_send()?;
+        self.connection.write(call)
+    }
+
+    fn before_send(&mut self) -> Result<(), Error> {
         self.connection.raise_timeout(SEND_TIMEOUT_MIN)?;
 
         // The node applies this only to the next request.
@@ -214,7 +224,7 @@ impl Client {
             }
             None => {}
         }
-        self.write_call(call)
+        self.before_call()
     }
 
     pub(super) fn announce_member_wait(&mut self) -> Result<(), Error> {
@@ -248,6 +258,60 @@ impl Client {
                 failure.into()
             }
             _ => self.connection.unexpected().into(),
+        }
+    }
+}
+
+/// Returns the encoding of [`Call::SendTexts`] in parts: the long texts, and all else from `buffer`.
+fn encode_texts<'a>(
+    texts: &[&'a str],
+    relays: u8,
+    topic: &Topic,
+    buffer: &'a mut Vec<u8>,
+) -> Vec<&'a [u8]> {
+    let is_copied = |text: &str| text.len() < UNCOPIED_BYTES_MIN;
+    let copied_bytes: usize = texts.iter().filter(|it| is_copied(it)).map(|it| it.len()).sum();
+    let tail = codec::encode(&(relays, topic));
+    buffer.reserve(copied_bytes + (texts.len() + 2) * LENGTH_BYTES_MAX + tail.len());
+
+    // Each long text, with its place in the buffer.
+    let mut long = Vec::new();
+    codec::encode_into(&(SEND_TEXTS, texts.len()), buffer);
+    for text in texts {
+        if is_copied(text) {
+            codec::encode_into(text, buffer);
+        } else {
+            codec::encode_into(&text.len(), buffer);
+            long.push((buffer.len(), text.as_bytes()));
+        }
+    }
+    buffer.extend(tail);
+
+    let mut parts = Vec::with_capacity(2 * long.len() + 1);
+    let mut start = 0;
+    for (at, text) in long {
+        parts.extend([&buffer[start..at], text]);
+        start = at;
+    }
+    parts.push(&buffer[start..]);
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_encode_like_the_call() {
+        let long = UNCOPIED_BYTES_MIN;
+        for lengths in [&[][..], &[0, 1, 251], &[long], &[long, long + 1, long - 1, 3, 1 << 16]] {
+            let text = |(length, letter): (&usize, char)| letter.to_string().repeat(*length);
+            let texts = Vec::from_iter(lengths.iter().zip('a'..).map(text));
+            let borrowed = Vec::from_iter(texts.iter().map(String::as_str));
+            let topic = "fruit".parse().unwrap();
+
+            let encoded = encode_texts(&borrowed, 3, &topic, &mut Vec::new()).concat();
+            assert!(encoded == codec::encode(&Call::SendTexts { texts, relays: 3, topic }));
         }
     }
 }
