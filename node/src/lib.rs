@@ -177,6 +177,7 @@ pub mod discovery;
 mod error;
 #[cfg(feature = "metrics")]
 mod exporter;
+mod framed_batch;
 mod handle;
 #[cfg(feature = "metrics")]
 #[doc(hidden)]
@@ -210,6 +211,8 @@ pub use backlog::{Backlog, Unhandled};
 pub use builder::{Bound, Launch};
 pub use builder::{Builder, SpawnError};
 pub use error::{Error, StorageFailure};
+#[doc(hidden)]
+pub use framed_batch::{FramedBatch, ItemView};
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{

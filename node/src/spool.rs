@@ -18,6 +18,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Batch, Connectivity, Monotonic};
 use nix::sys::signal::{SigSet, Signal};
 
+use crate::framed_batch::FramedBatch;
 use crate::payload_pool::SharedPayloads;
 use crate::spool_files::{Files, Share, SpoolError};
 pub use crate::spool_files::{Options, SPOOL_BYTES_MAX};
@@ -120,19 +121,20 @@ impl Writer {
     /// # Errors
     ///
     /// Fails if the consumer has gone.
-    pub fn push(&mut self, batch: Batch) -> Result<(), Closed> {
+    pub fn push(&mut self, batch: impl Into<FramedBatch>) -> Result<(), Closed> {
         self.push_shared(batch, SharedPayloads::new())
     }
 
     pub(crate) fn push_shared(
         &mut self,
-        mut batch: Batch,
+        batch: impl Into<FramedBatch>,
         shared: SharedPayloads,
     ) -> Result<(), Closed> {
-        if batch.connectivity == Some(Connectivity::CutOff) && lock(&self.state).overtake() {
-            batch.connectivity = None;
+        let mut next = Loaded::new(batch.into(), shared);
+        let connectivity = &mut next.framed.batch.connectivity;
+        if *connectivity == Some(Connectivity::CutOff) && lock(&self.state).overtake() {
+            *connectivity = None;
         }
-        let next = Loaded::new(batch, shared);
         let is_short = next.is_short();
 
         let mut waiting = Some(next);
@@ -175,7 +177,7 @@ impl Writer {
     }
 
     /// Moves the former tail to a file, or else puts it back and waits for a while.
-    fn store(&mut self, tail: Loaded) -> Result<(), Closed> {
+    fn store(&mut self, mut tail: Loaded) -> Result<(), Closed> {
         if self.files.options.bytes_max > 0 {
             // Exceeding `ulimit -f` should fail the write, and not kill the process.
             let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
@@ -262,12 +264,12 @@ impl State {
 
         for entry in &mut self.queue {
             match entry {
-                Entry::Memory(loaded) => loaded.batch.connectivity = None,
+                Entry::Memory(loaded) => loaded.framed.batch.connectivity = None,
                 Entry::File(stored) => stored.connectivity = None,
             }
         }
         if let Some(tail) = &mut self.tail {
-            tail.batch.connectivity = None;
+            tail.framed.batch.connectivity = None;
         }
         self.is_cut_off = true;
         true
@@ -277,7 +279,7 @@ impl State {
         if std::mem::take(&mut self.is_cut_off) {
             let mut batch = Batch::default();
             batch.connectivity = Some(Connectivity::CutOff);
-            return Some(Entry::Memory(Loaded::new(batch, SharedPayloads::new())));
+            return Some(Entry::Memory(Loaded::new(batch.into(), SharedPayloads::new())));
         }
 
         let Some(entry) = self.queue.pop_front() else {
@@ -297,11 +299,21 @@ impl Spool {
     /// may repeat the last state. A batch that cannot be read back becomes an unnamed gap.
     #[must_use]
     pub fn take(&self) -> Option<Batch> {
-        self.take_shared(None).map(|(batch, _)| batch)
+        self.take_framed().map(FramedBatch::into_batch)
+    }
+
+    /// Like [`Spool::take`], without copying the payloads out of a frame.
+    #[must_use]
+    pub fn take_framed(&self) -> Option<FramedBatch> {
+        self.take_loaded(None).map(|loaded| loaded.framed)
     }
 
     /// Like [`Spool::take`]. If there is no batch, `waker` is woken along with [`Spool::ready`].
     pub(crate) fn take_shared(&self, waker: Option<&Waker>) -> Option<(Batch, SharedPayloads)> {
+        self.take_loaded(waker).map(|loaded| (loaded.framed.into_batch(), loaded.shared))
+    }
+
+    fn take_loaded(&self, waker: Option<&Waker>) -> Option<Loaded> {
         let mut state = lock(&self.state);
         let entry = state.pop();
         state.is_awaited = entry.is_none();
@@ -313,7 +325,7 @@ impl Spool {
             Entry::File(stored) => stored.load(),
         };
         let _ = self.taken.try_send(());
-        Some((loaded.batch, loaded.shared))
+        Some(loaded)
     }
 
     /// Notes that the consumer reads elsewhere, although it has found nothing here.

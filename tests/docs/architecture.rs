@@ -73,6 +73,7 @@ const NODE_LAYERS: [&[&str]; 5] = [
         "catch_up_goal",
         "confirm_request",
         "discovery",
+        "framed_batch",
         "key",
         "listener",
         "payload_pool",

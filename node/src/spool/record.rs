@@ -12,6 +12,7 @@ use std::sync::Arc;
 use gossip_protocol::{Batch, Connectivity, Item, Position, Stamp, codec};
 use serde::{Deserialize, Serialize};
 
+use crate::framed_batch::{FramedBatch, ItemView};
 use crate::payload_pool::{SharedPayload, SharedPayloads};
 use crate::spool_files::{Extent, Files, SpoolError};
 
@@ -21,7 +22,7 @@ const BYTES_MAX: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Loaded {
-    pub(super) batch: Batch,
+    pub(super) framed: FramedBatch,
     pub(super) shared: SharedPayloads,
     /// About how much memory the items keep in use.
     item_bytes: usize,
@@ -43,55 +44,64 @@ struct Listed {
 }
 
 impl Loaded {
-    pub(super) fn new(batch: Batch, shared: SharedPayloads) -> Self {
-        let size = |item: &Item| match item {
-            Item::Message(message) => message.payload.len() + message.topic.as_str().len(),
+    pub(super) fn new(mut framed: FramedBatch, shared: SharedPayloads) -> Self {
+        let size = |view: ItemView<'_>| match view.item {
+            Item::Message(message) => view.payload.len() + message.topic.as_str().len(),
             Item::Gap(_) => 0,
         };
-        let item_bytes = size_of_val(&batch.items[..])
-            + batch.items.iter().map(size).sum::<usize>()
+        let item_bytes = size_of_val(&framed.batch.items[..])
+            + framed.items().map(size).sum::<usize>()
             + shared.values().map(|payload| payload.bytes()).sum::<usize>();
-        Self { batch, shared, item_bytes }
+
+        // Short batches in large buffers would soon use up the allowance of memory.
+        if framed.overhead_bytes() > item_bytes {
+            framed.unframe();
+        }
+        Self { framed, shared, item_bytes }
     }
 
     pub(super) fn bytes(&self) -> usize {
-        size_of::<Self>() + self.item_bytes + size_of_val(&self.batch.skipped[..])
+        let skipped_bytes = size_of_val(&self.framed.batch.skipped[..]);
+        size_of::<Self>() + self.item_bytes + self.framed.overhead_bytes() + skipped_bytes
     }
 
     /// Whether the node certainly had nothing more to read.
     pub(super) fn is_short(&self) -> bool {
-        self.batch.skipped.is_empty()
-            && self.batch.items.len() < ITEMS_MAX / 2
+        let batch = &self.framed.batch;
+        batch.skipped.is_empty()
+            && batch.items.len() < ITEMS_MAX / 2
             && self.item_bytes < BYTES_MAX / 2
     }
 
     pub(super) fn can_absorb(&self, next: &Self) -> bool {
+        let (ours, theirs) = (&self.framed.batch, &next.framed.batch);
         let count = |batch: &Batch| batch.items.len() + batch.skipped.len();
-        let fits = count(&self.batch) + count(&next.batch) <= ITEMS_MAX
+        let fits = count(ours) + count(theirs) <= ITEMS_MAX
             && self.item_bytes + next.item_bytes <= BYTES_MAX;
         // The first batch of `StartAt::Now` is known by its lack of items.
-        let keeps_start = !self.batch.items.is_empty() || next.batch.items.is_empty();
-        next.batch.is_empty() || (fits && keeps_start && self.batch.connectivity.is_none())
+        let keeps_start = !ours.items.is_empty() || theirs.items.is_empty();
+        theirs.is_empty() || (fits && keeps_start && ours.connectivity.is_none())
     }
 
     pub(super) fn absorb(&mut self, next: Self) {
-        let Batch { items, skipped, connectivity, .. } = next.batch;
+        let Batch { items, skipped, connectivity, .. } = next.framed.into_batch();
+        let batch = self.framed.unframe();
 
         // Skipped positions apply after all items, so an earlier one would move its sender back.
-        if !self.batch.skipped.is_empty() {
+        if !batch.skipped.is_empty() {
             let positions = items.iter().map(Position::after).chain(skipped.iter().copied());
             let moved = BTreeSet::from_iter(positions.map(|position| position.id.origin));
-            self.batch.skipped.retain(|position| !moved.contains(&position.id.origin));
+            batch.skipped.retain(|position| !moved.contains(&position.id.origin));
         }
 
-        self.batch.items.extend(items);
-        self.batch.skipped.extend(skipped);
-        self.batch.connectivity = connectivity.or(self.batch.connectivity);
+        batch.items.extend(items);
+        batch.skipped.extend(skipped);
+        batch.connectivity = connectivity.or(batch.connectivity);
         self.shared.extend(next.shared);
         self.item_bytes += next.item_bytes;
     }
 
-    pub(super) fn store(&self, files: &mut Files) -> Result<Stored, SpoolError> {
+    pub(super) fn store(&mut self, files: &mut Files) -> Result<Stored, SpoolError> {
         let mut payloads = Vec::new();
         let mut list = Vec::new();
         for (&stamp, shared) in &self.shared {
@@ -100,11 +110,12 @@ impl Loaded {
             list.push(Listed { stamp, bytes, is_text: shared.is_text().unwrap_or(false) });
             payloads.extend(payload);
         }
-        let header = codec::encode(&(list, &self.batch));
+        let batch = &*self.framed.unframe();
+        let header = codec::encode(&(list, batch));
 
         let mut parts = vec![&header[..]];
         parts.extend(payloads.iter().map(|payload| &payload[..]));
-        Ok(Stored { header: files.append(&parts)?, connectivity: self.batch.connectivity })
+        Ok(Stored { header: files.append(&parts)?, connectivity: batch.connectivity })
     }
 }
 
@@ -115,7 +126,7 @@ impl Stored {
             (Batch::lost(), SharedPayloads::new())
         });
         batch.connectivity = self.connectivity;
-        Loaded::new(batch, shared)
+        Loaded::new(batch.into(), shared)
     }
 
     fn read(&self) -> io::Result<(Batch, SharedPayloads)> {

@@ -1,11 +1,12 @@
 use std::thread;
 
 use gossip_protocol::testing::start;
-use gossip_protocol::{Config, Cursor, Item, Key, Node, NodeId, Now, Position, Wall};
+use gossip_protocol::{Config, Cursor, Item, Key, Node, NodeId, Now, Position, Wall, codec};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::framed_batch::ItemView;
 use crate::payload_pool::SharedPayload;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,6 +39,14 @@ fn batch(items: &[Item], connectivity: Option<Connectivity>) -> Batch {
     batch.items = items.to_vec();
     batch.connectivity = connectivity;
     batch
+}
+
+/// Returns `batch` as it comes from the control port, in a buffer with `unused_bytes` to spare.
+fn framed(batch: &Batch, unused_bytes: usize, spares: &Sender<Vec<u8>>) -> FramedBatch {
+    let mut buffer = codec::encode(batch);
+    let length = buffer.len();
+    buffer.resize(length + unused_bytes, 0);
+    FramedBatch::decode(&mut buffer, 0..length, spares).unwrap()
 }
 
 fn apply(cursor: &mut Cursor, batch: &Batch) {
@@ -142,4 +151,51 @@ fn writer_without_room_waits_for_the_consumer() {
         assert_eq!(taken, items[..2_000]);
         assert_eq!(pushing.join().unwrap(), Err(Closed));
     });
+}
+
+/// Each message has its own payload, and gaps come first, last and in between.
+#[test]
+fn framed_batches_keep_their_payloads_in_memory_and_in_files() {
+    let mut items = items(1, 1_200);
+    for (index, item) in items.iter_mut().enumerate() {
+        match item {
+            Item::Message(message) if ![0, 7, 299].contains(&(index % 300)) => {
+                message.payload = index.to_string().into_bytes();
+            }
+            _ => *item = Batch::lost().items.remove(0),
+        }
+    }
+    let payloads = Vec::from_iter(items.iter().map(|item| ItemView::from(item).payload));
+
+    // Batches of 100 items absorb each other, and those of 300 do not.
+    for (memory_bytes_max, count) in [(0, 100), (0, 300), (usize::MAX, 100), (usize::MAX, 300)] {
+        let options = Options { dir: Some(std::env::temp_dir()), ..Options::default() };
+        let (mut writer, spool) = new(Files::new(options, Share::Half), memory_bytes_max, LOG);
+        for part in items.chunks(count) {
+            writer.push(framed(&batch(part, None), 9, &bounded(0).0)).unwrap();
+        }
+
+        let taken = Vec::from_iter(std::iter::from_fn(|| spool.take_framed()));
+        assert!(
+            taken.iter().flat_map(FramedBatch::items).map(|it| it.payload).eq(payloads.clone())
+        );
+        assert!(taken.into_iter().flat_map(|it| it.into_batch().items).eq(items.clone()));
+    }
+}
+
+#[test]
+fn only_a_well_used_buffer_waits_with_its_batch() {
+    let (sender, spares) = bounded(2);
+    let (mut writer, spool) = on_disk();
+    let batch = batch(&items(1, 300), None);
+
+    writer.push(framed(&batch, 0, &sender)).unwrap();
+    let taken = spool.take_framed();
+    assert_eq!(spares.len(), 0);
+    drop(taken);
+    assert_eq!(spares.len(), 1);
+
+    writer.push(framed(&batch, 1 << 20, &sender)).unwrap();
+    assert_eq!(spares.len(), 2);
+    assert_eq!(spool.take(), Some(batch));
 }

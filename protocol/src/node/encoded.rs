@@ -113,13 +113,24 @@ impl Batch {
     /// Like [`codec::decode`], but faster. Returns `None` if the bytes are invalid.
     #[doc(hidden)]
     #[must_use]
-    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::decode_with(bytes, |_, payload| payload.to_vec())
+    }
+
+    /// Like [`Batch::decode`]. `own` gets a message's index among the items and its payload, and
+    /// returns what the message is to hold instead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decode_with(
+        mut bytes: &[u8],
+        mut own: impl FnMut(usize, &[u8]) -> Vec<u8>,
+    ) -> Option<Self> {
         let count = usize::try_from(take_u64(&mut bytes)?).ok()?;
         let mut items = Vec::with_capacity(count.min(STEPS_MAX));
-        for _ in 0..count {
+        for index in 0..count {
             if let Some(rest) = bytes.strip_prefix(&[MESSAGE]) {
                 bytes = rest;
-                items.push(Item::Message(take_message(&mut bytes)?));
+                items.push(Item::Message(take_message(&mut bytes, |payload| own(index, payload))?));
             } else {
                 let (item, used) = codec::decode_prefix(bytes).ok()?;
                 bytes = &bytes[used..];
@@ -136,14 +147,14 @@ fn take_id(rest: &mut &[u8]) -> Option<MessageId> {
 }
 
 #[inline]
-fn take_message(rest: &mut &[u8]) -> Option<Message> {
+fn take_message(rest: &mut &[u8], own: impl FnOnce(&[u8]) -> Vec<u8>) -> Option<Message> {
     let id = take_id(rest)?;
     let stamp = Stamp { time: take_u64(rest)?, id: take_id(rest)? };
     let topic = match take_bytes(rest)? {
         [] => Default::default(),
         topic => std::str::from_utf8(topic).ok()?.parse().ok()?,
     };
-    let payload = take_bytes(rest)?.to_vec();
+    let payload = own(take_bytes(rest)?);
     let sent_at = Wall(take_u64(rest)?);
     let received_at = Wall(take_u64(rest)?);
     let replayed = match *rest.split_off_first()? {

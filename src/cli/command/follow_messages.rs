@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_node::{Backlog, SeenValues};
+use gossip_node::{Backlog, FramedBatch, ItemView, SeenValues};
 use gossip_protocol::{
     Batch, Connectivity, Cursor, Item, MessageId, Origin, Position, StartAt, Topic,
 };
@@ -242,8 +242,8 @@ impl Consumer<'_> {
 
         let mut is_announced = false;
         while !self.is_done() {
-            let batch = match source.next(self.stop)? {
-                Some(Event::Batch(batch)) => batch,
+            let framed = match source.next(self.stop)? {
+                Some(Event::Batch(framed)) => framed,
                 Some(Event::Disconnected) => {
                     self.seen.on_disconnect();
                     self.report(Connectivity::CutOff)?;
@@ -251,6 +251,8 @@ impl Consumer<'_> {
                 }
                 None => continue,
             };
+
+            let batch = framed.without_payloads();
 
             // A cut-off may overtake the batch that says where "now" is.
             let awaits_start = self.cursor.is_none() && self.args.from == Beginning::Now;
@@ -273,7 +275,7 @@ impl Consumer<'_> {
                 output::note(&format!("following node {}; press Ctrl-C to stop", source.node()));
             }
 
-            self.on_batch(batch)?;
+            self.on_batch(framed)?;
         }
 
         // With --count or a closed stdout, the user wants no more.
@@ -286,11 +288,10 @@ impl Consumer<'_> {
         first.map_or(Ok(()), |first| discarded::check(self.global, self.args, first, count))
     }
 
-    fn on_batch(&mut self, mut batch: Batch) -> Result<(), Error> {
-        if self.args.from == Beginning::Retained {
-            self.seen.filter(&mut batch.items);
-        }
-        if let Some(unknown) = batch.unknown {
+    /// Leaves only the retained values that change something, and warns of those that the node lacks.
+    fn filter_values(&mut self, batch: &mut Batch) {
+        self.seen.filter(&mut batch.items);
+        if let Some(unknown) = batch.unknown.take() {
             for topic in unknown.topics.difference(&self.unknown) {
                 let Unknown { what, why, next } = Unknown::explain(&unknown, topic);
                 output::warn(&format!("the node lacks {what}: {why}; {next}"));
@@ -300,29 +301,37 @@ impl Consumer<'_> {
             }
             self.unknown = unknown.topics;
         }
+    }
+
+    fn on_batch(&mut self, mut framed: FramedBatch) -> Result<(), Error> {
+        if self.args.from == Beginning::Retained {
+            self.filter_values(framed.unframe());
+        }
+        let batch = framed.without_payloads();
 
         // A gap needs the read time, even if the command stops before the end of its batch.
         if let Some(cursor) = &mut self.cursor {
             cursor.extend(batch.skipped.iter().copied().filter(Position::is_read_time));
         }
 
-        let items = self.wanted(&batch.items);
+        let items = Vec::from_iter(framed.items());
+        let items = self.wanted(&items);
         let handled_before = self.handled;
         let is_delivered = match self.handler {
             Some(handler) => self.execute(handler, items)?,
             None => self.print(items)?,
         };
         if !is_delivered || items.len() < batch.items.len() {
-            self.first_unhandled =
-                first_message(&items[(self.handled - handled_before) as usize..]);
+            let handled = (self.handled - handled_before) as usize;
+            self.first_unhandled = first_message(&batch.items[handled..items.len()]);
             return Ok(());
         }
 
         let must_save = !batch.items.is_empty() || batch.skipped.iter().any(Position::is_read_time);
         let cursor = self.cursor.get_or_insert_default();
         match &mut self.pipe {
-            Some(pipe) => pipe.on_skipped(batch.skipped, cursor),
-            None => cursor.extend(batch.skipped),
+            Some(pipe) => pipe.on_skipped(batch.skipped.clone(), cursor),
+            None => cursor.extend(batch.skipped.iter().copied()),
         }
         // Traffic on other topics must not cost a sync per message.
         if must_save || self.file.as_ref().is_some_and(CursorFile::is_due) {
@@ -352,7 +361,7 @@ impl Consumer<'_> {
     }
 
     /// Returns the items up to the last message that `--count` allows.
-    fn wanted<'b>(&self, items: &'b [Item]) -> &'b [Item] {
+    fn wanted<'b>(&self, items: &'b [ItemView<'b>]) -> &'b [ItemView<'b>] {
         let left = self.args.count.and_then(|count| usize::try_from(count - self.delivered).ok());
         let Some(left) = left.filter(|left| *left <= items.len()) else { return items };
         let ends = (1..).zip(items).filter(|(_, item)| is_message(item)).map(|(end, _)| end);
@@ -360,16 +369,16 @@ impl Consumer<'_> {
     }
 
     /// Runs the handler for each item. Returns `false` if the command was stopped first.
-    fn execute(&mut self, handler: &Handler<'_>, items: &[Item]) -> Result<bool, Error> {
+    fn execute(&mut self, handler: &Handler<'_>, items: &[ItemView<'_>]) -> Result<bool, Error> {
         let json = self.global.json;
         for item in items {
-            if self.stop.is_requested() || !handler.run_until_success(&job::of(item), self.stop) {
+            if self.stop.is_requested() || !handler.run_until_success(&job::of(*item), self.stop) {
                 return Ok(false);
             }
 
             let mut line = Vec::new();
             if json {
-                self.lines.push(&mut line, item);
+                self.lines.push(&mut line, *item);
             }
             if !self.write(&line, std::slice::from_ref(item))? {
                 return Ok(false);
@@ -381,14 +390,14 @@ impl Consumer<'_> {
 
     /// Prints groups of whole lines. A stop leaves no short line half written.
     /// Returns `false` if the command was stopped first.
-    fn print(&mut self, items: &[Item]) -> Result<bool, Error> {
+    fn print(&mut self, items: &[ItemView<'_>]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
         let mut text = Vec::with_capacity(2 * chunk_bytes);
         let mut group_bytes = None;
         let mut first = 0;
         for (at, item) in items.iter().enumerate() {
             let before = text.len();
-            self.lines.push(&mut text, item);
+            self.lines.push(&mut text, *item);
 
             // Asking for the size of a group takes system calls, which a short batch does without.
             if text.len() > chunk_bytes
@@ -407,14 +416,14 @@ impl Consumer<'_> {
 
     /// Writes the lines of `items`, and then moves the cursor past them or leaves that to the pipe.
     /// Returns `false` if the command was stopped before the last line was written.
-    fn write(&mut self, lines: &[u8], items: &[Item]) -> Result<bool, Error> {
+    fn write(&mut self, lines: &[u8], items: &[ItemView<'_>]) -> Result<bool, Error> {
         let (lines, unwritten) = lines.split_at(self.write_bytes(lines)?);
         let items = &items[..items.len() - memchr_iter(b'\n', unwritten).count()];
 
         if let Some(pipe) = &mut self.pipe {
-            pipe.on_lines(lines, items.iter().map(Position::after));
+            pipe.on_lines(lines, items.iter().map(|view| Position::after(view.item)));
         } else if self.args.from != Beginning::Retained {
-            advance(self.cursor.get_or_insert_default(), items);
+            advance(self.cursor.get_or_insert_default(), items.iter().map(|view| view.item));
         }
         self.handled += items.len() as u64;
         self.backlog.set_handled(self.handled);
@@ -470,10 +479,14 @@ impl Consumer<'_> {
 }
 
 /// Moves `cursor` past `items`.
-fn advance(cursor: &mut Cursor, items: &[Item]) {
-    // Only the last of a sender's consecutive items sets its position.
-    let runs = items.chunk_by(|item, next| sender(item) == sender(next));
-    runs.filter_map(<[Item]>::last).for_each(|item| cursor.advance(item));
+fn advance<'a>(cursor: &mut Cursor, items: impl IntoIterator<Item = &'a Item>) {
+    let mut items = items.into_iter().peekable();
+    while let Some(item) = items.next() {
+        // Only the last of a sender's consecutive items sets its position.
+        if items.peek().is_none_or(|next| sender(next) != sender(item)) {
+            cursor.advance(item);
+        }
+    }
 }
 
 fn first_message(items: &[Item]) -> Option<MessageId> {
@@ -485,6 +498,6 @@ fn sender(item: &Item) -> Origin {
 }
 
 /// Whether `--count` counts an item. A topic that was cleared earlier does not end a wait for its value.
-fn is_message(item: &Item) -> bool {
-    matches!(item, Item::Message(message) if !(message.replayed && message.payload.is_empty()))
+fn is_message(view: &ItemView<'_>) -> bool {
+    matches!(view.item, Item::Message(message) if !(message.replayed && view.payload.is_empty()))
 }

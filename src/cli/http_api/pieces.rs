@@ -36,7 +36,7 @@ pub(super) fn write_item(
 
 fn line(item: &Item) -> Vec<u8> {
     let mut line = Vec::with_capacity(1_000);
-    item::push_json(&mut line, item);
+    item::push_json(&mut line, item.into());
     line
 }
 

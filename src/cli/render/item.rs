@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use gossip_node::ItemView;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Connectivity, Gap, Item, Message, MessageId, Wall};
 
@@ -24,11 +25,11 @@ impl Lines {
         Self { is_json, zone, time: None }
     }
 
-    /// Appends the line of `item` to `to`.
-    pub(crate) fn push(&mut self, to: &mut Vec<u8>, item: &Item) {
-        match item {
-            _ if self.is_json => push_json(to, item),
-            Item::Message(message) => self.push_message(to, message),
+    /// Appends the line of an item to `to`.
+    pub(crate) fn push(&mut self, to: &mut Vec<u8>, view: ItemView<'_>) {
+        match view.item {
+            _ if self.is_json => push_json(to, view),
+            Item::Message(message) => self.push_message(to, message, view.payload),
             Item::Gap(gap) => {
                 // Writing to memory cannot fail.
                 let _ = writeln!(to, "{}  gap  missed {gap}", self.time(clock::now().wall));
@@ -50,8 +51,8 @@ impl Lines {
     }
 
     /// `14:03:22  8.1  [cache]  user:42`. Texts are escaped, but not shortened.
-    fn push_message(&mut self, to: &mut Vec<u8>, message: &Message) {
-        let Message { id, topic, payload, sent_at, .. } = message;
+    fn push_message(&mut self, to: &mut Vec<u8>, message: &Message, payload: &[u8]) {
+        let Message { id, topic, sent_at, .. } = message;
         to.extend_from_slice(self.time(*sent_at).as_bytes());
         to.extend_from_slice(b"  ");
         push_id(to, id);
@@ -121,9 +122,9 @@ fn push_time(to: &mut Vec<u8>, at: Wall) {
 
 /// Appends the [`document`]. For a text payload the JSON is written directly, which is ten times
 /// faster.
-pub(crate) fn push_json(to: &mut Vec<u8>, item: &Item) {
-    if let Item::Message(message) = item
-        && let Ok(text) = std::str::from_utf8(&message.payload)
+pub(crate) fn push_json(to: &mut Vec<u8>, view: ItemView<'_>) {
+    if let Item::Message(message) = view.item
+        && let Ok(text) = std::str::from_utf8(view.payload)
         && !text.is_empty()
     {
         let Message { id, topic, stamp, replayed, sent_at, received_at, .. } = message;
@@ -147,20 +148,20 @@ pub(crate) fn push_json(to: &mut Vec<u8>, item: &Item) {
         push_time(to, *received_at);
         to.extend_from_slice(b"\"}\n");
     } else {
-        to.extend_from_slice(escape::json(&document(item).written()).as_bytes());
+        to.extend_from_slice(escape::json(&document(view).written()).as_bytes());
     }
 }
 
-fn document(item: &Item) -> api::Followed {
+fn document(ItemView { item, payload }: ItemView<'_>) -> api::Followed {
     match item {
-        Item::Message(message) if message.payload.is_empty() => api::Followed::Cleared {
+        Item::Message(message) if payload.is_empty() => api::Followed::Cleared {
             id: message.id.to_string(),
             topic: message.topic.to_string(),
             origin: message.id.origin.node,
             stamp: message.stamp.to_string(),
         },
         Item::Message(message) => {
-            let (text, payload_base64) = payload_json(&message.payload);
+            let (text, payload_base64) = payload_json(payload);
             api::Followed::Delivered {
                 id: message.id.to_string(),
                 topic: message.topic.as_str().to_owned(),
@@ -246,7 +247,7 @@ mod tests {
 
     fn printed(is_json: bool) -> String {
         let (mut lines, mut bytes) = (Lines::new(is_json, TimeZone::UTC), Vec::new());
-        items().iter().for_each(|item| lines.push(&mut bytes, item));
+        items().iter().for_each(|item| lines.push(&mut bytes, item.into()));
         String::from_utf8(bytes).unwrap()
     }
 
@@ -261,7 +262,7 @@ mod tests {
     #[test]
     fn json_equals_the_document() {
         let whole: String =
-            items().iter().map(|it| escape::json(&document(it).written())).collect();
+            items().iter().map(|it| escape::json(&document(it.into()).written())).collect();
         assert_eq!(printed(true), whole);
     }
 }

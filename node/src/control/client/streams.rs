@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{Batch, Position, StartAt, Topic, codec};
 
 use super::connection::Connection;
@@ -17,11 +18,14 @@ use crate::control::wire::{
     BATCH, Call, Excerpt, FollowOptions, FollowSupport, Reply, Request, Response, names,
 };
 use crate::control::{RESPONSE_BYTES_MAX, frame};
+use crate::framed_batch::FramedBatch;
 
 /// The most positions of a cursor in one request.
 const POSITIONS_MAX: usize = 16_384;
 /// The node finds the second request when it has answered the first, and so need not wake for it.
 const ASKED_MAX: usize = 2;
+/// The most buffers that wait for a frame.
+const SPARES_MAX: usize = 2;
 
 /// A subscription at a node; see [`Client::follow`].
 ///
@@ -35,8 +39,9 @@ pub struct Follower {
     support: FollowSupport,
     /// What the node was last told.
     unhandled: Unhandled,
-    /// For the frames, so that a fast stream allocates and zeroes no memory for them.
-    buffer: Vec<u8>,
+    /// The buffers of dropped batches, so that a fast stream allocates and zeroes no memory for frames.
+    spares: Receiver<Vec<u8>>,
+    spares_sender: Sender<Vec<u8>>,
 }
 
 /// A stream of events from a node, with large payloads cut.
@@ -74,12 +79,14 @@ impl Client {
             }
         }
         let unhandled = Unhandled::default();
+        let (spares_sender, spares) = bounded(SPARES_MAX);
         Ok(Follower {
             connection: self.connection,
             asked: 0,
             support,
             unhandled,
-            buffer: Vec::new(),
+            spares,
+            spares_sender,
         })
     }
 
@@ -129,6 +136,11 @@ impl Follower {
 
     /// Returns the next items. The batch is empty if nothing arrived within half a second.
     pub fn read(&mut self) -> Result<Batch, Error> {
+        self.read_framed().map(FramedBatch::into_batch)
+    }
+
+    /// Like [`Follower::read`], without copying the payloads.
+    pub fn read_framed(&mut self) -> Result<FramedBatch, Error> {
         match self.asked.checked_sub(1) {
             Some(later) => self.asked = later,
             None => self.connection.write(&Call::Read)?,
@@ -136,13 +148,19 @@ impl Follower {
 
         let mut connectivity = None;
         let mut unknown = None;
+        let mut buffer = self.spares.try_recv().unwrap_or_default();
         loop {
-            match self.read_frame()? {
-                Reply::Batch(mut batch) => {
-                    batch.connectivity = connectivity;
-                    batch.unknown = unknown;
-                    return Ok(batch);
-                }
+            let length = self.connection.read_undecoded(&mut buffer)?.len();
+            // A frame that begins with the variant number `BATCH` has its own decoder.
+            if buffer[..length].starts_with(&[BATCH]) {
+                let framed = FramedBatch::decode(&mut buffer, 1..length, &self.spares_sender);
+                let mut framed = framed.ok_or_else(|| self.connection.unexpected())?;
+                framed.batch.connectivity = connectivity;
+                framed.batch.unknown = unknown;
+                return Ok(framed);
+            }
+
+            match codec::decode(&buffer[..length]).map_err(|_| self.connection.unexpected())? {
                 // These two are not part of a batch's encoding, so each comes in a frame before it.
                 Reply::Named(Some(fields)) => match (fields.decode(), fields.decode()) {
                     (Some(Some(state)), _) if connectivity.is_none() => connectivity = Some(state),
@@ -152,15 +170,6 @@ impl Follower {
                 Reply::Busy => return Err(Error::Busy(self.connection.addr)),
                 _ => return Err(self.connection.unexpected()),
             }
-        }
-    }
-
-    fn read_frame(&mut self) -> Result<Reply, Error> {
-        let bytes = self.connection.read_undecoded(&mut self.buffer)?;
-        // A frame that begins with the variant number `BATCH` has its own decoder.
-        match bytes.strip_prefix(&[BATCH]).and_then(Batch::decode) {
-            Some(batch) => Ok(Reply::Batch(batch)),
-            None => codec::decode(bytes).map_err(|_| self.connection.unexpected()),
         }
     }
 }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use gossip_node::Backlog;
 use gossip_node::control::FollowOptions;
 use gossip_node::control::client::{self, Follower};
+use gossip_node::{Backlog, FramedBatch};
 use gossip_protocol::{Batch, NodeId, StartAt};
 
 use super::{Args, advance};
@@ -69,16 +69,17 @@ impl Connection {
     }
 
     /// Waits for the next batch. Returns `None` if the connection is lost.
-    pub(super) fn read(&mut self) -> Option<Batch> {
+    pub(super) fn read(&mut self) -> Option<FramedBatch> {
         let follower = self.follower.as_mut().ok()?;
         follower.report(self.backlog.unhandled());
-        let batch = follower.read().map_err(|error| self.follower = Err(error)).ok()?;
+        let framed = follower.read_framed().map_err(|error| self.follower = Err(error)).ok()?;
 
+        let batch = framed.without_payloads();
         if self.target.start != StartAt::Retained {
             self.backlog.on_read(&batch.items);
         }
-        self.target.move_past(&batch);
-        Some(batch)
+        self.target.move_past(batch);
+        Some(framed)
     }
 
     pub(super) fn report_loss(&self) {

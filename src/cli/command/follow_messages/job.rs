@@ -1,5 +1,6 @@
 //! What the handler of `follow-messages --exec` gets for each item.
 
+use gossip_node::ItemView;
 use gossip_protocol::Item;
 
 use crate::cli::follow::Job;
@@ -24,7 +25,7 @@ pub(super) fn bare(event: &str) -> Job<'_> {
     Job { subject: event.into(), event, variables: unset.collect(), stdin: &[] }
 }
 
-pub(super) fn of(item: &Item) -> Job<'_> {
+pub(super) fn of(ItemView { item, payload }: ItemView<'_>) -> Job<'_> {
     let mut variables = bare("").variables;
     match item {
         Item::Message(message) => {
@@ -36,11 +37,11 @@ pub(super) fn of(item: &Item) -> Job<'_> {
                 time::rfc3339(message.sent_at),
                 time::rfc3339(message.received_at),
                 message.replayed.to_string(),
-                message.payload.len().to_string(),
+                payload.len().to_string(),
             ];
             variables.extend(MESSAGE_VARIABLES.into_iter().zip(values.map(Some)));
-            let event = if message.payload.is_empty() { "cleared" } else { "delivered" };
-            Job { subject: message.id.to_string(), event, variables, stdin: &message.payload }
+            let event = if payload.is_empty() { "cleared" } else { "delivered" };
+            Job { subject: message.id.to_string(), event, variables, stdin: payload }
         }
         Item::Gap(gap) => {
             let values = [

@@ -10,10 +10,10 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvError, Sender, bounded};
-use gossip_node::Backlog;
 use gossip_node::runtime::clock;
 use gossip_node::spool::{self, Closed, Log, Spool, Writer};
-use gossip_protocol::{Batch, Connectivity, Item, MessageId, NodeId, StartAt};
+use gossip_node::{Backlog, FramedBatch};
+use gossip_protocol::{Batch, Connectivity, MessageId, NodeId, StartAt};
 
 use super::connection::Connection;
 use super::{Args, first_message};
@@ -31,7 +31,7 @@ const FULL_BYTES: usize = 512 << 10;
 
 pub(super) enum Event {
     /// It may be empty.
-    Batch(Batch),
+    Batch(FramedBatch),
     /// The next retained values come from a new subscription.
     Disconnected,
 }
@@ -131,10 +131,10 @@ impl Messages {
         Ok(messages)
     }
 
-    fn next(&self, stop: &Stop) -> Result<Option<Batch>, RecvError> {
+    fn next(&self, stop: &Stop) -> Result<Option<FramedBatch>, RecvError> {
         // The lock comes first, so that the thread cannot spool a batch and return unnoticed.
         let mut slot = self.slot.lock();
-        let spooled = self.spool.take();
+        let spooled = self.spool.take_framed();
         let connection = slot.as_mut().filter(|connection| !connection.is_lost());
 
         let batch = match (spooled, connection) {
@@ -157,11 +157,11 @@ impl Messages {
     }
 
     /// Leaves the connection to the thread, and waits until that has spooled something.
-    fn await_thread(&self, stop: &Stop) -> Result<Option<Batch>, RecvError> {
+    fn await_thread(&self, stop: &Stop) -> Result<Option<FramedBatch>, RecvError> {
         if self.slot.lock().is_some() {
             self.take_over_now();
         }
-        if let Some(batch) = self.spool.take() {
+        if let Some(batch) = self.spool.take_framed() {
             self.take_over_soon();
             return Ok(Some(batch));
         }
@@ -181,18 +181,18 @@ impl Messages {
 }
 
 /// Returns `None` if the connection is lost, the node is slow or the command should stop.
-fn read_directly(connection: &mut Connection, stop: &Stop) -> Option<Batch> {
+fn read_directly(connection: &mut Connection, stop: &Stop) -> Option<FramedBatch> {
     let socket = connection.ask_ahead();
     let has_answer = socket.is_none_or(|socket| stop.await_readable(socket, ANSWER_WAIT));
     has_answer.then(|| connection.read()).flatten()
 }
 
 /// Whether the node may have had more to read.
-fn may_be_full(batch: &Batch) -> bool {
-    let bytes = |item: &Item| if let Item::Message(it) = item { it.payload.len() } else { 0 };
+fn may_be_full(framed: &FramedBatch) -> bool {
+    let batch = framed.without_payloads();
     !batch.skipped.is_empty()
         || batch.items.len() >= FULL_ITEMS
-        || batch.items.iter().map(bytes).sum::<usize>() >= FULL_BYTES
+        || framed.items().map(|item| item.payload.len()).sum::<usize>() >= FULL_BYTES
 }
 
 impl Slot {
