@@ -77,7 +77,7 @@ pub(crate) fn result_unless(text: &[u8], gives_up: &dyn Fn() -> bool) -> Result<
 }
 
 /// Writes as much of `text` as stdout takes after a brief wait, and returns the number of bytes.
-pub(crate) fn result_in_part(text: &[u8]) -> Result<usize, Error> {
+pub(crate) fn result_in_part(text: &(impl stopping::Text + ?Sized)) -> Result<usize, Error> {
     stopping::write_some_stdout(text).map_err(|error| Error::output(&error))
 }
 

@@ -19,6 +19,7 @@ pub(crate) mod event_line;
 pub(crate) mod events;
 pub(crate) mod faults;
 pub(crate) mod graph;
+pub(crate) mod group;
 pub(crate) mod item;
 pub(crate) mod payload;
 pub(crate) mod shell;

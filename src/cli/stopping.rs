@@ -4,7 +4,7 @@
 //! alive. Blocked output is therefore abandoned quickly, which lets the command finish its cleanup.
 //! For anything else, such as a disk that hangs, a watchdog ends the process.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IoSlice, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use crossbeam_channel::after;
 use gossip_node::runtime::clock;
-use memchr::{memchr_iter, memrchr};
+use memchr::memchr_iter;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::tell;
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr, writev};
 
 use super::render::time;
 use crate::platform;
@@ -37,6 +37,30 @@ const LONG_WRITE_BYTES_MAX: usize = 256 << 10;
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 /// The part of [`OUTPUT_TIMEOUT`] that is used up, in microseconds.
 static WAITED_US: AtomicU64 = AtomicU64::new(0);
+
+/// Lines to write, which need not be adjacent in memory. No argument may exceed [`Text::bytes`].
+pub(crate) trait Text {
+    /// The length.
+    fn bytes(&self) -> usize;
+    /// The offset after each line break in the first `bytes`.
+    fn line_ends(&self, bytes: usize) -> impl DoubleEndedIterator<Item = usize>;
+    /// The first `bytes`.
+    fn start(&self, bytes: usize) -> Vec<IoSlice<'_>>;
+}
+
+impl Text for [u8] {
+    fn bytes(&self) -> usize {
+        self.len()
+    }
+
+    fn line_ends(&self, bytes: usize) -> impl DoubleEndedIterator<Item = usize> {
+        memchr_iter(b'\n', &self[..bytes]).map(|at| at + 1)
+    }
+
+    fn start(&self, bytes: usize) -> Vec<IoSlice<'_>> {
+        vec![IoSlice::new(&self[..bytes])]
+    }
+}
 
 /// Notes that the process is stopping, and exits with 1 if it is still running after `timeout`.
 pub(crate) fn begin(timeout: Duration) {
@@ -126,19 +150,23 @@ fn await_room(stream: &impl AsFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Waits briefly, and writes as much of `bytes` to stdout as it takes without blocking. Returns how
-/// many that are. Up to [`CHUNK_BYTES`] go in one piece.
-pub(super) fn write_some_stdout(bytes: &[u8]) -> io::Result<usize> {
+/// Waits briefly, and writes as much of `text` to stdout as it takes without blocking. Returns how
+/// many bytes that are. Up to [`CHUNK_BYTES`] go in one piece.
+pub(super) fn write_some_stdout(text: &(impl Text + ?Sized)) -> io::Result<usize> {
     // The lock keeps the order with what std has buffered. Its buffer would split the write.
-    write_some(&io::stdout().lock(), bytes, stdout_chunk_bytes())
+    write_some(&io::stdout().lock(), text, stdout_chunk_bytes())
 }
 
 /// `chunk_bytes` is what `stream` accepts without blocking once it is writable.
-fn write_some(stream: &impl AsFd, bytes: &[u8], chunk_bytes: usize) -> io::Result<usize> {
+fn write_some(
+    stream: &impl AsFd,
+    text: &(impl Text + ?Sized),
+    chunk_bytes: usize,
+) -> io::Result<usize> {
     // Asking a pipe for its room costs as much as a write, and long lines do not need it.
     if chunk_bytes == CHUNK_BYTES
-        && let Some(lines) = long_first_lines(bytes)
-        && let Some(written) = platform::fill_pipe(stream.as_fd(), lines)
+        && let Some(bytes) = long_first_lines(text)
+        && let Some(written) = platform::fill_pipe(stream.as_fd(), &text.start(bytes))
     {
         return Ok(written);
     }
@@ -150,26 +178,37 @@ fn write_some(stream: &impl AsFd, bytes: &[u8], chunk_bytes: usize) -> io::Resul
     };
 
     // End with a whole line if possible, because another process may write to the same pipe.
-    let chunk = match bytes.get(..room).filter(|_| bytes.len() > room) {
-        Some(start) => memrchr(b'\n', start).map_or(start, |at| &start[..=at]),
-        None => bytes,
+    let bytes = match text.bytes() {
+        bytes if bytes <= room => bytes,
+        _ => text.line_ends(room).next_back().unwrap_or(room),
     };
-    Unbuffered(stream).write_all(chunk)?;
-    Ok(chunk.len())
+    write_parts(stream, &mut text.start(bytes))?;
+    Ok(bytes)
 }
 
-/// Returns the first lines, as far as no pipe would keep them in one piece. Such lines may be cut
-/// wherever the pipe is full.
-fn long_first_lines(bytes: &[u8]) -> Option<&[u8]> {
-    let start = &bytes[..bytes.len().min(LONG_WRITE_BYTES_MAX)];
+/// Writes parts for which `stream` is known to have room.
+fn write_parts(stream: &impl AsFd, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
+    while parts.iter().any(|part| !part.is_empty()) {
+        match retry_on_intr(|| writev(stream, parts))? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut parts, written),
+        }
+    }
+    Ok(())
+}
+
+/// Returns the length of the first lines, as far as no pipe would keep them in one piece. Such lines
+/// may be cut wherever the pipe is full.
+fn long_first_lines(text: &(impl Text + ?Sized)) -> Option<usize> {
+    let bytes = text.bytes().min(LONG_WRITE_BYTES_MAX);
     let mut end = 0;
-    for next in memchr_iter(b'\n', start).map(|at| at + 1).chain([start.len()]) {
+    for next in text.line_ends(bytes).chain([bytes]) {
         if next - end <= CHUNK_BYTES {
             break;
         }
         end = next;
     }
-    (end > 0).then(|| &start[..end])
+    (end > 0).then_some(end)
 }
 
 /// Linux keeps a pipe's content in pages, of which two in a row may be only half full, and the
@@ -259,7 +298,7 @@ mod tests {
     #[test]
     fn only_leading_long_lines_may_be_cut() {
         let long = format!("{}\n", "l".repeat(CHUNK_BYTES));
-        let cuttable = |text: String| long_first_lines(text.as_bytes()).map(<[u8]>::len);
+        let cuttable = |text: String| long_first_lines(text.as_bytes());
         assert_eq!(cuttable(format!("{long}{long}s\n{long}")), Some(2 * long.len()));
         assert_eq!(cuttable(format!("{}{long}", &long[1..])), None);
     }

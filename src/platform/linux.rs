@@ -151,7 +151,7 @@ sockopt_impl!(MemoryInfo, GetOnly, libc::SOL_SOCKET, libc::SO_MEMINFO, [u32; 3])
 
 /// Writes as much as fits a pipe, without blocking or changing its flags. Returns `None` if nothing
 /// fits, or the kernel cannot do that, as before Linux 6.4.
-pub(crate) fn fill_pipe(descriptor: BorrowedFd<'_>, bytes: &[u8]) -> Option<usize> {
+pub(crate) fn fill_pipe(descriptor: BorrowedFd<'_>, parts: &[io::IoSlice<'_>]) -> Option<usize> {
     const CURRENT_OFFSET: u64 = u64::MAX;
     // gVisor ignores the flags, and would block. Linux refuses those that it does not know.
     static HEEDS_FLAGS: LazyLock<bool> = LazyLock::new(|| {
@@ -164,7 +164,7 @@ pub(crate) fn fill_pipe(descriptor: BorrowedFd<'_>, bytes: &[u8]) -> Option<usiz
     if !*HEEDS_FLAGS {
         return None;
     }
-    pwritev2(descriptor, &[io::IoSlice::new(bytes)], CURRENT_OFFSET, ReadWriteFlags::NOWAIT).ok()
+    pwritev2(descriptor, parts, CURRENT_OFFSET, ReadWriteFlags::NOWAIT).ok()
 }
 
 /// Tries to raise a pipe's capacity to `bytes`, and otherwise as far as the system allows.

@@ -203,7 +203,7 @@ pub(crate) fn socket_backlog_bytes(_: BorrowedFd<'_>) -> Option<usize> {
 }
 
 /// A write can avoid blocking only through a flag that other processes share.
-pub(crate) fn fill_pipe(_: BorrowedFd<'_>, _: &[u8]) -> Option<usize> {
+pub(crate) fn fill_pipe(_: BorrowedFd<'_>, _: &[io::IoSlice<'_>]) -> Option<usize> {
     None
 }
 

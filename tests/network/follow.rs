@@ -268,3 +268,31 @@ fn status_reports_remote_storage() {
         node.end(Signal::KILL);
     }
 }
+
+/// Long lines are written from other memory than short and escaped ones, and in other ways to a pipe
+/// than to a file.
+#[test]
+fn prints_lines_of_mixed_lengths_exactly() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    let lengths = [5_000, 10, 4_095, 4_096, 60_000, 2_048, 30_000].into_iter().cycle();
+    let endings = ["", "", "\\", "\"ü", ""].into_iter().cycle();
+    let text = |((number, length), ending): ((u32, usize), &str)| {
+        format!("{number:03}-").repeat(15_000)[..length].to_owned() + ending
+    };
+    let sent = Vec::from_iter((0..140).zip(lengths).zip(endings).map(text));
+    let [input, output] = ["input", "output"].map(|name| lab.directory().join(name));
+    fs::write(&input, sent.join("\n")).unwrap();
+    let mut send = lab.command("send-message 1 -");
+    finish(send.stdin(File::open(input).unwrap()).spawn().unwrap()).ok("send-message");
+
+    let mut follow = lab.command("follow-messages 1 -n 140");
+    finish(follow.stdout(File::create(&output).unwrap()).spawn().unwrap()).ok("follow-messages");
+    let in_file = fs::read_to_string(output).unwrap();
+    let printed = in_file.lines().map(|line| line.splitn(3, "  ").nth(2).unwrap());
+    assert!(printed.eq(sent.iter().map(|text| text.replace('\\', "\\\\"))));
+
+    let resumed = |count| lab.ok(&format!("follow-messages 1 --cursor cursor -n {count}"));
+    assert!([1, 70, 69].map(resumed).concat() == in_file);
+    assert!(texts(&followed(&lab, "1 -n 140")) == sent);
+}

@@ -10,7 +10,6 @@ use gossip_node::{Backlog, FramedBatch, ItemView, SeenValues};
 use gossip_protocol::{
     Batch, Connectivity, Cursor, Item, MessageId, Origin, Position, StartAt, Topic,
 };
-use memchr::memchr_iter;
 
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::node_choice::{self, NodeChoice};
@@ -19,8 +18,10 @@ use crate::cli::args::topics::Topics;
 use crate::cli::args::{self, timeout};
 use crate::cli::follow::{Handler, Stop, shell_command};
 use crate::cli::render::count;
+use crate::cli::render::group::{Group, Unwritten};
 use crate::cli::render::item::Lines;
 use crate::cli::render::time::{self, TimeZone};
+use crate::cli::stopping::Text;
 use crate::cli::values::Unknown;
 use crate::cli::{Error, Global, output, stopping};
 use crate::platform;
@@ -355,9 +356,9 @@ impl Consumer<'_> {
             }
         }
 
-        let mut line = Vec::new();
+        let mut line = Group::default();
         self.lines.push_connectivity(&mut line, state);
-        self.write_bytes(&line).map(drop)
+        self.write_text(&mut line.all())
     }
 
     /// Returns the items up to the last message that `--count` allows.
@@ -376,11 +377,11 @@ impl Consumer<'_> {
                 return Ok(false);
             }
 
-            let mut line = Vec::new();
+            let mut line = Group::default();
             if json {
                 self.lines.push(&mut line, *item);
             }
-            if !self.write(&line, std::slice::from_ref(item))? {
+            if !self.write(line.all(), std::slice::from_ref(item))? {
                 return Ok(false);
             }
             self.save()?;
@@ -392,51 +393,53 @@ impl Consumer<'_> {
     /// Returns `false` if the command was stopped first.
     fn print(&mut self, items: &[ItemView<'_>]) -> Result<bool, Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
-        let mut text = Vec::with_capacity(2 * chunk_bytes);
+        let mut group = Group::with_capacity(2 * chunk_bytes);
         let mut group_bytes = None;
         let mut first = 0;
         for (at, item) in items.iter().enumerate() {
-            let before = text.len();
-            self.lines.push(&mut text, *item);
+            self.lines.push(&mut group, *item);
 
             // Asking for the size of a group takes system calls, which a short batch does without.
-            if text.len() > chunk_bytes
-                && text.len() > *group_bytes.get_or_insert_with(stopping::stdout_group_bytes)
+            if group.bytes() > chunk_bytes
+                && group.bytes() > *group_bytes.get_or_insert_with(stopping::stdout_group_bytes)
             {
-                if self.stop.is_requested() || !self.write(&text[..before], &items[first..at])? {
+                if self.stop.is_requested()
+                    || !self.write(group.all_but_last(), &items[first..at])?
+                {
                     return Ok(false);
                 }
-                text.drain(..before);
+                group.keep_last();
                 first = at;
             }
         }
 
-        Ok(!self.stop.is_requested() && self.write(&text, &items[first..])?)
+        Ok(!self.stop.is_requested() && self.write(group.all(), &items[first..])?)
     }
 
     /// Writes the lines of `items`, and then moves the cursor past them or leaves that to the pipe.
     /// Returns `false` if the command was stopped before the last line was written.
-    fn write(&mut self, lines: &[u8], items: &[ItemView<'_>]) -> Result<bool, Error> {
-        let (lines, unwritten) = lines.split_at(self.write_bytes(lines)?);
-        let items = &items[..items.len() - memchr_iter(b'\n', unwritten).count()];
+    fn write(&mut self, lines: Unwritten<'_>, items: &[ItemView<'_>]) -> Result<bool, Error> {
+        let mut unwritten = lines.clone();
+        self.write_text(&mut unwritten)?;
+        let items = &items[..items.len() - unwritten.lines()];
 
         if let Some(pipe) = &mut self.pipe {
-            pipe.on_lines(lines, items.iter().map(|view| Position::after(view.item)));
+            let positions = items.iter().map(|view| Position::after(view.item));
+            pipe.on_lines(&lines, lines.bytes() - unwritten.bytes(), positions);
         } else if self.args.from != Beginning::Retained {
             advance(self.cursor.get_or_insert_default(), items.iter().map(|view| view.item));
         }
         self.handled += items.len() as u64;
         self.backlog.set_handled(self.handled);
         self.delivered += items.iter().filter(|item| is_message(item)).count() as u64;
-        Ok(unwritten.is_empty())
+        Ok(unwritten.bytes() == 0)
     }
 
-    /// Returns how many bytes it wrote: all, unless the command was stopped while stdout was blocked.
-    fn write_bytes(&mut self, bytes: &[u8]) -> Result<usize, Error> {
-        let mut total = 0;
-        while total < bytes.len() {
+    /// Writes all of `text`, unless the command is stopped while stdout is blocked.
+    fn write_text(&mut self, text: &mut Unwritten<'_>) -> Result<(), Error> {
+        while text.bytes() > 0 {
             self.look_at_pipe();
-            let written = output::result_in_part(&bytes[total..])?;
+            let written = output::result_in_part(text)?;
             if written == 0 && self.stop.is_requested() {
                 break;
             }
@@ -444,9 +447,9 @@ impl Consumer<'_> {
             if let Some(pipe) = &mut self.pipe {
                 pipe.on_written(written);
             }
-            total += written;
+            text.advance(written);
         }
-        Ok(total)
+        Ok(())
     }
 
     fn look_at_pipe(&mut self) {

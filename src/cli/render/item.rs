@@ -8,6 +8,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Connectivity, Gap, Item, Message, MessageId, Wall};
 
 use super::escape;
+use super::group::Group;
 use super::payload::Payload;
 use super::time::{self, Detail, TimeZone};
 use crate::api::{self, Document};
@@ -26,33 +27,36 @@ impl Lines {
     }
 
     /// Appends the line of an item to `to`.
-    pub(crate) fn push(&mut self, to: &mut Vec<u8>, view: ItemView<'_>) {
+    pub(crate) fn push<'a>(&mut self, to: &mut Group<'a>, view: ItemView<'a>) {
         match view.item {
-            _ if self.is_json => push_json(to, view),
+            _ if self.is_json => push_json(&mut to.own, view),
             Item::Message(message) => self.push_message(to, message, view.payload),
             Item::Gap(gap) => {
                 // Writing to memory cannot fail.
-                let _ = writeln!(to, "{}  gap  missed {gap}", self.time(clock::now().wall));
+                let _ = writeln!(to.own, "{}  gap  missed {gap}", self.time(clock::now().wall));
             }
         }
+        to.end_line();
     }
 
     /// Appends the line that reports `state`.
-    pub(crate) fn push_connectivity(&mut self, to: &mut Vec<u8>, state: Connectivity) {
+    pub(crate) fn push_connectivity(&mut self, to: &mut Group<'_>, state: Connectivity) {
         let (document, text) = match state {
             Connectivity::CaughtUp => (api::Followed::CaughtUp, "caught up"),
             _ => (api::Followed::CutOff, "cut off"),
         };
         if self.is_json {
-            to.extend_from_slice(escape::json(&document.written()).as_bytes());
+            to.own.extend_from_slice(escape::json(&document.written()).as_bytes());
         } else {
-            let _ = writeln!(to, "{}  {text}", self.time(clock::now().wall));
+            let _ = writeln!(to.own, "{}  {text}", self.time(clock::now().wall));
         }
+        to.end_line();
     }
 
     /// `14:03:22  8.1  [cache]  user:42`. Texts are escaped, but not shortened.
-    fn push_message(&mut self, to: &mut Vec<u8>, message: &Message, payload: &[u8]) {
+    fn push_message<'a>(&mut self, group: &mut Group<'a>, message: &Message, payload: &'a [u8]) {
         let Message { id, topic, sent_at, .. } = message;
+        let to = &mut group.own;
         to.extend_from_slice(self.time(*sent_at).as_bytes());
         to.extend_from_slice(b"  ");
         push_id(to, id);
@@ -68,13 +72,13 @@ impl Lines {
         }
 
         if escape::is_plain_ascii(payload) {
-            to.extend_from_slice(payload);
+            group.push_verbatim(payload);
         } else if let Ok(text) = std::str::from_utf8(payload) {
             escape::push_text(to, text);
         } else {
             to.extend_from_slice(Payload::whole(payload).label().as_bytes());
         }
-        to.push(b'\n');
+        group.own.push(b'\n');
     }
 
     fn time(&mut self, at: Wall) -> &str {
@@ -246,9 +250,10 @@ mod tests {
     }
 
     fn printed(is_json: bool) -> String {
-        let (mut lines, mut bytes) = (Lines::new(is_json, TimeZone::UTC), Vec::new());
-        items().iter().for_each(|item| lines.push(&mut bytes, item.into()));
-        String::from_utf8(bytes).unwrap()
+        let items = items();
+        let (mut lines, mut group) = (Lines::new(is_json, TimeZone::UTC), Group::default());
+        items.iter().for_each(|item| lines.push(&mut group, item.into()));
+        String::from_utf8(group.own).unwrap()
     }
 
     #[test]

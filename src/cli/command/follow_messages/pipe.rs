@@ -21,6 +21,7 @@ use rustix::net::{AddressFamily, getsockname};
 
 use crate::cli::follow::Stop;
 use crate::cli::render::count;
+use crate::cli::stopping::Text;
 use crate::cli::{Error, output};
 use crate::platform;
 
@@ -93,10 +94,15 @@ impl Pipe {
         self.written += bytes as u64;
     }
 
-    /// Notes the positions of the whole lines among the bytes that were written last.
-    pub(super) fn on_lines(&mut self, lines: &[u8], positions: impl Iterator<Item = Position>) {
-        let start = self.written - lines.len() as u64;
-        let ends = memchr::memchr_iter(b'\n', lines).map(|at| start + at as u64 + 1);
+    /// Notes the positions of the whole lines in the first `bytes` of `text`, which were written last.
+    pub(super) fn on_lines(
+        &mut self,
+        text: &(impl Text + ?Sized),
+        bytes: usize,
+        positions: impl Iterator<Item = Position>,
+    ) {
+        let start = self.written - bytes as u64;
+        let ends = text.line_ends(bytes).map(|end| start + end as u64);
         self.lines.extend(ends.zip(positions));
     }
 
@@ -183,7 +189,7 @@ mod tests {
     fn written() -> Pipe {
         let mut pipe = Pipe::new(Gauge::Pipe);
         pipe.on_written(12);
-        pipe.on_lines(b"one\ntwo\nsix\n", (1..=3).map(|sequence| position(1, sequence)));
+        pipe.on_lines(&b"one\ntwo\nsix\n"[..], 12, (1..=3).map(|sequence| position(1, sequence)));
         pipe
     }
 
