@@ -104,6 +104,22 @@ fn a_failed_write_is_fetched_again_from_the_only_source() {
 }
 
 #[test]
+fn a_follower_waits_for_the_only_source_while_that_stalls() {
+    let mut simulation = three_hosts();
+    simulation.crash(3);
+    stream(&mut simulation, 1, 300);
+    simulation.leave(2);
+    simulation.run_for(secs(5)).unwrap();
+    simulation.stall_history(1, secs(60));
+    simulation.start(3);
+
+    simulation.run_for(secs(50)).unwrap();
+    assert_eq!(simulation.node(3).unwrap().statistics().get("is_history_whole"), Some(0));
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+#[test]
 fn what_a_rack_has_evicted_behind_a_partition_reaches_the_others() {
     let mut simulation = three_hosts();
     simulation.act(&Action::Partition(vec![(1, 2)]));

@@ -60,6 +60,8 @@ pub(super) struct Archive {
     ready_at: u64,
     /// Whether the next write of fetched messages fails.
     pub(super) fails_fetched_write: bool,
+    /// Until when it loads no page for other nodes.
+    pub(super) stalls_until: u64,
     /// Since when it has had each message that can be read.
     pub(super) since: BTreeMap<MessageId, u64>,
     /// All messages that it has had, and those that it has dropped.
@@ -80,6 +82,7 @@ impl Archive {
             loads: Cell::new(LOADS_PER_LATENCY),
             ready_at: 0,
             fails_fetched_write: false,
+            stalls_until: 0,
             since: BTreeMap::new(),
             ever: BTreeSet::new(),
             dropped: BTreeSet::new(),
@@ -153,7 +156,9 @@ impl Archive {
                 node.on_page_job(now, job);
             }
         }
-        self.jobs.extend(std::iter::from_fn(|| node.next_page_job()));
+        if self.stalls_until <= at {
+            self.jobs.extend(std::iter::from_fn(|| node.next_page_job()));
+        }
     }
 
     fn report(&self, node: &mut Node) {

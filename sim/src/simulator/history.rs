@@ -37,6 +37,13 @@ impl Simulation {
             .for_each(|it| it.fails_fetched_write = true);
     }
 
+    /// Makes a node send no history to others for this long, although it answers them.
+    #[doc(hidden)]
+    pub fn stall_history(&mut self, node: u32, time: Duration) {
+        let until = self.at + nanos(time);
+        self.members[node as usize - 1].archive.iter_mut().for_each(|it| it.stalls_until = until);
+    }
+
     /// Describes a node that has not got the history of all others, or does not know that it has.
     #[doc(hidden)]
     #[must_use]

@@ -136,7 +136,7 @@ impl Broadcast {
 
     pub(crate) fn take_fetched(&mut self, fx: &mut Effects) -> Vec<Fetched> {
         let Some(exchange) = &mut self.exchange else { return Vec::new() };
-        exchange.round.take_fetched(fx, &self.store)
+        exchange.round.take_fetched(fx, &mut self.store)
     }
 
     pub(crate) fn has_fetched(&self) -> bool {

@@ -112,7 +112,8 @@ impl Delay {
         }
 
         // A wait longer than the RTT comes from a clock step. No report may lower the baseline.
-        let host_wait = if host_wait > sample { Duration::ZERO } else { host_wait };
+        let [host_wait, on_way_back] =
+            [host_wait, on_way_back].map(|wait| if wait > sample { Duration::ZERO } else { wait });
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
         let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
         self.host_wait = (self.host_wait * 7 + host_wait) / 8;

@@ -19,8 +19,8 @@ use crate::datagram::history::{
 };
 use crate::datagram::transfer::{CHUNK_BYTES, Chunk, ChunkRange};
 use crate::effects::Effects;
-use crate::ids::NodeId;
 use crate::ids::set::{IdRange, IdSet};
+use crate::ids::{MessageId, NodeId};
 use crate::time::{Monotonic, Wall};
 
 /// The request is repeated this often, or once per RTT, because it or its acknowledgement may be lost.
@@ -44,14 +44,25 @@ pub struct Fetched {
 }
 
 impl Fetched {
+    fn messages(&self) -> impl Iterator<Item = Saved<'_>> {
+        let packed = &self.page[self.start..];
+        let messages = unpack(packed).filter_map(|range| Saved::decode(&packed[range]));
+        messages
+            .filter(|it| self.requested.iter().any(|ids| ids.overlaps(IdRange::one(it.rumor.id))))
+    }
+
+    /// Iterates over the messages that exceed this node's limit, and so are not saved.
+    pub(super) fn oversize(&self) -> impl Iterator<Item = MessageId> {
+        let messages = (self.page.len() > self.payload_bytes_max).then(|| self.messages());
+        let rumors = messages.into_iter().flatten().map(|message| message.rumor);
+        rumors.filter(|rumor| rumor.payload.len() > self.payload_bytes_max).map(|rumor| rumor.id)
+    }
+
     /// Appends the messages, packed as they are to be saved.
     pub fn pack_into(&self, to: &mut Vec<u8>) {
-        let packed = &self.page[self.start..];
-        for message in unpack(packed).filter_map(|range| Saved::decode(&packed[range])) {
-            let Rumor { id, payload, annotation, .. } = message.rumor;
-            if payload.len() > self.payload_bytes_max
-                || !self.requested.iter().any(|ids| ids.overlaps(IdRange::one(id)))
-            {
+        for message in self.messages() {
+            let Rumor { payload, annotation, .. } = message.rumor;
+            if payload.len() > self.payload_bytes_max {
                 continue;
             }
 

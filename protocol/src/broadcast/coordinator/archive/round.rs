@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::download::{Download, Fetched};
-use super::sources::{Conditions, Sources};
+use super::sources::{Conditions, STALL_MAX, Sources};
 use crate::broadcast::archive::Archive;
 use crate::broadcast::coordinator::Presence;
 use crate::broadcast::ledger::Ledger;
@@ -26,9 +26,8 @@ use crate::time::timers::Due;
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The longest pause between two rounds while abandoned messages are missing.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// Subscriptions wait this long for a node that cannot fetch, and for an archive that answers but sends
-/// nothing.
-const STALL_MAX: Duration = Duration::from_secs(300);
+/// A member that is late in each round cannot prevent the last of this many from deciding.
+const DECIDING_ROUNDS_MAX: u8 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Round {
@@ -38,6 +37,8 @@ pub(super) struct Round {
     /// The part that is abandoned next, by a round that begins at `decides_from` or later.
     doomed: IdSet,
     decides_from: Monotonic,
+    doomed_at: Monotonic,
+    deciding_rounds: u8,
     sources: Sources,
     download: Option<Download>,
     /// Whether the driver is writing what it has taken from the download, and when it last took any.
@@ -80,9 +81,12 @@ impl Round {
         self.download.as_ref().is_some_and(Download::has_page)
     }
 
-    pub(super) fn take_fetched(&mut self, fx: &mut Effects, store: &Store) -> Vec<Fetched> {
+    pub(super) fn take_fetched(&mut self, fx: &mut Effects, store: &mut Store) -> Vec<Fetched> {
         let Some(download) = &mut self.download else { return Vec::new() };
         let pages = download.take_pages(fx, store, &mut self.last_token);
+        for id in pages.iter().flat_map(Fetched::oversize) {
+            store.ledger.decline(IdRange::one(id), fx.wall);
+        }
         if !pages.is_empty() {
             (self.is_writing, self.fetched_at) = (true, fx.now);
         }
@@ -211,7 +215,7 @@ impl Round {
         let has_yet_to_time_out = self.doomed.ids().iter().any(is_awaited)
             | ledger.archive.as_mut().is_some_and(|it| std::mem::take(&mut it.has_given_up_early));
         let wait = if has_yet_to_time_out { conditions.gap_timeout } else { conditions.reaction() };
-        self.decides_from = now + wait;
+        (self.decides_from, self.doomed_at, self.deciding_rounds) = (now + wait, now, 0);
     }
 
     /// Whether another archive could still have something to offer.
@@ -231,9 +235,14 @@ impl Round {
         if fx.config.spreading.repair {
             self.sources.update(fx.now, conditions);
         }
-        let awaited = self.sources.probe(fx, conditions, !self.sought.is_empty());
+        let mut awaited = self.sources.probe(fx, conditions, !self.sought.is_empty());
         let is_late = |since: &Monotonic| fx.now.since(*since) > conditions.reaction();
-        if awaited.iter().any(is_late) {
+        // Members that come and go without an answer must not renew the wait for ever.
+        let wait_max = STALL_MAX.max(conditions.partition_wait) + conditions.gap_timeout * 2;
+        if !self.doomed.is_empty() && fx.now.since(self.doomed_at.max(self.fetched_at)) > wait_max {
+            awaited.retain(|since| !is_late(since));
+        }
+        if awaited.iter().any(is_late) && self.deciding_rounds < DECIDING_ROUNDS_MAX {
             self.decides_from = self.decides_from.max(fx.now);
         }
         if !awaited.is_empty() {
@@ -264,6 +273,7 @@ impl Round {
             began.since(self.news_at).clamp(conditions.gap_timeout.min(PAUSE_MAX), PAUSE_MAX);
         let is_deciding = may_decide && began < self.decides_from && self.decides_from <= fx.now;
         if std::mem::take(&mut self.has_new_ids) || is_deciding || began + pause <= fx.now {
+            self.deciding_rounds = self.deciding_rounds.saturating_add(is_deciding.into());
             self.began = Some(fx.now);
             self.sources.begin_round(fx.now);
             self.timer.at(fx.now);
@@ -289,11 +299,7 @@ impl Round {
     fn abort_download(&mut self, now: Monotonic) {
         let Some(download) = self.download.take() else { return };
         self.lacks_offered |= !download.wanted().is_empty();
-
-        let since = self.sources.on_failed(download.peer, self.fetched_at);
-        if since.is_some_and(|since| now.since(since) >= STALL_MAX) {
-            self.sources.on_compared(download.peer);
-        }
+        self.sources.on_failed(now, download.peer, self.fetched_at);
     }
 
     /// Makes subscriptions wait again for abandoned messages that the source has offered.

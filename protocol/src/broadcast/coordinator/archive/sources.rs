@@ -17,6 +17,9 @@ use crate::time::Monotonic;
 
 /// The most members that a round asks.
 const MEMBERS_MAX: usize = 64;
+/// Subscriptions wait this long for an archive that answers but sends nothing, and for a node that cannot
+/// fetch.
+pub(super) const STALL_MAX: Duration = Duration::from_secs(300);
 /// The probes to a silent member slow down from the first interval to the second.
 const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
@@ -58,7 +61,8 @@ struct Source {
     /// `None` once this round is done with it.
     question: Option<Question>,
     is_reachable: bool,
-    has_no_archive: bool,
+    /// Its last answer, if it has given one.
+    has_archive: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -68,11 +72,13 @@ struct Question {
     probed_at: Option<Monotonic>,
     /// When it answered that it has an archive. The first to answer is the nearest.
     answered_at: Option<Monotonic>,
+    /// Whether its archive has stalled for so long that this round does not try it again.
+    has_stalled: bool,
 }
 
 impl Question {
     fn new(since: Monotonic) -> Self {
-        Self { since, probed_at: None, answered_at: None }
+        Self { since, probed_at: None, answered_at: None, has_stalled: false }
     }
 }
 
@@ -85,12 +91,15 @@ impl Source {
         is_seeking: bool,
     ) -> Option<Monotonic> {
         let since = self.question.as_ref()?.since;
-        let may_have_sought = is_seeking && !self.has_no_archive;
+        let may_have_sought = is_seeking && self.has_archive != Some(false);
         let absence = if may_have_sought { conditions.partition_wait } else { Duration::ZERO };
         // By then, a member that has just failed has its verdict.
         let answer = conditions.gap_timeout * 2;
 
         match presence {
+            Presence::Linked | Presence::Listed if self.has_archive == Some(true) => {
+                Some(since + STALL_MAX)
+            }
             Presence::Linked | Presence::Listed => Some(since + answer),
             // It may be this node that was away, so each is at least asked.
             Presence::Unreachable(lost_at) => {
@@ -137,11 +146,15 @@ impl Sources {
                 continue;
             }
             if self.0.len() >= MEMBERS_MAX {
-                let mut absent = self.0.extract_if(.., |_, source| !source.is_reachable);
-                let Some(_) = absent.next() else { break };
+                let is_linked = |node| conditions.presence(node) == Presence::Linked;
+                let gives_way = |other: &NodeId, source: &mut Source| {
+                    let is_useless = source.has_archive == Some(false) && !is_linked(*other);
+                    !source.is_reachable || (is_useless && is_linked(node))
+                };
+                let Some(_) = self.0.extract_if(.., gives_way).next() else { break };
             }
             let question = Some(Question::new(now));
-            self.0.insert(node, Source { question, is_reachable, has_no_archive: false });
+            self.0.insert(node, Source { question, is_reachable, has_archive: None });
         }
     }
 
@@ -157,7 +170,8 @@ impl Sources {
         for (&node, source) in &mut self.0 {
             let is_awaited =
                 source.deadline(conditions.presence(node), conditions, is_seeking) > Some(fx.now);
-            let Some(question) = source.question.as_mut().filter(|it| it.answered_at.is_none())
+            let Some(question) =
+                source.question.as_mut().filter(|it| it.answered_at.is_none() && !it.has_stalled)
             else {
                 continue;
             };
@@ -177,10 +191,12 @@ impl Sources {
     /// Returns whether the answer was to an open question.
     pub(super) fn on_answer(&mut self, now: Monotonic, from: NodeId, has_archive: bool) -> bool {
         let Some(source) = self.0.get_mut(&from) else { return false };
-        let Some(question) = &mut source.question else { return false };
+        let Some(question) = source.question.as_mut().filter(|it| !it.has_stalled) else {
+            return false;
+        };
 
         question.answered_at.get_or_insert(now);
-        source.has_no_archive = !has_archive;
+        source.has_archive = Some(has_archive);
         source.question.take_if(|_| !has_archive);
         true
     }
@@ -196,12 +212,14 @@ impl Sources {
         self.0.entry(node).and_modify(|source| source.question = None);
     }
 
-    /// Asks a member again whose download has failed. Returns since when it has been asked in vain, but no
-    /// earlier than `fetched_at`: until then it was sending, or waiting for its turn.
-    pub(super) fn on_failed(&mut self, node: NodeId, fetched_at: Monotonic) -> Option<Monotonic> {
-        let question = self.0.get_mut(&node)?.question.as_mut()?;
-        *question = Question::new(question.since.max(fetched_at));
-        Some(question.since)
+    /// Asks a member again whose download has failed. It has not stalled before `fetched_at`: until then it
+    /// was sending, or waiting for its turn.
+    pub(super) fn on_failed(&mut self, now: Monotonic, node: NodeId, fetched_at: Monotonic) {
+        if let Some(question) = self.0.get_mut(&node).and_then(|source| source.question.as_mut()) {
+            let since = question.since.max(fetched_at);
+            *question =
+                Question { has_stalled: now.since(since) >= STALL_MAX, ..Question::new(since) };
+        }
     }
 }
 
