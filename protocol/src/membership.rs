@@ -145,6 +145,11 @@ impl Membership {
         self.peers.get(node).map(|peer| peer.addr.addr)
     }
 
+    /// Iterates over the nodes that a peer has reported as its neighbours.
+    pub(crate) fn neighbours_of(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        self.peers.get(node).into_iter().flat_map(|peer| peer.neighbours.iter()).map(|it| it.node)
+    }
+
     /// Whether a peer at `addr` has sent valid datagrams and has not been lost since.
     pub(crate) fn has_live_peer_at(&self, addr: SocketAddr) -> bool {
         let is_gone = |peer: &peers::Peer| peer.is_lost() || peer.status == PeerStatus::Removed;

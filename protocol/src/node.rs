@@ -607,6 +607,11 @@ impl Node {
     pub fn flush(&mut self, out: &mut Outputs) {
         self.flush_member_table();
         self.broadcast.flush(&mut self.fx);
+        if let Some(skips) = &mut self.broadcast.recovery.skips {
+            skips.refresh(&self.fx, &self.broadcast.links, |node| {
+                self.membership.neighbours_of(node)
+            });
+        }
         self.update_catch_up();
         if self.only_copies.is_some() {
             self.hold_for_only_copies();

@@ -18,6 +18,7 @@ mod busy;
 mod congestion;
 mod duplicates;
 mod encrypted;
+mod fast_streams;
 mod large_messages;
 mod mobile;
 mod narrow_radio;

@@ -311,6 +311,7 @@ impl Broadcast {
     /// Handles datagrams that the session layer found to be lost.
     pub(crate) fn on_losses(&mut self, now: Monotonic, lost: u64) {
         self.recovery.probes.on_losses(&mut self.links, now, lost);
+        self.recovery.skips.iter_mut().filter(|_| lost > 0).for_each(|skips| skips.flood(now));
     }
 
     /// Handles the late arrival of a datagram that was presumed lost. The path reorders datagrams,

@@ -28,6 +28,8 @@ pub(crate) enum Ack {
     /// Awaited because the message was *offered*: the peer was probed for it without getting a
     /// copy.
     Offered,
+    /// Not awaited yet, because the peer has another supplier; see `recovery::skips`.
+    Skipped,
     /// Not awaited, because the copy was dropped while the peer was unreachable, or the message has
     /// left the store's log and is only kept.
     Dropped,
@@ -106,6 +108,11 @@ impl Copies {
             index
         });
         &mut self.links[index]
+    }
+
+    /// Whether the peer on a link gets no copy, not even one that would acknowledge its own.
+    pub(crate) fn is_skipped(&self, link: LinkId) -> bool {
+        self.get(link).is_some_and(|copies| copies.ack == Ack::Skipped)
     }
 
     fn search(&self, link: LinkId) -> Result<usize, usize> {

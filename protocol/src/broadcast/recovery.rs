@@ -15,6 +15,7 @@ use announced::Announced;
 use probes::Probes;
 use repair::Repair;
 use replies::{Propagation, Replies};
+use skips::Skips;
 use unreached::Unreached;
 
 use super::copies::LinkCopies;
@@ -35,6 +36,7 @@ mod announced;
 mod probes;
 pub(super) mod repair;
 pub(super) mod replies;
+pub(super) mod skips;
 mod unreached;
 
 /// The most ids that one frame carries or causes to be examined.
@@ -48,6 +50,7 @@ pub(crate) struct Recovery {
     pub(super) probes: Probes,
     pub(crate) repair: Repair,
     pub(crate) replies: Replies,
+    pub(crate) skips: Option<Box<Skips>>,
     unreached: Unreached,
 }
 
@@ -86,7 +89,7 @@ impl Recovery {
         // No copy has gone to a live neighbour, so there is nothing to wait for before
         // acknowledging.
         if !awaits_ack {
-            slots.clone().for_each(|slot| acks.queue_upstream(store, links, Slot(slot)));
+            acks.queue_upstream(store, links, slots.clone());
         }
 
         // A flood among neighbours skips no link. Any other strategy may, and so may a flood to the
@@ -102,9 +105,12 @@ impl Recovery {
     /// Lets the bare copies that arrived before these messages acknowledge this node's copies.
     pub(super) fn settle_announced(&mut self, store: &mut Store, links: &mut Links, ids: IdRange) {
         for (link, ids) in self.announced.take(ids) {
-            for id in ids.ids() {
-                self.acks.settle(store, links, &mut self.probes, link, AckLevel::None, id);
+            let is_skipped = store.get(ids.first_id()).is_some_and(|it| it.copies.is_skipped(link));
+            if let Some(to) = links.node(link).filter(|_| is_skipped) {
+                self.acks.queue(to, ids);
             }
+            let answer = Answer { level: AckLevel::None, ranges: &[ids] };
+            self.acks.settle(store, links, &mut self.probes, link, answer);
         }
     }
 
@@ -200,6 +206,7 @@ impl Recovery {
         ranges: &[IdRange],
     ) {
         probes::on_answer(fx, store, links, from);
+        self.skips.iter_mut().for_each(|skips| skips.flood(fx.now));
         let propagation =
             Propagation { store, links, transport, strategy, is_flooding: self.acks.are_implicit };
         let lost = self.replies.on_want(fx, &propagation, from, ranges);
@@ -226,12 +233,16 @@ impl Recovery {
         flow: &mut FlowControl,
         transport: &mut Transport,
     ) {
+        if let Some(skips) = &mut self.skips {
+            skips.offer(fx, store, links, &mut self.probes);
+        }
         self.acks.flush(fx, store, links, flow, transport);
         self.replies.flush(fx, store, transport);
     }
 
-    /// Returns when the next probe or retry is due.
+    /// Returns when the next probe, offer or retry is due.
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        Monotonic::earliest([self.repair.timer.earliest(), self.probes.deadline()])
+        let offer = self.skips.as_ref().and_then(|skips| skips.deadline());
+        Monotonic::earliest([self.repair.timer.earliest(), self.probes.deadline(), offer])
     }
 }

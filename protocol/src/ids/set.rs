@@ -383,12 +383,16 @@ impl<'a, T> Ids<'a, T> {
 
 /// Merges consecutive ids into ranges. `ids` need not be sorted.
 pub(crate) fn to_ranges(ids: Vec<MessageId>) -> Vec<IdRange> {
+    merge(ids.into_iter().map(IdRange::one).collect())
+}
+
+/// Sorts ranges, and merges those that overlap or touch.
+pub(crate) fn merge(mut ranges: Vec<IdRange>) -> Vec<IdRange> {
     let merge = |next: &mut IdRange, range: &mut IdRange| {
         let offset = next.first.checked_sub(range.first).filter(|_| next.origin == range.origin);
         let offset = offset.filter(|offset| *offset <= range.more + 1);
         offset.inspect(|offset| range.more = range.more.max(offset + next.more)).is_some()
     };
-    let mut ranges: Vec<IdRange> = ids.into_iter().map(IdRange::one).collect();
     // Most ids come in runs, so merging first leaves little to sort.
     ranges.dedup_by(merge);
     ranges.sort_unstable_by_key(IdRange::first_id);

@@ -18,6 +18,7 @@ use copier::{Components, Copier, SendStats};
 use super::Broadcast;
 use super::strategy_driver::{Cause, context};
 use crate::broadcast::copies::Copies;
+use crate::broadcast::recovery::skips::{self, Skips};
 use crate::broadcast::store::{Arrival, Lookup, SentCopies, Slot};
 use crate::broadcast::strategy::{CopyKind, Message, Output};
 use crate::datagram::frame::Rumor;
@@ -76,9 +77,7 @@ impl Broadcast {
 
         fx.counters.rumors_received += count as u64;
         if inbound.needs_explicit(ack) {
-            for rumor in &run[..count] {
-                self.recovery.acks.queue(from.node, rumor.id);
-            }
+            self.recovery.acks.queue(from.node, run::ids(&run[..count]));
         }
         count
     }
@@ -137,6 +136,7 @@ impl Broadcast {
         slot: Slot,
     ) -> Handled {
         let onward = self.onward_for_duplicate(slot);
+        let is_skipped = self.store.at(slot).is_some_and(|it| it.copies.is_skipped(inbound.link));
         let count = self.relay_and_record_paths(fx, run, slot, inbound.link, onward);
         fx.counters.rumors_duplicate += count as u64;
 
@@ -148,8 +148,8 @@ impl Broadcast {
         self.evict(fx);
 
         let ack = match onward {
-            Onward::Relay => Acknowledge::ByCopy,
-            Onward::Withhold => Acknowledge::Explicitly,
+            Onward::Relay if !is_skipped => Acknowledge::ByCopy,
+            Onward::Relay | Onward::Withhold => Acknowledge::Explicitly,
         };
         Handled { count, ack }
     }
@@ -186,6 +186,14 @@ impl Broadcast {
         }
         if onward == Onward::Withhold || !fx.may_forward(rumor.id) {
             return Relayed { copies, stats: SendStats::none(run.len()) };
+        }
+
+        if let Some(from) = from
+            && recovery.acks.are_implicit
+            && skips::is_in_stream(fx, store, rumor)
+        {
+            let skips = recovery.skips.get_or_insert_with(|| Skips::new(fx.now, links).into());
+            skips.skip(fx.now, store, (from, run.len()), &mut copies);
         }
 
         let mut output = Output::default();

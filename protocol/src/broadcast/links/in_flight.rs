@@ -179,6 +179,10 @@ impl InFlight {
         Some(slowest)
     }
 
+    pub(crate) fn timed_slot(&self) -> Option<Slot> {
+        self.timed.map(|timed| timed.slot)
+    }
+
     /// Returns the acknowledgement time of `slot` if it is the timed message. After a probe, that
     /// time is only a lower bound: it raises the estimate and is not returned.
     pub(super) fn stop_timing(&mut self, now: Monotonic, slot: Slot) -> Option<Duration> {

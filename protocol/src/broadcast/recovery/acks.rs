@@ -7,19 +7,23 @@
 //! For a given message, *upstream* are the neighbours that sent it to this node, and *downstream*
 //! are those to which this node sent it.
 
+use std::ops::Range;
+
+use smallvec::SmallVec;
+
 use super::probes::Probes;
 use super::{Answer, IDS_PER_FRAME_MAX};
 use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::links::Links;
-use crate::broadcast::store::{AckLevel, Lookup, Record, Slot, Store};
+use crate::broadcast::store::{Lookup, Slot, Store};
 use crate::broadcast::transport::Transport;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::datagram::transfer::CHUNK_BYTES;
 use crate::effects::Effects;
+use crate::ids::NodeId;
 use crate::ids::link::{LinkId, LinkState};
 use crate::ids::set::{self, IdRange};
-use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
 /// Queues outgoing acknowledgements and applies incoming ones.
@@ -27,8 +31,8 @@ use crate::time::Monotonic;
 pub(in crate::broadcast) struct Acks {
     /// Whether the strategy returns a copy over each link, which serves as the acknowledgement.
     pub(in crate::broadcast) are_implicit: bool,
-    /// The receiver and message of each acknowledgement for the next flush.
-    queued: Vec<(NodeId, MessageId)>,
+    /// The receiver and messages of each acknowledgement for the next flush.
+    queued: Vec<(NodeId, IdRange)>,
 }
 
 /// Tells a peer that these messages are not needed here: with `Got` for the stored ones, and with a
@@ -46,8 +50,8 @@ pub(super) fn send(fx: &mut Effects, store: &Store, to: NodeId, mut ids: Vec<IdR
 
 impl Acks {
     /// Queues an explicit acknowledgement.
-    pub(in crate::broadcast) fn queue(&mut self, to: NodeId, id: MessageId) {
-        self.queued.push((to, id));
+    pub(in crate::broadcast) fn queue(&mut self, to: NodeId, ids: IdRange) {
+        self.queued.push((to, ids));
     }
 
     /// Queues an acknowledgement to each neighbour that sent the message and will get no copy back.
@@ -55,10 +59,13 @@ impl Acks {
     /// While a live neighbour has yet to acknowledge, its copy may still arrive and be relayed
     /// upstream, so nothing is queued. On a tree, acknowledgements therefore travel from the leaves
     /// to the origin. If every pair of nodes has two paths, no explicit acknowledgement is needed.
-    pub(super) fn queue_upstream(&mut self, store: &mut Store, links: &Links, slot: Slot) {
+    ///
+    /// `slots` hold a run, whose messages are in the same state.
+    pub(super) fn queue_upstream(&mut self, store: &mut Store, links: &Links, slots: Range<u64>) {
         if !self.are_implicit {
             return;
         }
+        let slot = Slot(slots.start);
 
         // A joining neighbour counts, because its first message can arrive before the heartbeat
         // that shows it to be alive.
@@ -72,9 +79,8 @@ impl Acks {
 
         let upstream =
             record.copies.iter().filter(|copies| copies.received > 0 && copies.sent == 0);
-        self.queued.extend(
-            upstream.filter_map(|copies| Some((unsuspected_node(copies.link)?, record.id))),
-        );
+        let ids = IdRange { more: slots.end - slots.start - 1, ..IdRange::one(record.id) };
+        self.queued.extend(upstream.filter_map(|it| Some((unsuspected_node(it.link)?, ids))));
     }
 
     /// Sends the queued acknowledgements.
@@ -93,7 +99,7 @@ impl Acks {
         // Acknowledgements open send windows, so check for a lagging neighbour first.
         flow.check_lag(fx, store, links);
 
-        self.queued.sort_unstable();
+        self.queued.sort_unstable_by_key(|(to, ids)| (*to, ids.first_id()));
         let mut waiting = Vec::new();
         for acks in self.queued.chunk_by(|a, b| a.0 == b.0) {
             let to = acks[0].0;
@@ -101,9 +107,18 @@ impl Acks {
                 waiting.extend_from_slice(acks);
                 continue;
             }
-            for batch in acks.chunks(IDS_PER_FRAME_MAX) {
-                let ids = batch.iter().map(|(_, id)| *id).collect();
-                send(fx, store, to, set::to_ranges(ids));
+
+            // The peer examines only so many ids of a frame.
+            let mut ranges = acks.iter().map(|(_, ids)| *ids).peekable();
+            while let Some(first) = ranges.next() {
+                let (mut batch, mut count) = (vec![first], first.more + 1);
+                while let Some(ids) =
+                    ranges.next_if(|it| count + it.more < IDS_PER_FRAME_MAX as u64)
+                {
+                    count += ids.more + 1;
+                    batch.push(ids);
+                }
+                send(fx, store, to, set::merge(batch));
             }
             flow.repeat(fx, to);
         }
@@ -120,76 +135,80 @@ impl Acks {
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        Answer { level: ack_level, ranges }: Answer<'_>,
+        answer: Answer<'_>,
     ) -> bool {
-        let held = store.held();
-        // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
-        let ids: Vec<MessageId> =
-            ranges.iter().flat_map(|range| held.known_in(*range)).take(IDS_PER_FRAME_MAX).collect();
-        let mut any_without_repair = false;
-        for id in ids {
-            any_without_repair |= self.sample_rtt(now, store, links, link, id);
-            self.settle(store, links, probes, link, ack_level, id);
+        // After a loss, probes are sent early, so their answer comes before the flood returns a
+        // copy and would understate the acknowledgement time.
+        let is_early = self.are_implicit && links.has_recent_loss();
+        let timed = links.get(link).and_then(|record| record.in_flight.timed_slot());
+        // A retransmission makes the sample ambiguous. And a large message's transfer time does not
+        // predict the RTT of short messages.
+        let is_sample = |store: &Store, slot| {
+            store.messages.get(slot).is_some_and(|it| {
+                it.awaits_ack_from(link)
+                    && it.repairs_sent == 0
+                    && it.payload().len() <= CHUNK_BYTES
+            })
+        };
+        let timed = timed.filter(|slot| !is_early && is_sample(store, *slot));
+
+        let any_without_repair = self.settle(store, links, probes, link, answer);
+        if let Some(slot) = timed.filter(|slot| !is_sample(store, *slot)) {
+            links.stop_timing(link, now, slot);
         }
         any_without_repair
     }
 
-    /// Takes an RTT sample from an acknowledgement. Returns `false` if the message was not in
-    /// flight, or was retransmitted, which makes the sample ambiguous.
-    fn sample_rtt(
-        &self,
-        now: Monotonic,
-        store: &Store,
-        links: &mut Links,
-        link: LinkId,
-        id: MessageId,
-    ) -> bool {
-        let Lookup::Held(slot) = store.find(id) else { return false };
-        let is_timed = store.at(slot).is_some_and(|record: &Record| {
-            record.awaits_ack_from(link) && record.repairs_sent == 0
-        });
-        // A large message's transfer time does not predict the RTT of short messages.
-        let is_large = store.at(slot).is_some_and(|record| record.payload().len() > CHUNK_BYTES);
-        // After a loss, probes are sent early, so their answer comes before the flood returns a
-        // copy and would understate the acknowledgement time.
-        let is_early = self.are_implicit && links.has_recent_loss();
-        if is_timed && !is_early && !is_large {
-            links.stop_timing(link, now, slot);
-        }
-        is_timed
-    }
-
-    /// Records that the peer on `link` has stored or refused a message.
+    /// Like [`Acks::on_ack`], but takes no sample of the acknowledgement time.
     pub(super) fn settle(
         &mut self,
         store: &mut Store,
         links: &mut Links,
         probes: &mut Probes,
         link: LinkId,
-        ack_level: AckLevel,
-        id: MessageId,
-    ) {
+        Answer { level, ranges }: Answer<'_>,
+    ) -> bool {
+        // Iterate over stored ids only, since a forged range may name 2⁶⁴ − 1 ids.
+        let held = ranges.iter().flat_map(|range| store.held().common_with(*range));
+        let held = SmallVec::<IdRange, 4>::from_iter(held.take(IDS_PER_FRAME_MAX));
         let is_up = links.get(link).is_some();
 
-        let Lookup::Held(slot) = store.find(id) else {
-            // The message is not in the log, so it is not in flight. It may still be kept.
-            return store.settle_kept(id, is_up.then_some(link), ack_level);
-        };
+        let (mut count, mut bytes, mut any_without_repair) = (0, 0, false);
+        let mut next = Slot(store.messages.end);
+        for id in held.into_iter().flat_map(IdRange::ids).take(IDS_PER_FRAME_MAX) {
+            // Consecutive messages are mostly stored one after the other.
+            let slot = match store.messages.get(next) {
+                Some(record) if record.id == id => next,
+                _ if let Lookup::Held(slot) = store.find(id) => slot,
+                // The message is not in the log, so it is not in flight. It may still be kept.
+                _ => {
+                    store.settle_kept(id, is_up.then_some(link), level);
+                    continue;
+                }
+            };
+            next = Slot(slot.0 + 1);
 
-        let acknowledged = store.update_at(slot, |record| {
-            record.ack_level = record.ack_level.max(ack_level);
-            // Only record links that a copy took or may take: forged senders must cost no memory.
-            // The origin also needs to know which later neighbours have its message.
-            let may_take_link = is_up && (link <= record.newest_link || record.is_own());
-            if record.copies.get(link).is_none() && !may_take_link {
-                return None;
+            let Some(record) = store.messages.get_mut(slot) else { continue };
+            record.ack_level = record.ack_level.max(level);
+            if record.copies.get(link).is_none() {
+                // Only record links that a copy took or may take: forged senders must cost no memory.
+                // The origin also needs to know which later neighbours have its message.
+                if is_up && (link <= record.newest_link || record.is_own()) {
+                    store.update_at(slot, |record| record.settle(link));
+                }
+            } else if let Some(size) = record.settle(link) {
+                (count, bytes) = (count + 1, bytes + size);
+                any_without_repair |= record.repairs_sent == 0;
+                if record.copies_received > 0 {
+                    self.queue_upstream(store, links, slot.0..next.0);
+                }
             }
-            record.settle(link)
-        });
-        if let Some(Some(bytes)) = acknowledged {
-            probes.on_acked(links, link, 1, bytes);
-            self.queue_upstream(store, links, slot);
         }
+
+        if count > 0 {
+            probes.on_acked(links, link, count, bytes);
+        }
+        any_without_repair
     }
 
     /// Frees the memory of the queue.
@@ -206,6 +225,7 @@ mod tests {
     use super::*;
     use crate::broadcast::store::Arrival;
     use crate::datagram::frame::Rumor;
+    use crate::ids::MessageId;
     use crate::node::Node;
     use crate::report::Event;
     use crate::testing::network::TestNetwork;

@@ -215,26 +215,24 @@ impl Probes {
         }
     }
 
-    /// Probes for messages, `bytes` in total, that were never sent on `link`, and puts them in
-    /// flight.
-    pub(super) fn send_offer(
+    /// Puts messages in flight, `bytes` in total, that were never sent on `link`. The caller probes for them.
+    pub(super) fn on_offered(
         &mut self,
         fx: &mut Effects,
         store: &Store,
         links: &mut Links,
         link: Link,
-        ids: Vec<MessageId>,
+        ids: &[MessageId],
         bytes: u64,
     ) {
         let is_idle = links.get(link.id).is_some_and(|record| record.in_flight.messages == 0);
         let first_sent =
             if is_idle { Some(fx.now) } else { oldest_unprobed(store, links, link.id) };
-        links.on_offered(fx, link.id, &ids, bytes);
+        links.on_offered(fx, link.id, ids, bytes);
         self.check_health(fx, links, link, first_sent);
         // The next tick computes the time of the retry.
         self.timer.at(fx.now + fx.config.timing.ack_timeout_min);
         fx.counters.haves_sent += 1;
-        fx.send_timed(link.node, Frame::Have, ids);
     }
 
     /// Pings a silent link, or times it out, if that is due. `first_sent` is when the oldest

@@ -14,6 +14,7 @@ use crate::broadcast::flow_control::FlowControl;
 use crate::broadcast::flow_control::send_window::window_max;
 use crate::broadcast::links::Links;
 use crate::broadcast::store::{Mark, Slot, Store};
+use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::Link;
 
@@ -103,7 +104,8 @@ impl Unreached {
             }
 
             if !ids.is_empty() {
-                probes.send_offer(fx, store, links, link, ids, bytes);
+                probes.on_offered(fx, store, links, link, &ids, bytes);
+                fx.send_timed(link.node, Frame::Have, ids);
             }
         }
 

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::rng::Rng;
 use super::signal::{Kind, SignalKind};
-use crate::broadcast::copies::Copies;
+use crate::broadcast::copies::{Ack, Copies, LinkCopies};
 use crate::datagram::extension::SIGNAL_DATA_BYTES_MAX;
 use crate::datagram::frame::{ABOUT_MAX, About, Rumor};
 use crate::datagram::sessions::Sessions;
@@ -283,7 +283,8 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the links on which fewer than [`relays`](Self::relays) copies were sent, in
-    /// ascending order. Links that came up after the message first arrived may be left out.
+    /// ascending order. Links that came up after the message first arrived may be left out, and so may
+    /// those that a fast stream skips.
     pub fn pending_links(&self) -> impl Iterator<Item = LinkId> {
         let mut indices = 0..if self.newest == LinkId::NONE { 0 } else { self.peers.count() };
         std::iter::from_fn(move || {
@@ -294,7 +295,8 @@ impl<'a> Message<'a> {
                 if link > self.newest && link.virtual_peer().is_none() {
                     return None;
                 }
-                if self.copies_sent(link) < self.relays {
+                let is_pending = |it: &LinkCopies| it.sent < self.relays && it.ack != Ack::Skipped;
+                if self.copies.get(link).map_or(self.relays > 0, is_pending) {
                     return Some(link);
                 }
             }

@@ -177,7 +177,7 @@ impl<'a> Copier<'a> {
                 on_first(link);
             } else if is_bare && !is_sent {
                 // The queued bare copy would acknowledge the message late, so do so explicitly.
-                ids().for_each(|id| self.components.acks.queue(to, id));
+                self.components.acks.queue(to, run::ids(run));
             }
         }
     }

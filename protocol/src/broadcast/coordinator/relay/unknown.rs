@@ -128,7 +128,7 @@ impl Broadcast {
         if is_behind_horizon && fx.config.spreading.repair && self.links.get(from.link).is_some() {
             // Acknowledge the message now. By the time of the peer's next probe, this node may have
             // forgotten the id again, and would request the message once more.
-            self.recovery.acks.queue(from.node, rumor.id);
+            self.recovery.acks.queue(from.node, IdRange::one(rumor.id));
         }
 
         self.stamps.observe(fx.now, rumor.stamp());
