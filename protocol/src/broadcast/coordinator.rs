@@ -27,7 +27,7 @@ use super::flow_control::FlowControl;
 use super::holders::{self, Holders};
 use super::links::Links;
 use super::misses::Misses;
-use super::recovery::{Answer, IDS_PER_FRAME_MAX, Outgoing, Recovery};
+use super::recovery::{Answer, IDS_PER_FRAME_MAX, Outgoing, Recovery, skips};
 use super::stamp_clock::StampClock;
 use super::store::{AckLevel, Store};
 use super::strategy::Instance;
@@ -293,6 +293,8 @@ impl Broadcast {
 
         let is_short = bytes <= fx.config.limits.short_text_bytes_max;
         let last_sent = MessageId { origin: fx.me(), sequence: self.sequence };
+        self.flow.window.is_unrelayed =
+            self.recovery.acks.are_implicit && skips::is_unrelayed(fx, &self.store);
         let available = self.flow.available(fx, &mut self.store, &self.links, last_sent, is_short);
 
         // Nearly full means that at most a quarter of the window is left.

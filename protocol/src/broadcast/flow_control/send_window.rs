@@ -51,6 +51,9 @@ const IN_FLIGHT_DIVISOR: usize = 16;
 /// Back-pressure starts when a neighbour lags by 1/4 of the retention limit. The rest is headroom
 /// for the messages that nodes accept before the signal reaches them.
 pub(super) const LAG_DIVISOR: u64 = 4;
+/// A fast flood that nobody has to relay may have this many times `in_flight_max` in flight. That saves
+/// wake-ups on a few nodes, but among relays it would only cause queues and repairs.
+const UNRELAYED_FACTOR: usize = 8;
 /// The most times that the window is halved: down to 1/64 of the maximum.
 const HALVINGS_MAX: u32 = 6;
 /// The window in messages at the start and after idling, unless the maximum is smaller.
@@ -75,6 +78,8 @@ pub(crate) struct SendWindow {
     full_since: Option<Monotonic>,
     /// Whether the last message was refused.
     refused: bool,
+    /// See [`UNRELAYED_FACTOR`].
+    pub(in crate::broadcast) is_unrelayed: bool,
     /// Allocated by nodes that send.
     meter: Option<Box<LoadMeter>>,
 }
@@ -162,6 +167,10 @@ impl SendWindow {
         // so only retention limits the messages in flight.
         let link_max = if load.is_slow {
             window_max(limits).max(limits.messages_max / IN_FLIGHT_DIVISOR)
+        } else if self.is_unrelayed {
+            let retained = limits.messages_max / IN_FLIGHT_DIVISOR;
+            window_max(limits)
+                .max(retained.min(limits.in_flight_max.saturating_mul(UNRELAYED_FACTOR)))
         } else {
             window_max(limits)
         };

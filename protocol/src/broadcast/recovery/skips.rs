@@ -67,6 +67,14 @@ pub(in crate::broadcast) fn is_in_stream(fx: &Effects, store: &Store, rumor: &Ru
         && !store.is_arriving(rumor.id)
 }
 
+/// Whether this node sends a fast stream of which no copy comes back, so that it burdens no relay.
+pub(in crate::broadcast) fn is_unrelayed(fx: &Effects, store: &Store) -> bool {
+    let acknowledged = store.maybe_in_flight().first.checked_sub(STREAM_MESSAGES);
+    acknowledged.and_then(|slot| store.messages.get(Slot(slot))).is_some_and(|record| {
+        record.copies_received == 0 && fx.now.since(record.arrived) < STREAM_TIME
+    })
+}
+
 impl Skips {
     pub(in crate::broadcast) fn new(now: Monotonic, links: &Links) -> Self {
         let mut skips = Self { is_outdated: true, ..Self::default() };
