@@ -90,7 +90,7 @@ const TUNING_LIMITS: &[Row] = &[
     (
         "in_flight_max",
         "limit_in_flight_held_up",
-        "Unacknowledged messages per neighbour; senders then wait",
+        "Unacknowledged messages per neighbour, and eight times as many in a fast stream that nobody has to relay; senders then wait",
     ),
     (
         "path_nodes_max",

@@ -269,7 +269,7 @@ fn announced_repair_is_a_copy_without_a_payload() {
 
 #[test]
 fn short_repairs_go_whole() {
-    for (bytes, is_fetched) in [(4_096, false), (4_097, true)] {
+    for (bytes, is_fetched) in [(4_096, false), (16_385, true)] {
         let mut network = hosts(2, &[]);
         network.send(1, &"x".repeat(bytes));
         network.start(2, 2, &[]);

@@ -72,6 +72,11 @@ impl RoundTrip {
         self.smoothed = smooth(self.smoothed, sample, 8).max(1);
     }
 
+    /// Whether the peer is known to be at this site.
+    pub(crate) fn is_near(&self) -> bool {
+        self.lowest().is_some_and(|rtt| rtt < SITE_RTT_MAX)
+    }
+
     /// Whether the peer is known to be at another site.
     pub(crate) fn is_far(&self) -> bool {
         self.lowest().is_some_and(|rtt| rtt >= SITE_RTT_MAX)

@@ -62,7 +62,8 @@ fn one_relay_keeps_sending_payloads() {
     let mut simulation = narrow(setup, 5, 2_000_000, 1_000_000);
     let three_trips = millis(60);
     assert!(stream(&mut simulation, 5, 1_000, 100).0 < three_trips);
-    assert!(simulation.counters().repairs_sent < 100);
+    let repairs = simulation.counters().repairs_sent;
+    assert!(repairs < 100, "{repairs}");
 }
 
 /// Each burst fills the last link of a line.

@@ -119,7 +119,18 @@ fn neighbours_with_a_backlog_fetch_from_each_other() {
 
 /// Starts four nodes that are all linked, of which the last `far` are at another site.
 fn four_linked(far: usize) -> Simulation {
-    let Setup { mut options, hosts } = Setup::new(Kind::Full, 4, LAN);
+    at_two_sites(Setup::new(Kind::Full, 4, LAN), far)
+}
+
+/// Like [`four_linked`], but node 4 is no neighbour of node 1, so that a fast stream is relayed too.
+fn last_behind_relays(far: usize) -> Simulation {
+    let mut setup = Setup::new(Kind::Full, 4, LAN);
+    setup.options.neighbours[0].retain(|node| *node != 4);
+    setup.options.neighbours[3].retain(|node| *node != 1);
+    at_two_sites(setup, far)
+}
+
+fn at_two_sites(Setup { mut options, hosts }: Setup, far: usize) -> Simulation {
     options.spreading.healing = false;
     options.checks = Checks::Deliveries;
     let mut simulation = Simulation::on_hosts(options, hosts);
@@ -149,7 +160,8 @@ fn relayed_without_manifests(mut simulation: Simulation) -> usize {
 /// A simulated node flushes after each datagram, so copies queue only while the window is closed.
 #[test]
 fn relay_announces_a_stream_in_bare_runs_only_within_one_site() {
-    let [one_site, two_sites] = [0, 2].map(|far| relayed_without_manifests(four_linked(far)));
+    let [one_site, two_sites] =
+        [0, 2].map(|far| relayed_without_manifests(last_behind_relays(far)));
     println!("{one_site} messages in one site, {two_sites} in two");
     assert!(one_site >= 20 && two_sites == 0);
 }

@@ -24,7 +24,6 @@ use crate::datagram::outbox::HeldCopy;
 use crate::effects::Effects;
 use crate::ids::MessageId;
 use crate::ids::link::{LinkId, Sender};
-use crate::time::round_trip::SITE_RTT_MAX;
 
 mod choice;
 
@@ -46,7 +45,7 @@ impl Broadcast {
 
         // Move the transport out of `self`, so that sending a copy can use all other components.
         let mut transport = std::mem::take(&mut self.transport);
-        let is_one_site = OnceCell::new();
+        let distant = OnceCell::new();
         let lagging = transport.channels_mut().filter(|channel| channel.lags(fx.now)).count();
         for channel in transport.channels_mut() {
             channel.lags_alone = lagging == 1;
@@ -59,7 +58,7 @@ impl Broadcast {
             while channel.gathers_until <= fx.now
                 && let Some(&copy) = channel.queue.front()
                 && let Some(count) =
-                    self.send_queued(fx, channel, copy, &is_one_site, &mut bare_run_end)
+                    self.send_queued(fx, channel, copy, &distant, &mut bare_run_end)
             {
                 channel.queue.drain(..count);
             }
@@ -103,14 +102,14 @@ impl Broadcast {
 
     /// Sends the first queued copy with those that form a run with it, or drops it if it is
     /// obsolete. Returns how many copies to remove from the queue, or `None` if the first has to
-    /// wait. `is_one_site` caches [`Self::is_one_site`], which scans all links. `bare_run_end` is the
+    /// wait. `distant` caches [`Self::distant_neighbours`], which scans all links. `bare_run_end` is the
     /// id that would continue a bare run of this flush.
     fn send_queued(
         &mut self,
         fx: &mut Effects,
         channel: &mut Channel,
         copy: Queued,
-        is_one_site: &OnceCell<bool>,
+        distant: &OnceCell<usize>,
         bare_run_end: &mut Option<MessageId>,
     ) -> Option<usize> {
         const DROP_FIRST: Option<usize> = Some(1);
@@ -152,6 +151,7 @@ impl Broadcast {
         let is_flood_origin = is_own_first && !has_waited;
         let relays_stream =
             self.recovery.acks.are_implicit && !record.is_own() && channel.queue.len() > 1;
+        let distant = || *distant.get_or_init(|| self.distant_neighbours(fx));
         let situation = Situation {
             peer_has_payload: copy.is_bare || on_link.peer_has_payload(is_repair_on),
             is_parent: has_one_parent,
@@ -160,7 +160,9 @@ impl Broadcast {
             unacked: self.links.get(copy.link).map_or(0, |link| link.in_flight.messages as usize),
             expects_ack,
             is_late,
-            relays_local_stream: relays_stream && *is_one_site.get_or_init(|| self.is_one_site(fx)),
+            relays_local_stream: relays_stream && distant() == 0,
+            joins_lone_host: fx.sessions.rtt(to).is_far()
+                && [1, self.links.len()].contains(&distant()),
             follows_bare_run: *bare_run_end == Some(copy.id),
         };
 
@@ -221,11 +223,9 @@ impl Broadcast {
         Some(count)
     }
 
-    /// Returns whether every neighbour is known to be at this node's site.
-    fn is_one_site(&self, fx: &Effects) -> bool {
-        self.links.iter().all(|record| {
-            fx.sessions.rtt(record.link.node).lowest().is_some_and(|rtt| rtt < SITE_RTT_MAX)
-        })
+    /// Returns how many neighbours are not known to be at this node's site.
+    fn distant_neighbours(&self, fx: &Effects) -> usize {
+        self.links.iter().filter(|record| !fx.sessions.rtt(record.link.node).is_near()).count()
     }
 
     /// Returns whether a copy that expects an acknowledgement is late; see [`LATE_AFTER`].

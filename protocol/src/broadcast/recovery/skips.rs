@@ -23,7 +23,6 @@ use crate::ids::NodeId;
 use crate::ids::link::LinkId;
 use crate::ids::set::{IdRange, IdSet};
 use crate::time::Monotonic;
-use crate::time::round_trip::SITE_RTT_MAX;
 
 /// A stream is fast if this many messages have arrived within this time.
 const STREAM_MESSAGES: u64 = 256;
@@ -124,8 +123,7 @@ impl Skips {
         }
         self.refreshed_at = fx.now;
 
-        let is_near =
-            |node: &NodeId| fx.sessions.rtt(*node).lowest().is_some_and(|it| it < SITE_RTT_MAX);
+        let is_near = |node: &NodeId| fx.sessions.rtt(*node).is_near();
         let covered = links.alive().filter(|link| is_near(&link.node)).map(|link| {
             let shared = neighbours_of(link.node).filter(|node| *node != link.node).filter(is_near);
             let mut shared =

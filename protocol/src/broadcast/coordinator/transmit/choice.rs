@@ -18,7 +18,7 @@
 //! have the message. A relay therefore announces a stream in bare runs, and a peer that lacks a
 //! message requests it. But only a manifest lets a peer wait for a nearer holder, instead of
 //! fetching from the first that it hears of. So a node with a neighbour at another site keeps to
-//! manifests until a path is full. Short messages right behind a medium one stay in its run: no follower could read them
+//! manifests, except on a full path to or from a lone host. Short messages right behind a medium one stay in its run: no follower could read them
 //! before it.
 
 use super::ANNOUNCED_ABOVE_BYTES;
@@ -46,6 +46,8 @@ pub(super) struct Situation {
     pub(super) is_late: bool,
     /// This node relays a flood, has further copies queued, and has no neighbour at another site.
     pub(super) relays_local_stream: bool,
+    /// The link leads to another site, and one of its ends has no nearer holder to wait for.
+    pub(super) joins_lone_host: bool,
     /// The sender's previous message has just gone in a bare run.
     pub(super) follows_bare_run: bool,
 }
@@ -85,6 +87,7 @@ impl Choice {
             expects_ack,
             is_late,
             relays_local_stream,
+            joins_lone_host,
             follows_bare_run,
         } = situation;
         let bytes = rumor.payload.len();
@@ -113,7 +116,9 @@ impl Choice {
             _ if is_bare_run => Form::Bare,
             Form::Whole if is_announced && bytes > ANNOUNCED_ABOVE_BYTES => Form::Bare,
             Form::Manifest if is_late && takes_push => Form::Bare,
-            Form::Manifest if is_announced && bytes <= IN_PARTS_BYTES_MAX => Form::Bare,
+            Form::Manifest if is_announced && joins_lone_host && bytes <= IN_PARTS_BYTES_MAX => {
+                Form::Bare
+            }
             form => form,
         };
 
