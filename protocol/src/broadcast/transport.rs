@@ -237,7 +237,7 @@ impl Transport {
         channel.has_waiting_acks = fx.now < channel.acks_wait_until;
         if channel.has_waiting_acks {
             channel.mark_dirty();
-        } else if channel.is_far_and_full(fx) {
+        } else if channel.duplicates.is_way_back_full(fx.now) {
             channel.acks_wait_until = fx.now + channel.gathering_time() / 2;
         }
         !channel.has_waiting_acks
@@ -457,13 +457,9 @@ impl Channel {
         self
     }
 
-    /// On such a path, a datagram for each message of a stream can fill the way back, and so stall the stream.
-    fn is_far_and_full(&self, fx: &Effects) -> bool {
-        self.duplicates.is_full_either_way(fx.now) && fx.sessions.rtt(self.node).is_far()
-    }
-
     fn gathers(&self, fx: &Effects, id: MessageId, is_bare: bool) -> bool {
-        self.duplicates.announces(fx.now, id) || (is_bare && self.is_far_and_full(fx))
+        self.duplicates.announces(fx.now, id)
+            || (is_bare && self.duplicates.is_way_back_full(fx.now))
     }
 
     fn gathering_time(&self) -> Duration {

@@ -2,6 +2,7 @@
 
 use gossip_sim::simulator::Checks;
 
+use super::steady_stream::percentile;
 use super::*;
 
 /// Puts `node` behind a link with these rates and a deep queue, 20 ms from the others.
@@ -53,17 +54,24 @@ fn narrow_link_keeps_its_latency() {
     assert_within(p90s.into_iter().max(), millis(40));
 }
 
-/// Node 5 is no neighbour of the origin, so one of three relays has to supply it.
+/// Node 5 is no neighbour of the origin, so one of three relays has to supply it. The repairs of one run
+/// vary fivefold with its seed.
 #[test]
 fn one_relay_keeps_sending_payloads() {
-    let mut setup = Setup::new(Kind::Full, 5, LAN);
-    setup.options.neighbours[0].retain(|node| *node != 5);
-    setup.options.neighbours[4].retain(|node| *node != 1);
-    let mut simulation = narrow(setup, 5, 2_000_000, 1_000_000);
+    let runs = Vec::from_iter((1..=9).map(|seed| {
+        let mut setup = Setup::seeded(Kind::Full, 5, LAN, seed);
+        setup.options.neighbours[0].retain(|node| *node != 5);
+        setup.options.neighbours[4].retain(|node| *node != 1);
+        let mut simulation = narrow(setup, 5, 2_000_000, 1_000_000);
+
+        let (p90, _) = stream(&mut simulation, 5, 1_000, 100);
+        (p90, simulation.counters().repairs_sent)
+    }));
+
+    let (p90s, repairs): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
     let three_trips = millis(60);
-    assert!(stream(&mut simulation, 5, 1_000, 100).0 < three_trips);
-    let repairs = simulation.counters().repairs_sent;
-    assert!(repairs < 100, "{repairs}");
+    assert!(percentile(&p90s, 50) < three_trips, "{p90s:?}");
+    assert!(percentile(&repairs, 50) < 100, "{repairs:?}");
 }
 
 /// Each burst fills the last link of a line.

@@ -66,7 +66,12 @@ impl Duplicates {
     }
 
     pub(in crate::broadcast) fn is_full_either_way(&self, now: Monotonic) -> bool {
-        self.is_full(now) || now < self.way_back_full_until
+        self.is_full(now) || self.is_way_back_full(now)
+    }
+
+    /// A datagram in answer to each message of a stream could then fill this path, and so stall the stream.
+    pub(super) fn is_way_back_full(&self, now: Monotonic) -> bool {
+        now < self.way_back_full_until
     }
 
     pub(in crate::broadcast) fn on_way_back_full(&mut self, now: Monotonic) {
@@ -90,6 +95,10 @@ impl Duplicates {
             self.pause = PAUSE_MIN;
         }
         self.full_until = now + self.pause;
+        // No prune renews this while the node announces.
+        if self.is_way_back_full(now) {
+            self.way_back_full_until = self.full_until;
+        }
     }
 
     /// Notes that the peer had a message before this node's copy arrived.
