@@ -168,16 +168,18 @@ impl Controller {
         self.window
     }
 
-    /// Whether packets wait on the path or in a busy host. Slow start and random loss also close the window.
+    /// Whether packets wait in either direction, or in a busy host. Slow start and random loss also close the window.
     pub(super) fn has_queue(&self, now: Monotonic) -> bool {
         now.since(self.sampled_at) < SAMPLE_LIFE
-            && self.delay.latest() + self.delay.host_wait
+            && self.delay.latest_both_ways() + self.delay.host_wait
                 > self.lowest_rtt + self.delay.own_target() / 2
     }
 
     /// Whether several RTTs in a row exceed the target, even if only other senders' windows are closed.
     pub(super) fn has_standing_queue(&self) -> bool {
-        self.delay.current().is_some_and(|rtt| rtt > self.lowest_rtt + self.delay.own_target())
+        self.delay
+            .current_both_ways()
+            .is_some_and(|rtt| rtt > self.lowest_rtt + self.delay.own_target())
     }
 
     /// Whether a stream waits longer in its hosts than it travels. That closes no window.

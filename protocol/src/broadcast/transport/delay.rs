@@ -85,6 +85,9 @@ pub(super) struct Delay {
     /// The latest samples, and how many were taken since the last reduction.
     recent: [Sample; SAMPLES],
     samples: usize,
+    /// What the way back has added to each of them, and to `latest`.
+    recent_way_back: [Duration; SAMPLES],
+    latest_way_back: Duration,
     /// The number of samples ever taken, saturating.
     samples_ever: u8,
     /// The initial baseline, until the first rebase.
@@ -117,7 +120,8 @@ impl Delay {
         let above_base = sample.saturating_sub(self.base.unwrap_or(sample));
         let host_wait = host_wait.min(above_base).min(HOST_WAIT_MAX);
         self.host_wait = (self.host_wait * 7 + host_wait) / 8;
-        let sample = sample - (host_wait + on_way_back).min(above_base);
+        self.latest_way_back = on_way_back.min(above_base - host_wait);
+        let sample = sample - host_wait - self.latest_way_back;
 
         if self.base.is_some() {
             // A moving average that gives the new difference a weight of 1/8.
@@ -138,6 +142,7 @@ impl Delay {
         }
         if let Some(window) = window {
             self.recent[self.samples % SAMPLES] = Sample { rtt: sample, window };
+            self.recent_way_back[self.samples % SAMPLES] = self.latest_way_back;
             self.samples += 1;
         }
         true
@@ -216,6 +221,17 @@ impl Delay {
     /// The filtered RTT, once there are enough samples.
     pub(super) fn current(&self) -> Option<Duration> {
         Some(self.filtered()?.rtt)
+    }
+
+    /// Like [`Delay::latest`], with the queue on the way back.
+    pub(super) fn latest_both_ways(&self) -> Duration {
+        self.latest + self.latest_way_back
+    }
+
+    /// Like [`Delay::current`], with the queue on the way back.
+    pub(super) fn current_both_ways(&self) -> Option<Duration> {
+        let rtts = self.recent.iter().zip(self.recent_way_back).map(|(it, back)| it.rtt + back);
+        rtts.min().filter(|_| self.samples >= SAMPLES)
     }
 
     fn filtered(&self) -> Option<Sample> {
