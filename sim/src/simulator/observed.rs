@@ -397,7 +397,11 @@ impl Observed {
             }
 
             // An arrival can end a wait by the eviction that it causes, so it comes just before the gap.
-            let given_up_at = self.given_up_at(member, *id).filter(|_| stored_at.is_none());
+            // A start that has restored nothing awaits again what an earlier one gave up.
+            let is_remembered =
+                |at: &u64| *at >= storage.started_at || !storage.restored.is_empty();
+            let given_up_at = self.given_up_at(member, *id).filter(is_remembered);
+            let given_up_at = given_up_at.filter(|_| stored_at.is_none());
             let ended_at = given_up_at.map(|at| at + 1).or(self.wait_ended_at(member, *id));
             *turn = ended_at.unwrap_or(u64::MAX).max(*turn);
             turns_after.insert(*id, *turn);
