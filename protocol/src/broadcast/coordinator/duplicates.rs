@@ -16,6 +16,18 @@ impl Broadcast {
     pub(super) fn on_crossing(&mut self, fx: &mut Effects, from: NodeId, run: &[Rumor<'_>]) {
         if run[0].payload.len() > ANNOUNCED_ABOVE_BYTES {
             self.on_crossed(fx, from, run);
+        } else if run[0].payload.is_empty() {
+            self.on_announcement(fx, from, run[0].id);
+        }
+    }
+
+    /// A peer that has pruned shows by its announcements that its path is still full. It cannot prune again
+    /// until this node has filled the link with payloads.
+    pub(super) fn on_announcement(&mut self, fx: &Effects, from: NodeId, id: MessageId) {
+        let has_pruned =
+            self.transport.duplicates(from).is_some_and(|it| it.is_way_back_full(fx.now));
+        if has_pruned && from != id.origin.node {
+            self.on_way_back_full(fx, from, id);
         }
     }
 
@@ -36,7 +48,10 @@ impl Broadcast {
     /// are worth finding that out.
     pub(super) fn on_prune(&mut self, fx: &Effects, peer: NodeId, id: MessageId) {
         self.on_redundant(fx, peer, id);
+        self.on_way_back_full(fx, peer, id);
+    }
 
+    fn on_way_back_full(&mut self, fx: &Effects, peer: NodeId, id: MessageId) {
         let nodes = [peer, id.origin.node];
         let is_far = nodes.iter().all(|node| fx.sessions.rtt(*node).is_far());
         if is_far && self.recovery.acks.are_implicit && !fx.sessions.is_lossy(fx.now, peer) {

@@ -40,7 +40,7 @@ const SENDERS_MAX: usize = 1_024;
 pub(in crate::broadcast) struct Duplicates {
     full_until: Monotonic,
     pause: Duration,
-    /// Until when the way back is full, as a prune has shown.
+    /// Until when the way back is full, as the peer has shown.
     way_back_full_until: Monotonic,
     senders: BTreeMap<NodeId, Supply>,
 }
@@ -70,7 +70,7 @@ impl Duplicates {
     }
 
     /// A datagram in answer to each message of a stream could then fill this path, and so stall the stream.
-    pub(super) fn is_way_back_full(&self, now: Monotonic) -> bool {
+    pub(in crate::broadcast) fn is_way_back_full(&self, now: Monotonic) -> bool {
         now < self.way_back_full_until
     }
 
@@ -95,10 +95,6 @@ impl Duplicates {
             self.pause = PAUSE_MIN;
         }
         self.full_until = now + self.pause;
-        // No prune renews this while the node announces.
-        if self.is_way_back_full(now) {
-            self.way_back_full_until = self.full_until;
-        }
     }
 
     /// Notes that the peer had a message before this node's copy arrived.

@@ -32,6 +32,7 @@ impl Broadcast {
         if rumor.payload.is_empty() {
             if inbound.awaits_ack && self.recovery.acks.are_implicit {
                 self.recovery.announced.insert(&self.links, link, rumor.id);
+                self.on_announcement(fx, from.node, rumor.id);
             }
             if !self.strategy.handlers.is_coming(rumor.id, link, fx.now) {
                 self.fetch_payload(fx, from.node, rumor.id);
