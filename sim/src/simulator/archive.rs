@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gossip_protocol::archive::{Block, LoadError, PageJob, Run, Runs, Segments, unpack};
+use gossip_protocol::archive::{Block, Fetched, LoadError, PageJob, Run, Runs, Segments, unpack};
 use gossip_protocol::{MessageId, Node, Now};
 
 use super::disk::Disk;
@@ -143,7 +143,7 @@ impl Archive {
         let has_news = node.stored().end > self.end || node.store_revision() != self.revision;
         if self.write.is_none() && (has_news || node.has_fetched()) {
             let mut write = self.begin_write(at, node, disk);
-            node.take_fetched(now).iter().for_each(|page| page.pack_into(&mut write.fetched));
+            write.fetched = Fetched::pack(node.take_fetched(now));
             self.write = Some(write);
         }
 

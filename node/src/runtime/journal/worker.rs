@@ -52,7 +52,7 @@ impl Worker {
 }
 
 fn write(directory: &mut DataDir, mut batch: Batch, fetched: Vec<Fetched>) -> Written {
-    fetched.into_iter().for_each(|page| page.pack_into(&mut batch.fetched));
+    batch.fetched = Fetched::pack(fetched);
     let error = directory.commit(&batch).err().map(|error| describe(&error));
 
     let mut buffer = batch.messages;

@@ -58,8 +58,17 @@ impl Fetched {
         rumors.filter(|rumor| rumor.payload.len() > self.payload_bytes_max).map(|rumor| rumor.id)
     }
 
-    /// Appends the messages, packed as they are to be saved.
-    pub fn pack_into(&self, to: &mut Vec<u8>) {
+    /// Returns the messages of these pages, packed as they are to be saved.
+    #[must_use]
+    pub fn pack(pages: Vec<Self>) -> Vec<u8> {
+        // The allocator keeps what a growing buffer leaves behind. The eighth is for the ages.
+        let bytes: usize = pages.iter().map(|it| it.page.len()).sum();
+        let mut packed = Vec::with_capacity(bytes + bytes / 8);
+        pages.into_iter().for_each(|page| page.pack_into(&mut packed));
+        packed
+    }
+
+    fn pack_into(&self, to: &mut Vec<u8>) {
         for message in self.messages() {
             let Rumor { payload, annotation, .. } = message.rumor;
             if payload.len() > self.payload_bytes_max {

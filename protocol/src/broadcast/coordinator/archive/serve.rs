@@ -65,7 +65,12 @@ struct Page {
 
 impl Page {
     fn new(header: PageHeader) -> Self {
-        Self { bytes: codec::encode(&header), reached: BTreeMap::new() }
+        let mut bytes = codec::encode(&header);
+        if !header.is_last {
+            // The last message takes a page beyond its size, which would double the buffer.
+            bytes.reserve_exact(PAGE_BYTES + PAGE_BYTES / 16);
+        }
+        Self { bytes, reached: BTreeMap::new() }
     }
 }
 
