@@ -165,18 +165,13 @@ impl SendWindow {
         let takes_bytes = load.bytes == 0 || load.bytes < bytes_max(limits);
         // If all links are slow (high latency or low bandwidth), congestion control sets the rate,
         // so only retention limits the messages in flight.
-        let link_max = if load.is_slow {
-            window_max(limits).max(limits.messages_max / IN_FLIGHT_DIVISOR)
-        } else if self.is_unrelayed {
-            let retained = limits.messages_max / IN_FLIGHT_DIVISOR;
-            window_max(limits)
-                .max(retained.min(limits.in_flight_max.saturating_mul(UNRELAYED_FACTOR)))
-        } else {
-            window_max(limits)
-        };
+        let retained = limits.messages_max / IN_FLIGHT_DIVISOR;
+        let factor = if self.is_unrelayed { UNRELAYED_FACTOR } else { 1 };
+        let burst_max = limits.in_flight_max.saturating_mul(factor).min(retained).max(1);
+        let link_max = if load.is_slow { burst_max.max(retained) } else { burst_max };
         let room = if takes_bytes && load.messages < link_max {
             self.full_since = None;
-            (link_max - load.messages).min(window_max(limits))
+            (link_max - load.messages).min(burst_max)
         } else {
             // The link is full, but a starved node may still send one message.
             usize::from(self.is_starved(fx.now, store, links, last_sent))
