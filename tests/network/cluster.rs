@@ -217,6 +217,8 @@ fn every_command_sees_all_five_members() {
 #[ignore = "slow"]
 fn isolated_node_reports_failure() {
     let hosts = cluster(&NAMES[..3]);
+    // Only a member in the table is still listed once it is dead.
+    hosts[0].until_members(|list| list["table_complete"] == true);
     hosts[1..].iter().for_each(|host| host.signal(Signal::STOP));
     let (lab, id) = (&hosts[0].lab, send(&hosts[0], "apple"));
     let assert_commands_fail = || {
