@@ -57,14 +57,20 @@ fn only_a_fast_stream_within_a_site_is_not_flooded() {
     assert!(copies_per_message(site(LAN).loss(0.02), 20, 1) > flood - 1.0, "packet loss");
 }
 
-/// The stream fills the retention in 40 ms, which is sooner than anti-entropy could notice the cut.
+/// The stream fills the retention in 40 ms, which is sooner than anti-entropy could notice the cut. A brief
+/// outage of all its links also takes the first offers.
 #[test]
 fn host_that_is_cut_off_from_the_origin_misses_nothing() {
-    let mut simulation = site(LAN).start();
-    stream(&mut simulation, 100, 2_000, 1);
-    simulation.set_faults(vec![cut(&[(1, 1)], &[(5, 5)]), cut(&[(5, 5)], &[(1, 1)])]);
-    stream(&mut simulation, 100, 10 * RETENTION, 1);
-    finish(&mut simulation);
+    for during_outage in [0, 800] {
+        let mut simulation = site(LAN).start();
+        stream(&mut simulation, 100, 2_000, 1);
+        simulation.set_faults(vec![cut(&[(1, 4)], &[(5, 5)])]);
+        stream(&mut simulation, 100, during_outage, 1);
+
+        simulation.set_faults(vec![cut(&[(1, 1)], &[(5, 5)]), cut(&[(5, 5)], &[(1, 1)])]);
+        stream(&mut simulation, 100, 10 * RETENTION, 1);
+        finish(&mut simulation);
+    }
 }
 
 #[test]

@@ -19,6 +19,7 @@ use crate::broadcast::store::{Record, Slot, Store};
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{Link, LinkId, LinkState, Sender};
+use crate::ids::set::{self, IdRange};
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 use crate::time::timers::Due;
@@ -184,7 +185,9 @@ impl Probes {
                 let ids = self.take_overdue(fx, store, links, link);
                 if !ids.is_empty() {
                     fx.counters.haves_sent += 1;
-                    fx.send_timed(link.node, Frame::Have, ids);
+                    let ranges = ids.into_iter().map(|id| with_skipped(store, link.id, id));
+                    fx.send_timestamp(link.node);
+                    fx.send_ids(link.node, Frame::Have, set::merge(ranges.collect()));
                 }
             }
 
@@ -358,4 +361,17 @@ fn oldest_unprobed(store: &Store, links: &mut Links, link: LinkId) -> Option<Mon
         in_flight.pending.pop_front();
     }
     None
+}
+
+/// Returns a message together with the skipped ones before it, for which it stands in flight. Their offer may
+/// have been lost.
+fn with_skipped(store: &Store, link: LinkId, id: MessageId) -> IdRange {
+    let is_skipped = |sequence: &u64| {
+        store
+            .get(MessageId { sequence: *sequence, ..id })
+            .is_some_and(|it| it.copies.is_skipped(link))
+    };
+    let more =
+        (1..id.sequence).rev().take(IDS_PER_FRAME_MAX - 1).take_while(is_skipped).count() as u64;
+    IdRange { origin: id.origin, first: id.sequence - more, more }
 }

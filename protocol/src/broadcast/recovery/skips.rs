@@ -126,8 +126,10 @@ impl Skips {
         let is_near = |node: &NodeId| fx.sessions.rtt(*node).is_near();
         let covered = links.alive().filter(|link| is_near(&link.node)).map(|link| {
             let shared = neighbours_of(link.node).filter(|node| *node != link.node).filter(is_near);
-            let mut shared =
-                Vec::from_iter(shared.filter_map(|node| Some(links.to(node)?.link.id)));
+            let mut shared = Vec::from_iter(
+                shared
+                    .filter_map(|node| Some(links.to(node).filter(|it| it.is_awaited())?.link.id)),
+            );
             shared.sort_unstable();
             (link.id, shared)
         });
