@@ -19,4 +19,5 @@ pub(crate) mod parts;
 pub(crate) mod path;
 pub(crate) mod purpose;
 pub(crate) mod sessions;
+pub(crate) mod train;
 pub(crate) mod transfer;

@@ -51,7 +51,7 @@ const ENCRYPTED_FIXED_BYTES: usize = 10;
 /// The longest datagram that is parsed. UDP cannot carry more, but other drivers might.
 const DATAGRAM_BYTES_MAX: usize = u16::MAX as usize;
 
-// The form byte of each `Header` variant. Forms 4 and 5 are in `discovery`.
+// The form byte of each `Header` variant. Forms 4 and 5 are in `discovery`, and 7 is in `train`.
 const HELLO: u8 = 0;
 const WELCOME: u8 = 1;
 const OPENING: u8 = 2;
@@ -381,7 +381,7 @@ pub(crate) fn seal(to: &mut Vec<u8>, start: usize, key: &[u8; 32]) {
 }
 
 /// The first bytes of the keyed hash.
-fn tag(bytes: &[u8], key: &[u8; 32]) -> [u8; TAG_BYTES] {
+pub(super) fn tag(bytes: &[u8], key: &[u8; 32]) -> [u8; TAG_BYTES] {
     let hash = blake3::keyed_hash(key, bytes);
     let mut tag = [0; TAG_BYTES];
     tag.copy_from_slice(&hash.as_bytes()[..TAG_BYTES]);

@@ -57,6 +57,8 @@ pub(crate) const FRAME_BYTES_MAX: usize = REMOTE_BYTES_MAX - HEADER_BYTES_MAX - 
 pub struct Outputs {
     pub(crate) bytes: Vec<u8>,
     pub(crate) datagrams: Vec<(PeerAddr, Range<usize>)>,
+    /// A scratch buffer for a train, before it is cut into pieces.
+    pub(super) train: Vec<u8>,
     /// The events, oldest first.
     pub events: Vec<Event>,
     /// Describes the datagrams, if set. Not a stable API.
@@ -153,6 +155,11 @@ impl Encoded {
     /// Marks the frames as this many copies of messages.
     pub(crate) fn of_copies(self, copies: usize, has_payload: bool) -> Self {
         Self { copies: copies.try_into().expect("a run is short"), has_payload, ..self }
+    }
+
+    /// The most frames that a receiver parses these into.
+    pub(super) fn frames_max(&self) -> usize {
+        self.copies.max(1).into()
     }
 
     /// Counts the copies as sent. Until then, they may be dropped in a batch or for lack of a session.

@@ -92,8 +92,12 @@ pub(crate) struct Part<'a> {
 impl<'a> Part<'a> {
     /// Returns `None` if the frame is not a valid part.
     fn of(frame: &Frame<'a>) -> Option<Self> {
-        let &Frame::Extension { kind: PART, body: [index, rest @ ..] } = frame else { return None };
-        let mut bytes = rest;
+        let &Frame::Extension { kind: PART, body } = frame else { return None };
+        Self::decode(body)
+    }
+
+    pub(super) fn decode(body: &'a [u8]) -> Option<Self> {
+        let (index, mut bytes) = body.split_first()?;
         let length = u16::try_from(codec::take_u64(&mut bytes)?).ok()?;
         let offset = u16::try_from(codec::take_u64(&mut bytes)?).ok()?;
 
@@ -113,6 +117,10 @@ impl<'a> Part<'a> {
 
         to.extend_from_slice(&[EXTENSION as u8, PART as u8]);
         codec::put_u16(body_bytes, to);
+        self.encode_body(to);
+    }
+
+    pub(super) fn encode_body(&self, to: &mut Vec<u8>) {
         to.push(self.index);
         codec::put_u16(self.length, to);
         codec::put_u16(self.offset, to);
@@ -141,15 +149,22 @@ impl<'a> Cutter<'a> {
 
     /// Appends the next part in at most `room` bytes.
     pub(crate) fn cut(&mut self, room: usize, to: &mut Vec<u8>) {
-        let Self { rest } = self;
-        debug_assert!(room > HEADER_BYTES && rest.index < PARTS_MAX);
+        debug_assert!(room > HEADER_BYTES);
+        self.take(room - HEADER_BYTES).encode_into(to);
+    }
 
-        let (bytes, later) = rest.bytes.split_at(rest.bytes.len().min(room - HEADER_BYTES));
-        Part { bytes, ..*rest }.encode_into(to);
+    /// Removes the next part, with at most this many of the frame's bytes.
+    pub(super) fn take(&mut self, bytes_max: usize) -> Part<'a> {
+        let Self { rest } = self;
+        debug_assert!(rest.index < PARTS_MAX);
+
+        let (bytes, later) = rest.bytes.split_at(rest.bytes.len().min(bytes_max));
+        let part = Part { bytes, ..*rest };
 
         rest.index += 1;
         rest.offset += bytes.len() as u16;
         rest.bytes = later;
+        part
     }
 
     pub(crate) fn is_done(&self) -> bool {

@@ -75,7 +75,9 @@ with_statistics! {
         pub repair_payloads_sent: u64 as Counter,
         /// Copies and chunks that were cut into parts, so that they span datagrams.
         pub frames_cut: u64 as Counter,
-        /// Copies and chunks of which only some parts arrived in time. They are recovered like lost ones.
+        /// Bursts that were encrypted as one datagram, and sent in pieces.
+        pub trains_sent: u64 as Counter,
+        /// Copies, chunks and trains of which only some parts arrived in time. They are recovered like lost ones.
         pub unfinished_frames_dropped: u64 as Counter,
         /// Senders whose messages have waited over two gap timeouts for members behind a possible partition.
         pub partition_waits: u64 as Gauge,

@@ -1,4 +1,4 @@
-//! Joins parts, in any order, within bounds on memory and time.
+//! Joins parts and the pieces of trains, in any order, within bounds on memory and time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -7,6 +7,7 @@ use super::{Cargo, Part};
 use crate::datagram::frame;
 use crate::datagram::header::SessionId;
 use crate::datagram::sessions::Datagram;
+use crate::datagram::train::{Piece, TrainId};
 use crate::ids::NodeId;
 use crate::report::statistics::Recorded;
 use crate::time::Monotonic;
@@ -36,7 +37,7 @@ struct Peer {
     bytes: usize,
 }
 
-/// The datagram that has a frame's first part.
+/// The datagram that has a frame's first part, or that is a train.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FrameId {
     session: SessionId,
@@ -81,6 +82,17 @@ impl Joiner {
                 None => counters.dropped_malformed += 1,
             }
         }
+    }
+
+    /// Takes a piece. Returns its train if that is now complete.
+    pub(crate) fn on_piece(
+        &mut self,
+        now: Monotonic,
+        piece: &Piece<'_>,
+        counters: &mut Recorded,
+    ) -> Option<Vec<u8>> {
+        let TrainId { sender, session, counter } = piece.train;
+        self.on_part(now, sender, FrameId { session, counter }, piece.part, counters)
     }
 
     /// Stores a part. Returns its frame if that is now complete.
