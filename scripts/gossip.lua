@@ -18,7 +18,7 @@
 -- Every name begins with `gossip.`. With this file among the plugins, `tshark -G fields` lists them all.
 --
 -- Datagrams
---   form                 0 hello, 1 welcome, 2 opening, 3 session, 4 discover, 5 identity, 6 encrypted.
+--   form                 0 hello, 1 welcome, 2 opening, 3 session, 4 discover, 5 identity, 6 encrypted, 7 piece.
 --                        Discover and identity are the polls of seed nodes
 --   session              One session, as in `gossip.session == 9a:07:51:c2`
 --   receiver             Only handshakes carry it. Otherwise it is the node that sends from the destination
@@ -68,6 +68,8 @@
 --                        and offers_aes. A response has choice if it chooses AES
 --   key_id               The keys of a datagram. It changes with each rekeying
 --   encrypted            The encrypted frames, unless there are none
+--   mark, piece_index, piece_offset, train_length  A piece of a train, which is a long encrypted datagram.
+--                        The pieces of one train have the same counter, and are not joined
 --
 -- Other frames
 --   extension.type       The kind of an extension. Its fields are named after that kind, as in request.route
@@ -1529,6 +1531,18 @@ local headers = {
   [6] = {
     parts = { { "sender", node }, { "session", raw(4) }, { "key_id", raw(2) }, { "counter", u64 } },
   },
+  [7] = {
+    parts = {
+      { "sender", node },
+      { "session", raw(4) },
+      { "counter", u64 },
+      { "mark", raw(8) },
+      { "piece_index", byte },
+      { "train_length", u16 },
+      { "piece_offset", u16 },
+    },
+    is_piece = true,
+  },
 }
 
 -- All bytes up to the tag.
@@ -1538,6 +1552,8 @@ local function read_header(datagram, reader)
   datagram.form = read(byte, reader)
   local described = headers[datagram.form.value]
   if not described then refuse("a datagram of unknown form %d", datagram.form.value) end
+  -- Only the whole train has a tag.
+  if described.is_piece then reader.upto, datagram.is_piece = reader.upto + TAG_BYTES, true end
   for _, part in ipairs(described.parts) do datagram[part[1]] = read(part[2], reader) end
   datagram.says, datagram.bytes_min = described.says, described.bytes_min
 end
@@ -1561,6 +1577,17 @@ local function read_datagram(datagram, reader)
   reader.upto = reader.upto - TAG_BYTES
   reader.wire.read_header(datagram, reader)
   reader.sender = datagram.sender.value
+  if datagram.is_piece then
+    local from, length = datagram.piece_offset.value, datagram.train_length.value
+    local upto = from + reader.upto - reader.at
+    if datagram.piece_index.value >= PARTS_MAX or upto == from or upto > length then
+      refuse("a piece that does not fit its train")
+    end
+    datagram.says = ("sends bytes %d to %d of an encrypted train of %d"):format(from, upto - 1, length)
+    datagram.started = reader.at
+    datagram.encrypted = read(ciphertext, reader)
+    return
+  end
   if datagram.key_id then
     local length = reader.upto - reader.at
     datagram.says = length == 0 and "confirms a key exchange" or ("sends %d encrypted bytes"):format(length)
@@ -1926,7 +1953,7 @@ for kind, described in pairs(frames) do
 end
 fields["gossip.magic"] = ProtoField.uint16("gossip.magic", "Magic", base.HEX)
 fields["gossip.version"] = ProtoField.uint8("gossip.version", "Version")
-local forms = { [0] = "Hello", "Welcome", "Opening", "Session", "Discover", "Identity", "Encrypted" }
+local forms = { [0] = "Hello", "Welcome", "Opening", "Session", "Discover", "Identity", "Encrypted", "Piece" }
 fields["gossip.form"] = ProtoField.uint8("gossip.form", "Form", base.DEC, forms)
 for _, described in pairs(headers) do
   for _, part in ipairs(described.parts) do part[2].declare("gossip." .. part[1], part[1]) end
@@ -2051,6 +2078,10 @@ local SHOWN_IN_ORDER = {
   "session",
   "key_id",
   "counter",
+  "mark",
+  "piece_index",
+  "train_length",
+  "piece_offset",
   "encrypted",
   "nonce",
   "identity",
@@ -2126,7 +2157,7 @@ local function show_datagram(tvb, pinfo, tree, prefix)
   for _, one in ipairs(datagram.frames) do show_frame(one, item, tvb, pinfo, datagram) end
   if datagram.problem then show_problem(datagram, item, tvb) end
   -- In another version the tag may be elsewhere.
-  if datagram.sender and tvb:len() == tvb:reported_len() then show_tag(item, tvb) end
+  if datagram.sender and not datagram.is_piece and tvb:len() == tvb:reported_len() then show_tag(item, tvb) end
   return datagram.completes_frame and row
 end
 

@@ -20,6 +20,7 @@ use crate::datagram::frame::{self, Frame, Frames, Signal};
 use crate::datagram::header::{self, Header};
 use crate::datagram::parts::{Cargo, PART, Part};
 use crate::datagram::sessions::exchange::Step;
+use crate::datagram::train::Piece;
 use crate::datagram::transfer::TransferFrame;
 use crate::ids::link::Link;
 use crate::ids::{Incarnation, MessageId, NodeId, PeerAddr};
@@ -59,6 +60,12 @@ pub fn has_frames(bytes: &[u8]) -> bool {
 #[must_use]
 pub fn is_encrypted(bytes: &[u8]) -> bool {
     header::read(bytes).is_ok_and(|datagram| matches!(datagram.header, Header::Encrypted { .. }))
+}
+
+/// If a datagram is a piece of a train, returns its share of the train, and whether that is the last.
+#[must_use]
+pub fn piece(bytes: &[u8]) -> Option<(&[u8], bool)> {
+    Piece::read(bytes).map(|piece| (piece.part.bytes(), piece.part.is_last()))
 }
 
 /// Returns whether a datagram has any frame in clear text, other than a key exchange.
@@ -206,6 +213,9 @@ pub fn describe(bytes: &[u8]) -> String {
     let length = bytes.len();
     if let Some(discovery) = Discovery::parse(bytes) {
         return format!("{length} B: {discovery:?}");
+    }
+    if let Some(piece) = Piece::read(bytes) {
+        return format!("{} {length} B: piece of a train", piece.train.counter);
     }
     let Some((header, frames)) = parse(bytes) else {
         return format!("invalid datagram ({length} B)");

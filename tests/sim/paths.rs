@@ -30,6 +30,7 @@ mod steady_stream;
 mod stepping;
 mod streams;
 mod subscriptions;
+mod trains;
 
 const MIB: usize = 1 << 20;
 /// The RTT between hosts in one building.

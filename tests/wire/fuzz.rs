@@ -101,3 +101,13 @@ fn parts_are_joined_intact_and_within_bounds() {
         protocol::fuzzing::parts(&data)
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn trains_arrive_intact_or_are_repaired() {
+    fuzz("trains_arrive_intact_or_are_repaired", 1_000, |rng| {
+        let mut data = vec![0; rng.random_range(0..1_000)];
+        rng.fill_bytes(&mut data);
+        protocol::fuzzing::trains(&data)
+    });
+}

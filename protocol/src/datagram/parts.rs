@@ -106,6 +106,16 @@ impl<'a> Part<'a> {
         (part.index < PARTS_MAX && !bytes.is_empty() && fits).then_some(part)
     }
 
+    #[cfg(any(test, feature = "inspect"))]
+    pub(crate) fn bytes(&self) -> &'a [u8] {
+        self.bytes
+    }
+
+    #[cfg(any(test, feature = "inspect"))]
+    pub(crate) fn is_last(&self) -> bool {
+        usize::from(self.offset) + self.bytes.len() == usize::from(self.length)
+    }
+
     /// If `frame` is a first part, returns what the whole frame carries.
     pub(crate) fn cargo(frame: &Frame<'a>) -> Option<Cargo> {
         Cargo::of(Self::of(frame).filter(|part| part.index == 0)?.bytes)

@@ -1,6 +1,6 @@
 //! Trains: datagrams of up to 62 kB, which are sealed once and travel in *pieces* of one packet each.
 //!
-//! Encrypting, parsing and joining cost a third of a busy node's time if each packet is a datagram of
+//! Encrypting, parsing and joining cost a fifth of a busy node's time if each packet is a datagram of
 //! its own. A burst therefore goes as one long datagram. The receiver joins the pieces as it joins
 //! [parts](super::parts), and then opens the result like any other datagram.
 //!
@@ -70,11 +70,22 @@ impl<'a> Piece<'a> {
         Some(Self { train, part: Part::decode(part)?, marked, mark })
     }
 
-    /// Whether the mark was made with this key.
-    pub(super) fn is_marked(&self, key: &[u8; 32]) -> bool {
-        constant_time_eq_n(&mark(self.marked, key), self.mark)
+    /// Whether the mark was made with this key. `last` saves the hash for the later pieces of a train.
+    pub(super) fn is_marked(&self, key: &[u8; 32], last: &mut LastMark) -> bool {
+        let known = last.0.filter(|(train, _)| *train == self.train).map(|(_, mark)| mark);
+        let expected = known.unwrap_or_else(|| mark(self.marked, key));
+
+        let is_valid = constant_time_eq_n(&expected, self.mark);
+        if is_valid {
+            last.0 = Some((self.train, expected));
+        }
+        is_valid
     }
 }
+
+/// The mark that was verified last.
+#[derive(Debug, Default)]
+pub(super) struct LastMark(Option<(TrainId, [u8; MARK_BYTES])>);
 
 /// Appends the pieces of a sealed datagram to `out`.
 pub(super) fn cut(id: TrainId, key: &[u8; 32], train: &[u8], to: PeerAddr, out: &mut Outputs) {

@@ -37,9 +37,11 @@ use crate::time::{Monotonic, Now, Wall};
 
 mod key_exchange;
 mod parts;
+mod trains;
 
 pub use key_exchange::key_exchange;
 pub use parts::parts;
+pub use trains::trains;
 
 const KEY: Key = Key([7; 32]);
 /// The strategies to choose from. `flood` is the default, so it is listed three times.

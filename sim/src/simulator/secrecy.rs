@@ -53,12 +53,29 @@ impl Secrecy {
         node: &Node,
         out: &Outputs,
     ) -> Result<(), String> {
-        for (addr, bytes) in out.datagrams() {
+        let mut train = Vec::new();
+        for (addr, packet) in out.datagrams() {
+            // The last piece of a train stands for all of it.
+            let whole;
+            let bytes = match inspect::piece(packet) {
+                Some((bytes, is_last)) => {
+                    train.extend_from_slice(bytes);
+                    if !is_last {
+                        continue;
+                    }
+                    whole = std::mem::take(&mut train);
+                    &whole
+                }
+                None => packet,
+            };
+
             if inspect::is_encrypted(bytes) {
                 // Try the node that owns the address first, since it is usually the receiver.
                 let mut receivers = node_at(addr).into_iter().chain(node.session_peers());
                 let revealed = receivers.find_map(|to| node.reveal(to, bytes));
-                self.on_encrypted(bytes, &revealed.ok_or("encrypted with a key that it lacks")?)?;
+                self.on_encrypted(packet, &revealed.ok_or("encrypted with a key that it lacks")?)?;
+            } else if bytes.len() > packet.len() {
+                return Err("sent a train that is not encrypted".into());
             } else if self.requires_encryption(member) && inspect::has_clear_text(bytes) {
                 return Err(format!("sent clear text: {}", inspect::describe(bytes)));
             }

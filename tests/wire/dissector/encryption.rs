@@ -49,6 +49,28 @@ fn fields_are_shown_and_filterable() {
 
 #[test]
 #[ignore = "needs tshark"]
+fn pieces_show_their_place_in_the_train() {
+    let lab = Lab::new();
+    // Sender, session id, counter and mark; then the index, the train's 300 bytes and the offset.
+    let piece = |place: &str, length: usize| {
+        bytes(&format!("67c5 02 07 09 01020304 07 1122334455667788 {place} {}", "ff".repeat(length)))
+    };
+    let pieces = [
+        piece("00 fb2c01 fb0000", 299),
+        piece("01 fb2c01 fb2b01", 1),
+        piece("01 fb2c01 fb2b01", 2),
+        piece("40 fb2c01 fb2b01", 1),
+    ];
+
+    let tshark = Pcap::of(&pieces).into_tshark(lab.directory());
+    let fields = ["gossip.piece_index", "gossip.piece_offset", "gossip.train_length", "gossip.tag"];
+    let valid = tshark.fields("gossip.counter == 7 && gossip.mark[7] == 88 && !gossip.malformed", &fields);
+    assert_eq!(valid, [["0", "0", "300", ""], ["1", "299", "300", ""]]);
+    assert_eq!(tshark.fields("gossip.malformed", &["frame.number"]), [["3"], ["4"]]);
+}
+
+#[test]
+#[ignore = "needs tshark"]
 fn encrypted_traffic_dissects_cleanly() {
     let lab = Lab::new();
     let graph = topology::build(Kind::Circular, 4, 1).unwrap().0;

@@ -117,6 +117,35 @@ fn chooses_aes_if_offered_and_relays_between_ciphers() {
     assert_eq!(fixture.feed(8, RUMOR)[0], (addr(10), hex(RELAYED)));
 }
 
+/// Cuts a datagram of node 8 into pieces of 20 bytes, as the document says.
+fn pieces(fixture: &Fixture, counter: u64, train: &[u8]) -> Vec<Vec<u8>> {
+    let session = &fixture.peers[&8].session;
+    let fields = [&hex(documented("67 c5 02 07"))[..], &[8], &session.id, &varint(counter)].concat();
+    let mark = blake3::keyed_hash(&session.key, &fields);
+
+    let piece = |(index, bytes): (u8, &[u8])| {
+        let place = [vec![index], varint(train.len() as u64), varint(20 * u64::from(index))];
+        [&fields[..], &mark.as_bytes()[..8], &place.concat(), bytes].concat()
+    };
+    (0..).zip(train.chunks(20)).map(piece).collect()
+}
+
+#[test]
+fn joins_the_pieces_of_a_train_in_any_order() {
+    let mut fixture = Fixture::new().secured(Encryption::Required).joined();
+    let counter = fixture.peers[&8].counter_to_node;
+    let train = fixture.datagram(8, &[RUMOR]);
+    let [first, second, third] = &pieces(&fixture, counter, &train)[..] else { panic!() };
+
+    for piece in [third, first, first] {
+        assert_eq!(fixture.feed_bytes(8, piece), []);
+    }
+    assert_eq!(fixture.feed_bytes(8, second)[0], (addr(10), hex(RELAYED)));
+
+    assert_eq!(fixture.feed_bytes(8, second), []);
+    assert_eq!(fixture.node.counters().dropped_replayed, 1);
+}
+
 /// Release 0.2.0 ignores the offer, and answers without a choice.
 #[test]
 fn offers_aes_and_follows_the_response() {

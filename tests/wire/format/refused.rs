@@ -119,7 +119,7 @@ fn rejects_malformed_headers() {
     let (nonce, padding) = ("77".repeat(16), "00".repeat(154));
     let identity = format!("67c5 02 05 08 01 {nonce} 0102030405060708 08 01 00 00 00");
     for (why, header) in [
-        ("a form that does not exist", "67c5 02 07 08 00000000 01 09"),
+        ("a form that does not exist", "67c5 02 08 08 00000000 01 09"),
         ("an encrypted datagram without a counter", "67c5 02 06 08 00000000 abcd"),
         ("a session of node 0", "67c5 02 03 00 00000000 01 09"),
         ("a session without frames", "67c5 02 03 08 00000000 01"),

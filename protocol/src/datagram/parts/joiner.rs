@@ -155,6 +155,11 @@ impl Joiner {
         self.peers.is_empty()
     }
 
+    #[cfg(any(test, feature = "inspect"))]
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Checks the bounds and the running totals.
     #[cfg(any(test, feature = "inspect"))]
     pub(crate) fn audit(&self) -> Result<(), String> {

@@ -61,6 +61,7 @@ impl Sessions {
         }
 
         let index = self.index_of(sender).map_err(|_| Dropped::Session)?;
-        self.peers[index].session(session).ok_or(Dropped::Session)?.admit_piece(now, from, piece)
+        let session = self.peers[index].session(session).ok_or(Dropped::Session)?;
+        session.admit_piece(now, from, piece, &mut self.last_mark)
     }
 }

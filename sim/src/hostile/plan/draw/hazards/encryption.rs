@@ -37,7 +37,8 @@ pub fn security(rng: &mut Xoshiro256PlusPlus, nodes: u32) -> Vec<Security> {
     // `tests/sim/encryption.rs`.
     security.rekey_after = Duration::from_secs([30, 120][rng.random_range(0..2)]);
 
-    let mut draw = |_| {
+    let mut draw = |index| {
+        security.has_fast_aes = index % 4 != 3;
         security.encryption = modes[rng.random_range(0..2)];
         security.clone()
     };
