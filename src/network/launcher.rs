@@ -151,7 +151,7 @@ impl Launcher<'_> {
         // Avoid `pre_exec`, which would make std fork and copy this process's memory. A separate
         // process group shields the node from Ctrl-C and terminal hangups. The session stays
         // shared, because otherwise nodes could not yield the CPU to each other
-        // (`runtime::step_back`).
+        // (`runtime::yield_cpu`).
         let spawned = Command::new(self.program)
             .process_group(0)
             // The network name lets users find the process, for example with `ps`.

@@ -14,6 +14,7 @@ use special::{Special, acts};
 
 use super::count;
 
+mod quotes;
 mod special;
 
 /// Escapes a message's text so that it fits on one line.
@@ -93,27 +94,26 @@ pub(crate) fn json(value: &Value) -> String {
     String::from_utf8(line).expect("JSON is UTF-8")
 }
 
-/// Appends the first `count` of `bytes`. A text that is JSON itself has a quote every few bytes, and
-/// copying a block of fixed size needs no call of `memcpy`.
-#[inline(always)]
-fn push_start(to: &mut Vec<u8>, bytes: &[u8], count: usize) {
-    match bytes.first_chunk::<32>() {
-        Some(block) if count <= block.len() => {
-            let end = to.len() + count;
-            to.extend_from_slice(block);
-            to.truncate(end);
-        }
-        _ => to.extend_from_slice(&bytes[..count]),
-    }
-}
-
 /// Appends `text` as [`json`] writes a string.
 pub(crate) fn push_json_string(to: &mut Vec<u8>, text: &str) {
-    to.push(b'"');
+    /// How far the general way goes, before the fast one is tried again.
+    const STRETCH_BYTES: usize = 256;
 
+    to.push(b'"');
+    let mut rest = text;
+    while !rest.is_empty() {
+        rest = &rest[quotes::push_leading(to, rest.as_bytes())..];
+        let (stretch, later) = rest.split_at(rest.floor_char_boundary(STRETCH_BYTES));
+        push_json_characters(to, stretch);
+        rest = later;
+    }
+    to.push(b'"');
+}
+
+fn push_json_characters(to: &mut Vec<u8>, text: &str) {
     let mut written = 0;
     for (at, c) in Special::new(text, b'"') {
-        push_start(to, &text.as_bytes()[written..], at - written);
+        to.extend_from_slice(&text.as_bytes()[written..at]);
         written = at + c.len_utf8();
         match c {
             '"' => to.extend_from_slice(b"\\\""),
@@ -127,9 +127,7 @@ pub(crate) fn push_json_string(to: &mut Vec<u8>, text: &str) {
             c => _ = write_json_code(to, c),
         }
     }
-
     to.extend_from_slice(&text.as_bytes()[written..]);
-    to.push(b'"');
 }
 
 fn write_json_code<W: ?Sized + io::Write>(to: &mut W, c: char) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! The output lines of `follow-messages`.
 
+use core::fmt::NumBuffer;
 use std::io::Write;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -99,16 +100,12 @@ pub(crate) fn push_id(to: &mut Vec<u8>, id: &MessageId) {
     }
 }
 
-/// Appends a decimal number, with leading zeros up to `digits_min`, which is at most 20.
-fn push_number(to: &mut Vec<u8>, mut number: u64, digits_min: usize) {
-    let mut text = [b'0'; 20];
-    let mut start = text.len();
-    while number > 0 {
-        start -= 1;
-        text[start] += (number % 10) as u8;
-        number /= 10;
-    }
-    to.extend_from_slice(&text[start.min(text.len() - digits_min)..]);
+/// Appends a decimal number, with leading zeros up to `digits_min`.
+fn push_number(to: &mut Vec<u8>, number: u64, digits_min: usize) {
+    let mut buffer = NumBuffer::new();
+    let digits = number.format_into(&mut buffer);
+    to.resize(to.len() + digits_min.saturating_sub(digits.len()), b'0');
+    to.extend_from_slice(digits.as_bytes());
 }
 
 /// Appends [`time::rfc3339`], but much faster.

@@ -53,7 +53,10 @@ fn pieces_show_their_place_in_the_train() {
     let lab = Lab::new();
     // Sender, session id, counter and mark; then the index, the train's 300 bytes and the offset.
     let piece = |place: &str, length: usize| {
-        bytes(&format!("67c5 02 07 09 01020304 07 1122334455667788 {place} {}", "ff".repeat(length)))
+        bytes(&format!(
+            "67c5 02 07 09 01020304 07 1122334455667788 {place} {}",
+            "ff".repeat(length)
+        ))
     };
     let pieces = [
         piece("00 fb2c01 fb0000", 299),
@@ -64,7 +67,8 @@ fn pieces_show_their_place_in_the_train() {
 
     let tshark = Pcap::of(&pieces).into_tshark(lab.directory());
     let fields = ["gossip.piece_index", "gossip.piece_offset", "gossip.train_length", "gossip.tag"];
-    let valid = tshark.fields("gossip.counter == 7 && gossip.mark[7] == 88 && !gossip.malformed", &fields);
+    let valid =
+        tshark.fields("gossip.counter == 7 && gossip.mark[7] == 88 && !gossip.malformed", &fields);
     assert_eq!(valid, [["0", "0", "300", ""], ["1", "299", "300", ""]]);
     assert_eq!(tshark.fields("gossip.malformed", &["frame.number"]), [["3"], ["4"]]);
 }

@@ -120,7 +120,8 @@ fn chooses_aes_if_offered_and_relays_between_ciphers() {
 /// Cuts a datagram of node 8 into pieces of 20 bytes, as the document says.
 fn pieces(fixture: &Fixture, counter: u64, train: &[u8]) -> Vec<Vec<u8>> {
     let session = &fixture.peers[&8].session;
-    let fields = [&hex(documented("67 c5 02 07"))[..], &[8], &session.id, &varint(counter)].concat();
+    let fields =
+        [&hex(documented("67 c5 02 07"))[..], &[8], &session.id, &varint(counter)].concat();
     let mark = blake3::keyed_hash(&session.key, &fields);
 
     let piece = |(index, bytes): (u8, &[u8])| {

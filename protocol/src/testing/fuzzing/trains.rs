@@ -54,7 +54,8 @@ impl Pair {
         let start = |index: usize| {
             let start = Start { incarnation: 1, nonce: [index as u8; 16] };
             let mut config = Config::new(NodeId(1 + index as u32), start, Key([7; 32]), 1);
-            config.neighbours = vec![PeerAddr { node: NodeId(2 - index as u32), addr: addr(1 - index) }];
+            config.neighbours =
+                vec![PeerAddr { node: NodeId(2 - index as u32), addr: addr(1 - index) }];
 
             let mut node = Node::new(&config, now);
             let encryption = Encryption::Required;
@@ -134,7 +135,10 @@ impl Pair {
             for event in &out.events {
                 if let Event::Delivered { id, payload, .. } = event {
                     let sent = self.undelivered[id.sequence as usize - 1].take();
-                    assert!(sent.is_some_and(|sent| sent == payload[..]), "{id} differs, or came twice");
+                    assert!(
+                        sent.is_some_and(|sent| sent == payload[..]),
+                        "{id} differs, or came twice"
+                    );
                 }
             }
             out.clear();
