@@ -29,12 +29,8 @@ const SINGLE_IDLE_RUN_NODES: u32 = 1_000;
 /// this.
 const IDLE_WINDOW_MAX: Duration = Duration::from_secs(60);
 
-/// The version that new runs record. Builds after release 0.2.0 have other defaults, so they must
-/// not pass for it while they still have its number.
-pub(crate) const VERSION: &str = match env!("CARGO_PKG_VERSION").as_bytes() {
-    b"0.2.0" => "0.2.0+dev",
-    _ => env!("CARGO_PKG_VERSION"),
-};
+/// The version that new runs record.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A scenario that is ready to run.
 #[derive(Clone, Debug)]

@@ -68,7 +68,7 @@ allowances! {
     /// protocol.md: "What it still awaited from them becomes a gap at once."
     ForgottenWhileAwaited,
     /// values-and-members.md, of unknown values: "The value exceeds a node's limits | Give all nodes
-    /// the same limits, and set the value again".
+    /// the same limits, or set a smaller value".
     RefusedValue,
     /// protocol.md: "Holes have the same capacity. Beyond it, the oldest are closed."
     ClosedHole,

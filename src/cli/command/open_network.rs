@@ -16,7 +16,7 @@ Examples:
   gossip open-network --no-browser --port 8080
 
 Shows the nodes on this machine in the browser, with the datagrams that they report and the
-messages sent from now on. Each action in the page runs the command that it shows, and commands
+messages from the last one on. Each action in the page runs the command that it shows, and commands
 from a terminal appear in the page.
 
 Slow motion adds a real delay to all links, until this command ends. The page is served on
