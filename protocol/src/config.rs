@@ -266,7 +266,7 @@ table! {
     short_text_bytes_max = 1_200, at most MEDIUM_BYTES_MAX;
     /// Maximum size in bytes of a datagram that packs several frames. A single frame may exceed it.
     ///
-    /// Larger datagrams need fewer system calls. Packing for other hosts always stops at 1,200
+    /// Larger datagrams need fewer system calls. A packet to another host never exceeds 1,200
     /// bytes, because a path may drop IP fragments. At most 65,507; typically 1,200 to 32,768.
     ///
     /// Default: 32,768.

@@ -287,7 +287,7 @@ counters! {
     datagrams_received,
     /// UDP payload bytes received.
     bytes_received,
-    /// Incoming datagrams presumed lost, from gaps in their sequence numbers.
+    /// Incoming datagrams presumed lost, from gaps in their sequence numbers. A train counts once.
     datagrams_lost,
     /// Datagrams presumed lost that later arrived out of order.
     datagrams_late,

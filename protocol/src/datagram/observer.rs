@@ -1,5 +1,6 @@
 //! Describes outgoing datagrams before they are encrypted, for a driver that displays them.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::datagram::extension::{CUSTOM_SIGNAL, Pause};
@@ -23,7 +24,7 @@ pub struct Observer {
     pub datagrams: Vec<Datagram>,
     /// The buffer offsets of the described datagrams that are still in the buffer. They correspond
     /// to the last entries of `datagrams`.
-    offsets: Vec<usize>,
+    offsets: Vec<Range<usize>>,
 }
 
 impl Observer {
@@ -57,21 +58,22 @@ impl Observer {
     pub(super) fn push(
         &mut self,
         to: NodeId,
-        range: &std::ops::Range<usize>,
+        range: Range<usize>,
         purpose: Purpose,
         frames: Vec<FrameGroup>,
     ) {
         let bytes = range.len() as u32;
         let delay = Some(Duration::ZERO);
         self.datagrams.push(Datagram { to, bytes, purpose, frames, delay });
-        self.offsets.push(range.start);
+        self.offsets.push(range);
     }
 
-    /// Sets [`Datagram::delay`] of the datagram at this offset, if it was described.
+    /// Sets [`Datagram::delay`] of the datagram at this offset, if it was described. A train is lost
+    /// with any of its pieces.
     pub(super) fn set_delay(&mut self, offset: usize, delay: Option<Duration>) {
         let mut latest = self.offsets.iter().rev().zip(self.datagrams.iter_mut().rev());
-        if let Some((_, datagram)) = latest.find(|(other, _)| **other == offset) {
-            datagram.delay = delay;
+        if let Some((_, datagram)) = latest.find(|(range, _)| range.contains(&offset)) {
+            datagram.delay = datagram.delay.and(delay);
         }
     }
 

@@ -94,17 +94,18 @@ impl Outputs {
         self.datagrams.push((to, start..self.bytes.len()));
     }
 
-    /// Passes the last datagram to the observer.
-    pub(super) fn observe(&mut self, purpose: Purpose, frames: Vec<FrameGroup>) {
-        if let (Some(observer), Some((to, range))) = (&mut self.observer, self.datagrams.last()) {
-            observer.push(to.node, range, purpose, frames);
+    /// Passes the last datagram to the observer. It has several `pieces` if it is a train.
+    pub(super) fn observe(&mut self, pieces: usize, purpose: Purpose, frames: Vec<FrameGroup>) {
+        let Some(observer) = &mut self.observer else { return };
+        if let Some((to, first)) = self.datagrams.iter().nth_back(pieces - 1) {
+            observer.push(to.node, first.start..self.bytes.len(), purpose, frames);
         }
     }
 
     /// Like [`Outputs::observe`], for a datagram that opens a session.
     pub(super) fn observe_handshake(&mut self) {
         if let Some(frames) = self.observer.as_mut().and_then(|it| it.describe_handshake()) {
-            self.observe(Purpose::Idle, frames);
+            self.observe(1, Purpose::Idle, frames);
         }
     }
 }

@@ -11,9 +11,11 @@ use rand::seq::SliceRandom;
 use crate::config::{Config, Key};
 use crate::datagram::extension::PADDING;
 use crate::datagram::frame::{Frame, Rumor};
+use crate::datagram::header::Header;
 use crate::datagram::outbox::{Outputs, REMOTE_BYTES_MAX};
 use crate::datagram::parts::PART;
 use crate::datagram::parts::joiner::{Joined, Joiner};
+use crate::datagram::train::Piece;
 use crate::datagram::transfer::{CHUNK, Chunk, TransferFrame};
 use crate::effects::Effects;
 use crate::ids::{MessageId, NodeId, PeerAddr};
@@ -235,4 +237,27 @@ proptest! {
     fn hostile_parts_harm_no_other_peer(data in prop::collection::vec(any::<u8>(), 0..2_000)) {
         fuzzing::parts(&data);
     }
+}
+
+/// Whoever has seen one piece can forge the others. They must not complete an authentic frame.
+#[test]
+fn pieces_never_join_parts() {
+    let mut sender = effects(SENDER, RECEIVER);
+    put_run(&mut sender, 1, &[2_000], &[]);
+    let [first, second] = &flush(&mut sender)[..] else { panic!("expected two parts") };
+
+    let (Header::Session { sender, session, counter }, frames) =
+        crate::inspect::parse(first).unwrap()
+    else {
+        panic!("expected a session");
+    };
+    let [Frame::Extension { kind: PART, body }] = frames[..] else { panic!("expected a part") };
+    let fields = [&[0x67, 0xc5, 2, 7, sender.0 as u8][..], &session.0, &[counter as u8]].concat();
+    let forged = [&fields[..], &[0; 8], body].concat();
+
+    let mut receiver = Receiver::new();
+    let Receiver { fx, joiner } = &mut receiver;
+    assert_eq!(joiner.on_piece(fx.now, &Piece::read(&forged).unwrap(), &mut fx.counters), None);
+    assert_eq!(receiver.receive(second), [0; 0]);
+    assert_eq!(receiver.receive(first), [1]);
 }

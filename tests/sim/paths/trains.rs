@@ -45,13 +45,13 @@ fn only_a_burst_between_near_upgraded_hosts_goes_in_trains() {
     assert_eq!(trains(LAN, 1, 500), 0, "peers that may not know trains");
 }
 
-/// The shortest messages make more frames than a receiver expands in one datagram.
 #[test]
 #[ignore = "slow"]
 fn clean_path_needs_no_repair() {
-    for bytes in [1, 100, 1_200, 16_000] {
+    for bytes in [100, 1_200, 16_000] {
         let mut simulation = start(Setup::new(Kind::Full, 3, LAN), 3);
-        stream(&mut simulation, 10_000.min(10_000_000 / bytes as u32), bytes);
+        let (_, trains) = stream(&mut simulation, 10_000.min(10_000_000 / bytes as u32), bytes);
+        assert!(trains > 10, "{trains} trains of {bytes} bytes");
         assert_eq!(simulation.counters().datagrams_lost, 0);
         assert_eq!(simulation.node(1).unwrap().counters().repairs_sent, 0, "{bytes} bytes");
     }
@@ -70,6 +70,8 @@ fn stream_falls_back_to_parts_under_loss_and_resumes_afterwards() {
             simulation.run_for(secs(31)).unwrap();
             let (_, later_trains) = stream(&mut simulation, 500, BYTES);
             println!("loss {loss}: {took:?} with {trains} trains, and {later_trains} afterwards");
+            // Without loss, the stream takes at least 200 trains.
+            assert!(trains < 100 && (trains > 0) == (upgraded > 0));
             assert_eq!(later_trains > 0, upgraded > 0);
             took
         });

@@ -42,6 +42,8 @@ struct Peer {
 struct FrameId {
     session: SessionId,
     counter: u64,
+    /// A train can end with a first part. Its pieces are not authentic, so they must never join that.
+    is_train: bool,
 }
 
 #[derive(Debug)]
@@ -72,8 +74,8 @@ impl Joiner {
         for (frame, buffer) in [first, last].into_iter().zip(joined) {
             let Some(frame) = frame else { continue };
             let Some(part) = Part::of(frame) else { continue };
-            let id =
-                FrameId { session: *session, counter: counter.wrapping_sub(part.index.into()) };
+            let counter = counter.wrapping_sub(part.index.into());
+            let id = FrameId { session: *session, counter, is_train: false };
             let Some(bytes) = self.on_part(now, sender.node, id, part, counters) else { continue };
 
             *buffer = bytes;
@@ -92,7 +94,13 @@ impl Joiner {
         counters: &mut Recorded,
     ) -> Option<Vec<u8>> {
         let TrainId { sender, session, counter } = piece.train;
-        self.on_part(now, sender, FrameId { session, counter }, piece.part, counters)
+        self.on_part(
+            now,
+            sender,
+            FrameId { session, counter, is_train: true },
+            piece.part,
+            counters,
+        )
     }
 
     /// Stores a part. Returns its frame if that is now complete.

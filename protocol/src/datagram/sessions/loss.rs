@@ -4,7 +4,7 @@
 //! path is therefore clean again after 1,000 datagrams, and one that loses 1 % hardly ever.
 //!
 //! A [train](crate::datagram::train) turns one loss into up to 54, so trains resume only after 15,000
-//! datagrams. Whatever a path's rate of random loss, they then add less than 0.14 % to it.
+//! datagrams. Whatever a busy path's rate of random loss, they then add less than 0.14 % to it.
 
 use std::time::Duration;
 

@@ -61,7 +61,9 @@ impl Sessions {
         }
 
         let index = self.index_of(sender).map_err(|_| Dropped::Session)?;
-        let session = self.peers[index].session(session).ok_or(Dropped::Session)?;
+        let entry = &mut self.peers[index];
+        let is_current = !entry.is_superseded(session);
+        let session = entry.session(session).filter(|_| is_current).ok_or(Dropped::Session)?;
         session.admit_piece(now, from, piece, &mut self.last_mark)
     }
 }

@@ -116,9 +116,16 @@ impl Pair {
         }
 
         let kept_bytes = |node: &Node| node.fx.joiner.as_ref().map_or(0, |joiner| joiner.bytes());
-        let before = kept_bytes(&self.nodes[to]);
+        let drops = |node: &Node| {
+            let counters = node.counters().list().into_iter();
+            counters.filter(|(name, _)| name.starts_with("dropped_")).map(|(_, n)| n).sum::<u64>()
+        };
+
+        let (kept, dropped) = (kept_bytes(&self.nodes[to]), drops(&self.nodes[to]));
         self.receive(to, &packet);
-        assert!(at >= marked_bytes || kept_bytes(&self.nodes[to]) == before, "kept a forgery");
+        if at < marked_bytes {
+            assert_eq!((kept_bytes(&self.nodes[to]), drops(&self.nodes[to])), (kept, dropped + 1));
+        }
     }
 
     fn receive(&mut self, to: usize, packet: &[u8]) {
