@@ -163,7 +163,7 @@ impl Joiner {
         self.peers.is_empty()
     }
 
-    #[cfg(any(test, feature = "inspect"))]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -39,7 +39,7 @@ pub(super) fn push_leading(to: &mut Vec<u8>, bytes: &[u8]) -> usize {
 #[inline(always)]
 fn quotes_in(window: &[u8; 2 * BLOCK_BYTES]) -> Option<u32> {
     let (halves, _) = window.as_chunks();
-    let [low, high] = [halves[0], halves[1]].map(u8x16::from_array);
+    let (low, high) = (u8x16::from_array(halves[0]), u8x16::from_array(halves[1]));
 
     let is_other =
         |half: u8x16| half.simd_lt(u8x16::splat(b' ')) | half.simd_ge(u8x16::splat(0x7f));
