@@ -103,6 +103,8 @@ impl<'a> Cluster<'a> {
         let cluster = Self { site, testbed, nodes };
 
         cluster.wait_for_all("gossip_live_members", hosts.into())?;
+        // A new node compares its history with those of other members, once.
+        cluster.wait_for_all("gossip_is_history_whole", 1.0)?;
 
         // A sender's first message makes it known and builds its tree.
         cluster.publish(Load { messages: hosts.into(), per_second: 20, ..SPARSE })?;
