@@ -89,6 +89,28 @@ fn a_host_that_was_down_fetches_the_night() {
     assert_eq!(take_counts(&mut simulation, 3), (301, 0));
 }
 
+/// Each node asks more members than it remembers as contacts, and than one of them serves at a time.
+#[test]
+#[ignore = "slow"]
+fn histories_of_a_large_cluster_are_soon_whole() {
+    const NODES: u32 = 150;
+    let mut simulation = cluster(NODES, 1, millis(1));
+    simulation.set_seeds(&[1]);
+    for node in 1..=NODES {
+        simulation.set_application(node, application(Some(HISTORY)));
+        simulation.start(node);
+    }
+
+    let partial = |now: &Simulation| {
+        let is_whole =
+            |node| now.node(node).unwrap().statistics().get("is_history_whole") == Some(1);
+        Vec::from_iter((1..=NODES).filter(|node| !is_whole(*node)))
+    };
+    let took = simulation.run_until(secs(30), secs(1), |now| partial(now).is_empty()).unwrap();
+    println!("whole after {took:?}");
+    assert_eq!(partial(&simulation), [0; 0]);
+}
+
 #[test]
 fn a_failed_write_is_fetched_again_from_the_only_source() {
     let mut simulation = three_hosts();

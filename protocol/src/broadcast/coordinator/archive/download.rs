@@ -4,8 +4,10 @@
 //! A page is acknowledged when the driver takes it, so the disk sets the pace.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::sources::Conditions;
 use crate::broadcast::archive::{Saved, pack, unpack};
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
@@ -93,6 +95,8 @@ struct Arriving {
 #[derive(Debug)]
 pub(super) struct Download {
     pub(super) peer: NodeId,
+    /// `None` for a neighbour.
+    addr: Option<SocketAddr>,
     /// `None` once the download has ended.
     request: Option<WantHistory>,
     pages: BTreeMap<u32, Arriving>,
@@ -109,10 +113,11 @@ impl Download {
         peer: NodeId,
         last_token: &mut u64,
         bytes_max: u64,
-        age_max: Option<Duration>,
+        conditions: &Conditions<'_>,
     ) -> Self {
         let mut download = Self {
             peer,
+            addr: conditions.address(peer).map(|peer| peer.addr),
             request: None,
             pages: BTreeMap::new(),
             wanted: IdSet::default(),
@@ -120,7 +125,8 @@ impl Download {
             requested_at: fx.now,
             progress_at: fx.now,
         };
-        let age_max_ms = age_max.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+        let age_max_ms =
+            conditions.age_max.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         download.open(fx, last_token, Wanted::Catalogue { bytes_max, age_max_ms });
         download
     }
@@ -298,7 +304,7 @@ impl Download {
     fn send_request(&mut self, fx: &mut Effects) {
         if let Some(request) = self.request.clone() {
             self.requested_at = fx.now;
-            fx.send_repair(self.peer, &Extension::WantHistory(request));
+            fx.send_repair_at(self.peer, self.addr, &Extension::WantHistory(request));
         }
     }
 }

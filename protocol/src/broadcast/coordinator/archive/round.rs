@@ -233,7 +233,7 @@ impl Round {
         }
 
         if fx.config.spreading.repair {
-            self.sources.update(fx.now, conditions);
+            self.sources.update(fx, conditions);
         }
         let mut awaited = self.sources.probe(fx, conditions, !self.sought.is_empty());
         let is_late = |since: &Monotonic| fx.now.since(*since) > conditions.reaction();
@@ -255,7 +255,7 @@ impl Round {
         if let Some(peer) = self.sources.nearest() {
             let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
             let token = &mut self.last_token;
-            self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions.age_max));
+            self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions));
             return;
         }
         if !awaited.iter().all(is_late) {

@@ -20,7 +20,7 @@ use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{Incarnation, MessageId, NodeId, Origin};
 use crate::time::{Monotonic, Wall};
 
-/// The most streams. A further member gets no answer, and asks again.
+/// The most streams that have not ended. A further member gets no answer, and asks again.
 const STREAMS_MAX: usize = 64;
 /// All streams share this many windows.
 const WINDOWS: usize = 4;
@@ -117,6 +117,10 @@ impl Stream {
         self.next_page += 1;
     }
 
+    fn has_ended(&self) -> bool {
+        self.remaining.is_none() && !self.is_loading && self.pages.is_empty()
+    }
+
     fn needs_page(&self, window: usize) -> bool {
         self.remaining.is_some()
             && !self.is_loading
@@ -148,6 +152,10 @@ impl Streams {
         request: &WantHistory,
         catalogue: impl FnOnce(u64, Option<Duration>) -> Catalogue,
     ) {
+        if self.0.len() == STREAMS_MAX && !self.0.contains_key(&from) {
+            self.0.retain(|_, stream| !stream.has_ended());
+        }
+
         let id = (fx.sessions.incarnation_of(from).unwrap_or(0), request.token);
         let is_new = self.0.get(&from).map_or(self.0.len() < STREAMS_MAX, |stream| stream.id < id);
 

@@ -47,6 +47,11 @@ impl Conditions<'_> {
         matches!(self.presence(node), Presence::Linked | Presence::Listed)
     }
 
+    /// Returns the address of a member that is no neighbour. A node may have forgotten it as a contact.
+    pub(super) fn address(&self, node: NodeId) -> Option<PeerAddr> {
+        self.members.filter(|_| self.links.to(node).is_none())?.address(node)
+    }
+
     /// The time in which a member answers, and saves what it has received.
     pub(super) fn reaction(&self) -> Duration {
         self.gap_timeout / 5
@@ -126,7 +131,8 @@ impl Sources {
     }
 
     /// Follows the membership. A member that has joined or returned is asked afresh.
-    pub(super) fn update(&mut self, now: Monotonic, conditions: &Conditions<'_>) {
+    pub(super) fn update(&mut self, fx: &Effects, conditions: &Conditions<'_>) {
+        let now = fx.now;
         self.0.retain(|node, source| {
             let presence = conditions.presence(*node);
             let is_reachable = conditions.is_reachable(*node);
@@ -139,7 +145,9 @@ impl Sources {
             is_listed || source.deadline(presence, conditions, true) > Some(now)
         });
 
-        let others = conditions.members.map(Reachability::others).unwrap_or_default();
+        // Each node begins after its own number, or a large cluster would ask the same few members.
+        let mut others = conditions.members.map(Reachability::others).unwrap_or_default();
+        others.sort_unstable_by_key(|node| node.0.wrapping_sub(fx.config.node.0));
         for node in conditions.links.alive().map(|link| link.node).chain(others) {
             let is_reachable = conditions.is_reachable(node);
             if self.0.contains_key(&node) || (!is_reachable && self.0.len() >= MEMBERS_MAX) {
@@ -228,8 +236,8 @@ fn send_probe(fx: &mut Effects, conditions: &Conditions<'_>, to: NodeId) {
     let me = PeerAddr { node: fx.config.node, addr: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) };
     let probe = Frame::Probe { on_behalf_of: Some(me) };
 
-    match conditions.members.and_then(|members| members.address(to)) {
-        Some(address) if conditions.links.to(to).is_none() => fx.send_to(address, &probe),
-        _ => fx.send(to, &probe),
+    match conditions.address(to) {
+        Some(address) => fx.send_to(address, &probe),
+        None => fx.send(to, &probe),
     }
 }
