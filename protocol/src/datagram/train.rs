@@ -60,7 +60,7 @@ impl<'a> Piece<'a> {
 
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Self> {
         let mut rest = bytes.strip_prefix(&PREFIX)?;
-        let sender = NodeId(codec::take_u32(&mut rest)?);
+        let sender = NodeId(codec::take_u32(&mut rest).filter(|number| *number != 0)?);
         let session = SessionId(rest.split_off(..4)?.try_into().ok()?);
         let counter = codec::take_u64(&mut rest)?;
 

@@ -105,7 +105,9 @@ fn sealed(body: &[u8]) -> Vec<u8> {
 /// `scripts/gossip.lua` has no key to check tags with, and must agree with this.
 #[must_use]
 pub fn is_well_formed(bytes: &[u8]) -> bool {
-    inspect::parse(bytes).is_some() || Discovery::parse(bytes).is_some()
+    inspect::parse(bytes).is_some()
+        || Discovery::parse(bytes).is_some()
+        || inspect::piece(bytes).is_some()
 }
 
 /// Returns, for each extension frame of a well-formed datagram, whether a node decodes or skips it.

@@ -79,7 +79,9 @@ fn offload_sends_bursts_unless_it_is_off_or_refused() {
             let (mut mesh, before) = (Mesh::start(net, &hosts, arguments), hosts[0].packets_sent());
             mesh.send_texts(Texts { count: 20, bytes_each: 50 << 10 });
             mesh.until_texts(2);
-            assert_eq!(hosts[0].packets_sent() - before < 20 * 50, has_bursts, "{mtu} {arguments}");
+            // Without bursts, no packet carries more than 1,200 bytes.
+            let packets = hosts[0].packets_sent() - before;
+            assert_eq!(packets < 20 * (50 << 10) / 1_200, has_bursts, "{mtu} {arguments}");
             assert_eq!(mesh.status(1).counters.send_errors, 0);
         }
     });

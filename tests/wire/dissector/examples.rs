@@ -327,7 +327,7 @@ fn flags_malformed_datagrams_with_reason() {
         (datagram(RUMOR), "the path 8, sent by node 9"),
         (datagram(&RELAYED.replace("02 02", "03 02")), "3 hops on the path 8 ➜ 9"),
         (datagram(&RELAYED.replace(" 03 00", " 11 00")), "a relays limit of 17"),
-        (bytes(&format!("67c5 02 07 09 {TAG}")), "a datagram of unknown form 7"),
+        (bytes(&format!("67c5 02 08 09 {TAG}")), "a datagram of unknown form 8"),
         (bytes(&format!("67c5 02 00 09 01 08 00 00 {NONCE} 09 {TAG}")), "a handshake with frames"),
         (bytes(&format!("67c5 02 00 09 00 08 00 00 {NONCE} {TAG}")), "an incarnation 0, at byte 5"),
         (datagram("07 00"), "it breaks off at byte 12"),
