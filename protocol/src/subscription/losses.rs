@@ -16,7 +16,7 @@ use crate::broadcast::store::{Record, Store};
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
 use crate::report::delivery::{Gap, Stamp};
-use crate::time::Now;
+use crate::time::{Now, Wall};
 
 /// Since when a consumer has been following.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,8 +26,8 @@ pub(super) enum Since {
     New,
     /// It has resumed a cursor that has only this read time, and has yet to get its first batch.
     ReadTime(u64),
-    /// Its first batch, at this version of the ledger.
-    FirstBatch(Moment, u64),
+    /// Its first batch, on both clocks, and at this version of the ledger.
+    FirstBatch(Moment, Wall, u64),
     /// It has resumed a cursor whose newest message has this stamp, at this moment.
     Stamp(Stamp, Moment),
     /// It skips all history, so each gap is a loss.
@@ -59,7 +59,7 @@ impl Losses {
             Since::ReadTime(time) => moment_of(time, now),
             _ => return,
         };
-        self.since = Since::FirstBatch(began, version);
+        self.since = Since::FirstBatch(began, now.wall, version);
     }
 
     /// Notes that nothing can be read after the message `last` yet.
@@ -116,14 +116,26 @@ impl Losses {
                     is_new || is_after_cursor || was_here || first.sequence > 1
                 }
             }
-            (Since::FirstBatch(began, version), Some(sender)) => {
-                let is_new = store.last_sent_before(began, now, last).is_none();
+            (Since::FirstBatch(began, wall, version), Some(sender)) => {
+                let is_new = store.last_sent_before(began, now, last).is_none()
+                    && !is_dated_by_archive(now, store, last, began, wall);
                 // A full archive drops its oldest messages all the time, also those that it has just fetched.
                 let was_missed = was_here && !follows_value && store.ledger.archive.is_none();
                 sender.version > version && (is_new || was_missed)
             }
         }
     }
+}
+
+/// Whether the archive has a later message that was sent before `began`. While a gap waits for other
+/// archives, the store evicts those that could date it.
+///
+/// The archive's times are on the wall clock. That may have jumped either way, so both clocks must agree.
+fn is_dated_by_archive(now: Now, store: &Store, id: MessageId, began: Moment, wall: Wall) -> bool {
+    let run = store.ledger.archive.as_ref().and_then(|archive| archive.run_from(id));
+    run.is_some_and(|run| {
+        run.ids.first >= id.sequence && run.oldest < wall && moment_of(run.oldest.0, now) < began
+    })
 }
 
 fn moment_of(read_time: u64, now: Now) -> Moment {
