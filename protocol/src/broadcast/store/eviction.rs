@@ -206,7 +206,7 @@ impl Store {
         limits: &Limits,
         counters: &mut Recorded,
     ) -> Option<(Slot, Step)> {
-        self.forget_old_releases(limits);
+        self.forget_old_releases(now, limits);
         if let Some(slot) = self.leave_room(now, limits) {
             return Some((slot, Step::LeaveRoom));
         }

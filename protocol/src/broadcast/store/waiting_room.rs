@@ -182,8 +182,9 @@ impl Store {
         Some(guest.slot)
     }
 
-    /// Forgets the releases whose messages subscriptions have had time to read.
-    pub(super) fn forget_old_releases(&mut self, limits: &Limits) {
+    /// Forgets the releases whose messages subscriptions have had time to read. That is never at the
+    /// instant of the release, however much arrives in it.
+    pub(super) fn forget_old_releases(&mut self, now: Monotonic, limits: &Limits) {
         if self.room.is_none() {
             return;
         }
@@ -195,7 +196,9 @@ impl Store {
 
         let WaitingRoom { releases, release_order, read_before, .. } =
             &mut **self.room.get_or_insert_default();
-        let is_old = |it: &Release| it.at < *read_before || (arrived - it.arrived).exceeds(recent);
+        let is_old = |it: &Release| {
+            it.at < *read_before || (it.at < now && (arrived - it.arrived).exceeds(recent))
+        };
         while let Some(last) = release_order.pop_front_if(|it| releases.get(it).is_none_or(is_old))
         {
             releases.remove(&last);
