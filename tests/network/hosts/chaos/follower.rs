@@ -1,8 +1,8 @@
 //! A `follow-messages` process with a cursor file, and what it has read.
 
 use std::collections::BTreeMap;
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
+use std::fs::File;
+use std::io::Read as _;
 use std::process::{Child, Stdio};
 
 use rustix::process::Signal;
@@ -10,35 +10,35 @@ use serde_json::Value;
 
 use super::history::{Id, Read};
 use crate::harness::hosts::Host;
-use crate::harness::{Lines, signal};
+use crate::harness::{signal, wait_for};
 
 /// The follower of one host. It outlives that host's nodes, and is killed on drop.
 pub(super) struct Follower<'a> {
     host: &'a Host<'a>,
     child: Child,
-    output: Lines,
-    /// How many lines of `output` are in `reads`.
-    parsed_count: usize,
+    output: File,
+    /// The start of a line that is still being written.
+    unparsed: Vec<u8>,
     reads: Vec<Read>,
 }
 
 impl<'a> Follower<'a> {
     pub(super) fn start(host: &'a Host<'a>) -> Self {
         let arguments = format!("follow-messages local -q --json --cursor {}.cursor", host.number);
-        // Behind a pipe, the cursor would stay before the last lines, and a restart would repeat them.
-        let (reader, writer) = UnixStream::pair().unwrap();
-        let stdout = OwnedFd::from(writer);
+        // Behind a pipe or socket, the cursor would stay before the last lines, and a restart would repeat them.
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let output = file.reopen().unwrap();
+        let stdout = file.into_file();
         let child =
             host.command(&arguments).stdout(stdout).stderr(Stdio::inherit()).spawn().unwrap();
-        let output = Lines::of(reader);
-        Self { host, child, output, parsed_count: 0, reads: Vec::new() }
+        Self { host, child, output, unparsed: Vec::new(), reads: Vec::new() }
     }
 
     /// Stops the process, and starts another from its cursor. The stop is clean, because a follower
     /// may repeat messages after a crash.
     pub(super) fn restart(&mut self) {
         signal(self.child.id().try_into().unwrap(), Signal::TERM);
-        self.output.rest();
+        wait_for("the follower to stop", || self.child.try_wait().unwrap().is_some());
         assert_eq!(self.child.wait().unwrap().code(), Some(0));
 
         let reads = self.reads().to_vec();
@@ -48,9 +48,10 @@ impl<'a> Follower<'a> {
 
     /// Everything read so far.
     pub(super) fn reads(&mut self) -> &[Read] {
-        let lines = self.output.so_far();
-        self.reads.extend(lines[self.parsed_count..].iter().map(|line| parse(line)));
-        self.parsed_count = lines.len();
+        self.output.read_to_end(&mut self.unparsed).unwrap();
+        let end = self.unparsed.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        let lines = String::from_utf8(self.unparsed.drain(..end).collect()).unwrap();
+        self.reads.extend(lines.lines().map(parse));
         &self.reads
     }
 
