@@ -130,7 +130,8 @@ impl Losses {
 /// Whether the archive has a later message that was sent before `began`. While a gap waits for other
 /// archives, the store evicts those that could date it.
 ///
-/// The archive's times are on the wall clock. That may have jumped either way, so both clocks must agree.
+/// The archive's times are on the wall clock, which may have jumped since. Comparing with `wall` guards
+/// against a jump forward, and comparing the age against one backward.
 fn is_dated_by_archive(now: Now, store: &Store, id: MessageId, began: Moment, wall: Wall) -> bool {
     let run = store.ledger.archive.as_ref().and_then(|archive| archive.run_from(id));
     run.is_some_and(|run| {
