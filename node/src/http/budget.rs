@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use memmap2::MmapMut;
+use memmap2::{MmapMut, MmapOptions};
 
 use crate::requester::{HANG_UP_INTERVAL, Requester};
 use crate::runtime::clock;
@@ -97,9 +97,17 @@ impl Body {
         self.long.is_some()
     }
 
-    /// Moves the body into reserved memory, which must be enough for all of it.
-    pub(super) fn move_to(&mut self, reservation: Reservation) -> io::Result<()> {
-        let memory = MmapMut::map_anon(reservation.bytes)
+    /// Moves the body into reserved memory, which must be enough for all of it. If the body `fills` that,
+    /// its pages are mapped at once, which takes half the time of one page fault for each.
+    pub(super) fn move_to(&mut self, reservation: Reservation, fills: bool) -> io::Result<()> {
+        let mut options = MmapOptions::new();
+        if fills {
+            options.populate();
+        }
+
+        let memory = options
+            .len(reservation.bytes)
+            .map_anon()
             .map_err(|_| io::Error::new(ErrorKind::ResourceBusy, "the node is out of memory"))?;
         self.long = Some(Long { memory, length: 0, reservation });
         let start = std::mem::take(&mut self.short);

@@ -141,6 +141,7 @@ impl Connection {
             self.client.write_head(&part[..continue_bytes])?;
         }
 
+        let is_length_known = reader.remaining().is_some();
         let expected_bytes = reader.remaining().map_or(bytes_max, |bytes| bytes as usize);
         let mut body = Body::default();
         let mut step = Step::after(0);
@@ -148,7 +149,7 @@ impl Connection {
             let received = body.as_ref().len();
             if received > SHORT_BODY_BYTES && !body.has_reservation() {
                 let left = deadline.since(clock::monotonic());
-                body.move_to(budget.reserve(expected_bytes, &*self.client)?)?;
+                body.move_to(budget.reserve(expected_bytes, &*self.client)?, is_length_known)?;
                 step = Step::after(received);
                 deadline = clock::monotonic() + left;
             }
