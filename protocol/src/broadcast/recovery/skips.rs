@@ -52,12 +52,25 @@ pub(crate) struct Skips {
     skipped_at: Monotonic,
 }
 
+/// Whether a stream is fast once `ahead` more messages are stored at this instant.
+fn is_fast(fx: &Effects, store: &Store, ahead: usize) -> bool {
+    let earlier = (store.messages.end + ahead as u64).checked_sub(STREAM_MESSAGES);
+    let earlier = earlier.and_then(|slot| store.messages.get(Slot(slot)));
+    earlier.is_some_and(|record| fx.now.since(record.arrived) < STREAM_TIME)
+}
+
+/// Returns how many of the next `count` messages come before a stream turns fast, or all if it does not
+/// turn among them. A run ends there, so that it acts like its single messages.
+pub(in crate::broadcast) fn count_alike(fx: &Effects, store: &Store, count: usize) -> usize {
+    if count == 1 || is_fast(fx, store, 0) || !is_fast(fx, store, count - 1) {
+        return count;
+    }
+    (1..count).find(|ahead| is_fast(fx, store, *ahead)).unwrap_or(count)
+}
+
 /// Whether messages that begin with this copy may be skipped, because they belong to a fast stream.
 pub(in crate::broadcast) fn is_in_stream(fx: &Effects, store: &Store, rumor: &Rumor<'_>) -> bool {
-    let earlier = store.messages.end.checked_sub(STREAM_MESSAGES);
-    let earlier = earlier.and_then(|slot| store.messages.get(Slot(slot)));
-
-    earlier.is_some_and(|record| fx.now.since(record.arrived) < STREAM_TIME)
+    is_fast(fx, store, 0)
         && fx.config.spreading.repair
         && fx.config.directory.is_empty()
         && rumor.relays == 1

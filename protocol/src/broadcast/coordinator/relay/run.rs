@@ -126,6 +126,28 @@ mod tests {
         assert!(runs <= 5, "{runs}");
     }
 
+    /// The 257th message makes a stream fast, and is in the middle of a run.
+    #[test]
+    fn stream_turns_fast_at_the_same_message_with_and_without_runs() {
+        let [with_runs, without_runs] = [true, false].map(|takes_runs| {
+            let mut network = TestNetwork::with_links(3, &LINKS[..3]);
+            (1..=3).for_each(|node| network.node(node).broadcast.strategy.takes_runs = takes_runs);
+            network.run(Duration::from_secs(5));
+
+            // In the first stream, a relay has yet to learn its peers' neighbours at that message.
+            for _ in 0..2 {
+                for count in [100, 130, 50, 50, 50] {
+                    send_within_window(&mut network, 1, "", &vec![vec![7; 10]; count], 1);
+                    network.run(Duration::from_millis(3));
+                }
+                network.run(Duration::from_millis(200));
+            }
+            network.node(2).counters().rumors_sent
+        });
+        assert!(with_runs < 2 * 2 * 380, "the relay skips nothing");
+        assert_eq!(with_runs, without_runs);
+    }
+
     /// Generates a burst: the sender, whether it has a topic, the payload lengths, the relay limit,
     /// and the pause after it in microseconds.
     fn burst() -> impl Strategy<Value = (u32, bool, Vec<usize>, u8, u64)> {
