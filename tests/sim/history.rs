@@ -111,6 +111,30 @@ fn histories_of_a_large_cluster_are_soon_whole() {
     assert_eq!(partial(&simulation), [0; 0]);
 }
 
+/// The other two archives are the last members that node 3 asks.
+#[test]
+#[ignore = "slow"]
+fn few_archives_among_many_members_find_each_other() {
+    const NODES: u32 = 100;
+    let mut simulation = cluster(NODES, 1, millis(1));
+    simulation.set_seeds(&[50]);
+    for node in 1..=NODES {
+        simulation.set_application(node, application((node <= 3).then_some(HISTORY)));
+        simulation.start(node);
+    }
+    simulation.run_for(secs(15)).unwrap();
+    stream(&mut simulation, 1, 1);
+
+    simulation.crash(3);
+    stream(&mut simulation, 1, 120);
+    simulation.start(3);
+    simulation.run_for(secs(20)).unwrap();
+
+    let peers = simulation.node(3).unwrap().status().peers;
+    assert!(peers.iter().all(|peer| peer.node.0 > 2), "a neighbour is asked in any case");
+    assert_eq!(take_counts(&mut simulation, 3), (121, 0));
+}
+
 #[test]
 fn a_failed_write_is_fetched_again_from_the_only_source() {
     let mut simulation = three_hosts();

@@ -15,8 +15,10 @@ use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 
-/// The most members that a round asks.
-const MEMBERS_MAX: usize = 64;
+/// A round asks further members until this many have an archive, or have yet to answer.
+const ARCHIVES_MAX: usize = 64;
+/// The most members that it asks in all. Each takes a place in the table of sessions.
+const MEMBERS_MAX: usize = 256;
 /// Subscriptions wait this long for an archive that answers but sends nothing, and for a node that cannot
 /// fetch.
 pub(super) const STALL_MAX: Duration = Duration::from_secs(300);
@@ -88,6 +90,10 @@ impl Question {
 }
 
 impl Source {
+    fn may_have_archive(&self) -> bool {
+        self.has_archive != Some(false)
+    }
+
     /// Returns until when its answer is awaited. `is_seeking` says whether subscriptions wait too.
     fn deadline(
         &self,
@@ -96,7 +102,7 @@ impl Source {
         is_seeking: bool,
     ) -> Option<Monotonic> {
         let since = self.question.as_ref()?.since;
-        let may_have_sought = is_seeking && self.has_archive != Some(false);
+        let may_have_sought = is_seeking && self.may_have_archive();
         let absence = if may_have_sought { conditions.partition_wait } else { Duration::ZERO };
         // By then, a member that has just failed has its verdict.
         let answer = conditions.gap_timeout * 2;
@@ -148,21 +154,28 @@ impl Sources {
         // Each node begins after its own number, or a large cluster would ask the same few members.
         let mut others = conditions.members.map(Reachability::others).unwrap_or_default();
         others.sort_unstable_by_key(|node| node.0.wrapping_sub(fx.config.node.0));
+
+        let mut archives = self.0.values().filter(|source| source.may_have_archive()).count();
         for node in conditions.links.alive().map(|link| link.node).chain(others) {
+            let is_full = archives >= ARCHIVES_MAX || self.0.len() >= MEMBERS_MAX;
             let is_reachable = conditions.is_reachable(node);
-            if self.0.contains_key(&node) || (!is_reachable && self.0.len() >= MEMBERS_MAX) {
+            if self.0.contains_key(&node) || (is_full && !is_reachable) {
                 continue;
             }
-            if self.0.len() >= MEMBERS_MAX {
+
+            if is_full {
                 let is_linked = |node| conditions.presence(node) == Presence::Linked;
                 let gives_way = |other: &NodeId, source: &mut Source| {
-                    let is_useless = source.has_archive == Some(false) && !is_linked(*other);
+                    let is_useless = !source.may_have_archive() && !is_linked(*other);
                     !source.is_reachable || (is_useless && is_linked(node))
                 };
-                let Some(_) = self.0.extract_if(.., gives_way).next() else { break };
+                let Some((_, removed)) = self.0.extract_if(.., gives_way).next() else { break };
+                archives -= usize::from(removed.may_have_archive());
             }
+
             let question = Some(Question::new(now));
             self.0.insert(node, Source { question, is_reachable, has_archive: None });
+            archives += 1;
         }
     }
 
