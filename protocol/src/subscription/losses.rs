@@ -55,11 +55,11 @@ impl Losses {
     /// Notes the end of a batch, at this version of the ledger.
     pub(super) fn on_batch(&mut self, now: Now, version: u64) {
         let began = match self.since {
-            Since::New => Moment::before(now.monotonic, Duration::ZERO),
-            Since::ReadTime(time) => moment_of(time, now),
+            Since::New => now.wall,
+            Since::ReadTime(time) => Wall(time).min(now.wall),
             _ => return,
         };
-        self.since = Since::FirstBatch(began, now.wall, version);
+        self.since = Since::FirstBatch(moment_of(began.0, now), began, version);
     }
 
     /// Notes that nothing can be read after the message `last` yet.
@@ -134,8 +134,10 @@ impl Losses {
 /// against a jump forward, and comparing the age against one backward.
 fn is_dated_by_archive(now: Now, store: &Store, id: MessageId, began: Moment, wall: Wall) -> bool {
     let run = store.ledger.archive.as_ref().and_then(|archive| archive.run_from(id));
-    run.is_some_and(|run| {
-        run.ids.first >= id.sequence && run.oldest < wall && moment_of(run.oldest.0, now) < began
+    run.filter(|run| run.ids.first >= id.sequence).is_some_and(|run| {
+        // A cut run still has the time of a message that it has lost.
+        let sent_at = if run.is_cut { run.newest } else { run.oldest };
+        sent_at < wall && moment_of(sent_at.0, now) < began
     })
 }
 
