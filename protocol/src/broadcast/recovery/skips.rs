@@ -62,7 +62,8 @@ fn is_fast(fx: &Effects, store: &Store, ahead: usize) -> bool {
 /// Returns how many of the next `count` messages come before a stream turns fast, or all if it does not
 /// turn among them. A run ends there, so that it acts like its single messages.
 pub(in crate::broadcast) fn count_alike(fx: &Effects, store: &Store, count: usize) -> usize {
-    if count == 1 || is_fast(fx, store, 0) || !is_fast(fx, store, count - 1) {
+    let is_too_small = (fx.config.limits.messages_max as u64) < STREAM_MESSAGES;
+    if count == 1 || is_too_small || is_fast(fx, store, 0) || !is_fast(fx, store, count - 1) {
         return count;
     }
     (1..count).find(|ahead| is_fast(fx, store, *ahead)).unwrap_or(count)
