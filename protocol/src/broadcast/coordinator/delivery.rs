@@ -150,6 +150,7 @@ impl Broadcast {
         // Values may have been appended to the log, so move the end of its restored part.
         self.store.restored_end = self.store.messages.end;
         self.store.finish_restore(fx.now);
+        self.store.refill_room(fx.now, &fx.config.limits, &mut fx.counters);
         self.recovery.on_restored(&self.store);
         self.evict(fx);
         Ok(())

@@ -140,8 +140,6 @@ impl Store {
                     self.end_wait(now, id);
                 }
                 if needs_room {
-                    self.leave_line(slot);
-                    self.uncount_own(slot);
                     self.enter_room(now, slot, limits, counters);
                 }
                 continue;

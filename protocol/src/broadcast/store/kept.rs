@@ -85,6 +85,13 @@ impl Store {
         })
     }
 
+    pub(super) fn is_passed_over(&self, slot: Slot) -> bool {
+        self.kept.as_ref().is_some_and(|kept| {
+            let record = kept.records.get(&slot.0);
+            record.is_some_and(|record| kept.passed_over.contains(&(record.stamp(), slot.0)))
+        })
+    }
+
     /// Returns the stamp and index of the oldest message that was passed over.
     pub(super) fn oldest_passed_over(&self) -> Option<(u64, u64)> {
         self.kept.as_ref()?.passed_over.first().copied()

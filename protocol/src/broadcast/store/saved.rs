@@ -49,6 +49,8 @@ type Incarnations = (Incarnation, Incarnation);
 type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
 /// What follows [`Details`] since release 0.1.5: the ids that were given up.
 type GivenUp = Vec<IdRange>;
+/// What follows [`Abandoned`] since release 0.3.0: the indexes of the messages in the waiting room.
+type Room = Vec<u64>;
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
 /// send time, and age in milliseconds.
 type SavedSender = (u64, u64, Wall, u64);
@@ -73,7 +75,8 @@ impl Store {
     }
 
     /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`],
-    /// [`Details`], [`GivenUp`] and [`Abandoned`]. `stamp_floor` is the lowest stamp for the next message.
+    /// [`Details`], [`GivenUp`] and [`Abandoned`], and then the [`Room`]. `stamp_floor` is the lowest
+    /// stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
         let ranges: Vec<IdRange> = gone.collect();
@@ -101,6 +104,7 @@ impl Store {
             details,
             given_up,
             abandoned.unwrap_or_default(),
+            self.save_room(),
         ))
     }
 
@@ -123,6 +127,7 @@ impl Store {
             (incarnations, unknown),
             given_up,
             abandoned,
+            room,
         ) = decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
         if first > u64::MAX / 2 {
@@ -137,6 +142,7 @@ impl Store {
         if let Some(archive) = &mut self.ledger.archive {
             archive.restore_abandoned(abandoned);
         }
+        self.restore_room(room);
 
         // The order of the ledger's entries is not saved, and that of their stamps is close to it.
         let mut senders: Vec<_> = senders.into_iter().zip(ranges).collect();
@@ -243,7 +249,9 @@ fn no_floor() -> Stamp {
 
 /// Decodes and validates the result of [`Store::save_evicted`]. Earlier releases saved only its
 /// first parts.
-fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenUp, Abandoned)> {
+fn decode_evicted(
+    mut bytes: &[u8],
+) -> Option<(Evicted, Senders, Details, GivenUp, Abandoned, Room)> {
     fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -261,12 +269,13 @@ fn decode_evicted(mut bytes: &[u8]) -> Option<(Evicted, Senders, Details, GivenU
     let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
     let abandoned: Abandoned = next(&mut bytes, Some(Abandoned::default()))?;
+    let room: Room = next(&mut bytes, Some(Vec::new()))?;
 
     let is_valid = senders.len() == ranges.len()
         && ranges.iter().chain(&given_up).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up, abandoned))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up, abandoned, room))
 }
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.

@@ -47,6 +47,8 @@ pub(super) struct WaitingRoom {
     release_order: VecDeque<MessageId>,
     /// Subscriptions have had their time to read what was released before this.
     read_before: Monotonic,
+    /// During a restore, the indexes of the messages that were in the room.
+    saved: Vec<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -121,7 +123,7 @@ impl Store {
         self.room.as_ref().map_or(0, |room| room.usage.messages as usize)
     }
 
-    /// Takes in a kept message, and gives up holes if too much is held back.
+    /// Takes a kept message out of the line, and gives up holes if too much is held back.
     pub(super) fn enter_room(
         &mut self,
         now: Monotonic,
@@ -129,6 +131,9 @@ impl Store {
         limits: &Limits,
         counters: &mut Recorded,
     ) {
+        self.leave_line(slot);
+        self.uncount_own(slot);
+
         let Some((id, usage)) = self.at(slot).map(|record| (record.id, Usage::of(record))) else {
             return;
         };
@@ -232,8 +237,7 @@ impl Store {
 
     /// Call this after a restore, in which messages only seem to wait for those not yet loaded.
     ///
-    /// A disk does not tell the messages in the room from those that were passed over. So all of these
-    /// count as just released, and what exceeds the limits returns to the room.
+    /// Releases are not saved, so all that has left the log counts as just released.
     pub(crate) fn finish_restore(&mut self, now: Monotonic) {
         self.ledger.restore_given_up();
         self.ledger.take_released();
@@ -244,6 +248,31 @@ impl Store {
             let last = MessageId { origin, sequence: self.ledger.readable_up_to(origin) };
             let release = Release { first: 1, at: now, arrived: self.arrived() };
             self.room.get_or_insert_default().release(last, release);
+        }
+    }
+
+    /// Returns the indexes of the messages in the room. The released ones are first, in their order.
+    pub(super) fn save_room(&self) -> Vec<u64> {
+        let Some(room) = &self.room else { return Vec::new() };
+        let held_back = room.senders.values().flat_map(|sender| sender.guests.values());
+        let guests = room.released.iter().map(|(guest, _)| guest).chain(held_back);
+        guests.map(|guest| guest.slot.0).collect()
+    }
+
+    /// Notes the result of [`Store::save_room`], for [`Store::refill_room`].
+    pub(super) fn restore_room(&mut self, indexes: Vec<u64>) {
+        if !indexes.is_empty() {
+            self.room.get_or_insert_default().saved = indexes;
+        }
+    }
+
+    /// Returns messages to the room, once they are loaded as passed over.
+    pub(crate) fn refill_room(&mut self, now: Monotonic, limits: &Limits, counters: &mut Recorded) {
+        let saved = self.room.as_mut().map(|room| std::mem::take(&mut room.saved));
+        for slot in saved.into_iter().flatten().map(Slot) {
+            if self.is_passed_over(slot) {
+                self.enter_room(now, slot, limits, counters);
+            }
         }
     }
 }

@@ -91,6 +91,7 @@ impl Fixture {
             store.restore_value(me, *now, slot.0, &bytes(slot)).unwrap();
         }
         store.finish_restore(*now);
+        store.refill_room(*now, &self.limits, &mut Recorded::default());
 
         let mut restarted = Self { store, limits: self.limits.clone(), now: *now };
         restarted.evict();
@@ -247,6 +248,21 @@ fn full_room_survives_a_restart() {
 
     restarted.stream(200);
     assert_eq!(restarted.stored(4), Vec::from_iter(2..=8));
+}
+
+#[test]
+fn restored_room_displaces_no_message_with_a_lower_stamp() {
+    let mut fixture = Fixture::small();
+    fixture.now = Monotonic(1_000);
+    (2..=5).for_each(|sequence| fixture.receive(MessageId::new(3, 1, sequence)));
+    fixture.stream(64);
+    for sequence in 1..=20 {
+        fixture.insert(MessageId::new(4, 1, sequence), sequence, 1, None);
+        fixture.evict();
+    }
+    assert_eq!(fixture.store.room_len(), 4);
+
+    assert!(fixture.restarted().store.held().iter().eq(fixture.store.held().iter()));
 }
 
 /// What happens next to the store.
