@@ -210,15 +210,17 @@ fn errors_list_ids_of_relayed_messages() {
         assert_eq!(run.code, Some(1), "{run:?}");
         serde_json::from_str::<serde_json::Value>(&run.stderr).unwrap()
     };
-    let unconfirmed = failure("apple --replicas 1 --timeout 10ms");
+    let unconfirmed = failure("apple --replicas 1 --timeout 1s");
+    // Once this is saved, so is the first, and only the next write can fail.
+    lab.ok("send-message 1 fig");
     limit_files(node.pid(), Some(1));
     let unsaved = failure("pear");
     // This message is refused before it is relayed, so it has no id.
     assert_eq!(failure("plum").get("message_ids"), None);
 
     let messages = lab.json("get-messages 1 all")["messages"].take();
-    assert_eq!(messages.as_array().unwrap().len(), 2);
-    for (index, failure) in [unconfirmed, unsaved].into_iter().enumerate() {
+    assert_eq!(messages.as_array().unwrap().len(), 3);
+    for (index, failure) in [(0, unconfirmed), (2, unsaved)] {
         let id = messages[index]["id"].as_str().unwrap();
         assert_eq!(failure["message_ids"], serde_json::json!([id]));
         assert!(format!("{} {}", failure["error"], failure["why"]).contains(id), "{failure}");
