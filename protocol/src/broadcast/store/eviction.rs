@@ -131,16 +131,21 @@ impl Store {
             let is_in_log = slot.0 == self.messages.first;
 
             let needs_room = matches!(step, Step::Evict | Step::Expire) && self.needs_room(id);
-            if step == Step::PassOver || needs_room {
+            let is_deferred = step == Step::Evict && !needs_room && self.is_room_full(limits);
+            if step == Step::PassOver || needs_room || is_deferred {
                 if is_in_log && let Some(record) = self.pop_log() {
-                    peers.on_left_log(&record, step == Step::PassOver);
+                    peers.on_left_log(&record, !needs_room);
                     self.pass_over(slot, record);
                 }
                 if step == Step::Expire {
                     self.end_wait(now, id);
                 }
                 if needs_room {
+                    // The room is saved, and this move may leave the log as it is.
+                    self.revision += u64::from(!is_in_log);
                     self.enter_room(now, slot, limits, counters);
+                } else if is_deferred {
+                    self.defer_eviction(now, slot);
                 }
                 continue;
             }

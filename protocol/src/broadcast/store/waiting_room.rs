@@ -131,15 +131,8 @@ impl Store {
         limits: &Limits,
         counters: &mut Recorded,
     ) {
-        self.leave_line(slot);
-        self.uncount_own(slot);
-
-        let Some((id, usage)) = self.at(slot).map(|record| (record.id, Usage::of(record))) else {
-            return;
-        };
-        let guest = Guest { slot, usage };
-        let room = self.room.get_or_insert_default();
-        room.usage = room.usage + usage;
+        let Some((id, guest)) = self.admit(slot) else { return };
+        let (room, usage) = (self.room.get_or_insert_default(), guest.usage);
 
         if !self.ledger.holds_back(id) {
             room.released.push_back((guest, room.released_at(id).unwrap_or(now)));
@@ -156,6 +149,34 @@ impl Store {
             counters.limit_waiting_room_gaps += 1;
             self.end_wait(now, first);
         }
+    }
+
+    /// Takes a kept message out of the line, to be the first that leaves the room.
+    ///
+    /// Call this while the room is [full](Store::is_room_full). Evicting the message now would keep
+    /// more older ones than a room holds. So it goes at the next instant, together with that excess.
+    pub(super) fn defer_eviction(&mut self, now: Monotonic, slot: Slot) {
+        if let Some((_, guest)) = self.admit(slot) {
+            self.room.get_or_insert_default().released.push_front((guest, now));
+        }
+    }
+
+    /// Counts a kept message against the room instead of the limits.
+    fn admit(&mut self, slot: Slot) -> Option<(MessageId, Guest)> {
+        self.leave_line(slot);
+        self.uncount_own(slot);
+
+        let (id, usage) = self.at(slot).map(|record| (record.id, Usage::of(record)))?;
+        let room = self.room.get_or_insert_default();
+        room.usage = room.usage + usage;
+        Some((id, Guest { slot, usage }))
+    }
+
+    /// Whether the room holds more than its share of the retention.
+    pub(super) fn is_room_full(&self, limits: &Limits) -> bool {
+        self.room.as_ref().is_some_and(|room| {
+            room.usage.messages > 1 && room.usage.exceeds(Usage::fraction(limits, ROOM_DIVISOR))
+        })
     }
 
     /// Gives up what holds a message back.
@@ -175,11 +196,10 @@ impl Store {
     /// Takes the next message out of the room, if one has to leave.
     ///
     /// None leaves at the instant of its release, when nobody can have read it. That matters only if one
-    /// datagram holds more than half the room.
+    /// datagram or large message displaces more than half the room.
     pub(super) fn leave_room(&mut self, now: Monotonic, limits: &Limits) -> Option<Slot> {
+        let is_full = self.is_room_full(limits);
         let room = self.room.as_mut()?;
-        let is_full =
-            room.usage.messages > 1 && room.usage.exceeds(Usage::fraction(limits, ROOM_DIVISOR));
         let has_to_leave = |released_at| released_at < if is_full { now } else { room.read_before };
 
         let (guest, _) = room.released.pop_front_if(|(_, at)| has_to_leave(*at))?;

@@ -169,6 +169,35 @@ fn burst_evicts_nothing_at_the_instant_of_its_release() {
 }
 
 #[test]
+fn newer_messages_go_only_with_the_excess_of_the_room() {
+    let mut fixture = Fixture::with_hole(40, 25);
+    (26..=75).for_each(|sequence| fixture.insert(MessageId::new(1, 1, sequence), 100, 1, None));
+    fixture.evict();
+    assert_eq!(fixture.stored(3), Vec::from_iter(2..=40));
+    assert_eq!(fixture.stored(1), Vec::from_iter(1..=75));
+
+    fixture.evict();
+    assert_eq!(fixture.stored(3), Vec::from_iter(25..=40));
+    assert_eq!(fixture.stored(1), Vec::from_iter(12..=75));
+}
+
+#[test]
+fn move_from_the_line_to_the_room_asks_for_a_save() {
+    let mut fixture = Fixture::small();
+    fixture.insert(MessageId::new(3, 1, 2), 1_000, 1, None);
+    fixture.now = fixture.now + SECOND * 2;
+    (1..=64).for_each(|sequence| fixture.insert(MessageId::new(1, 1, sequence), sequence, 1, None));
+    fixture.evict();
+    assert!(fixture.store.is_passed_over(Slot(0)));
+
+    let (first, revision) = (fixture.store.messages.first, fixture.store.revision);
+    fixture.store.expire(fixture.now, SECOND);
+    fixture.evict();
+    assert_eq!((fixture.store.room_len(), fixture.store.messages.first), (1, first));
+    assert_ne!(fixture.store.revision, revision);
+}
+
+#[test]
 fn expired_message_gives_up_its_hole_and_can_still_be_read() {
     // The messages are in the log, or in the room already.
     for others in [0, 200] {
