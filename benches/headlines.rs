@@ -94,8 +94,8 @@ const TABLES: &[Table] = &[
         ("ordinary/3/1000/*/disk-requests", "Disk requests"),
     ] },
     Table { title: "Each of 9 hosts in 3 zones", columns: &[ours("Default", "default"), ours("A tree per sender", "tree"), reference("JetStream")], rows: &[
-        ("ordinary/9/1000/*/zone-bytes", "Sent to other zones"),
-        ("ordinary/9/1000/*/cpu", "CPU time"),
+        ("ordinary/9/200/*/zone-bytes", "Sent to other zones"),
+        ("ordinary/9/200/*/cpu", "CPU time"),
     ] },
 ];
 
