@@ -64,6 +64,14 @@ pub fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usiz
     bincode::serde::borrow_decode_from_slice(bytes, FORMAT).map_err(|_| DecodeError::Malformed)
 }
 
+/// Like [`decode_prefix`] for the node's saved state, which grows with its configured limits.
+///
+/// Only `bytes` bounds the memory. So `T` must borrow its strings: bincode allocates an owned one at
+/// the length that the input claims.
+pub(crate) fn decode_saved<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, usize)> {
+    bincode::serde::borrow_decode_from_slice(bytes, FORMAT.with_no_limit()).ok()
+}
+
 /// Like [`decode_prefix`] for a `u32`, but faster.
 ///
 /// # Errors
@@ -179,6 +187,8 @@ mod tests {
         claim.extend_from_slice(&(1u64 << 60).to_le_bytes());
         assert_eq!(decode::<Vec<u64>>(&claim), Err(DecodeError::Malformed));
         assert_eq!(decode::<String>(&claim), Err(DecodeError::Malformed));
+        assert_eq!(decode_saved::<Vec<u64>>(&claim), None);
+        assert_eq!(decode_saved::<&str>(&claim), None);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 
 use super::{Arrival, Date, Record, SentCopies, Slot, Store};
 use crate::broadcast::archive::{Abandoned, Archive, Saved};
@@ -46,7 +46,7 @@ type SavedHorizon = (u64, Option<Incarnations>, u64);
 type Incarnations = (Incarnation, Incarnation);
 /// What follows [`Senders`] and a [stamp](no_floor) since release 0.1.3: the horizon's
 /// ranges of incarnations, and the unknown topics.
-type Details = (Vec<Incarnations>, Vec<(String, Stamp)>);
+type Details<'a> = (Vec<Incarnations>, Vec<(&'a str, Stamp)>);
 /// What follows [`Details`] since release 0.1.5: the ids that were given up.
 type GivenUp = Vec<IdRange>;
 /// What follows [`Abandoned`] since release 0.3.0: the indexes of the messages in the waiting room.
@@ -92,8 +92,7 @@ impl Store {
         let checksum = self.ledger.checksum.minus(self.stored_checksum);
         let evicted: Evicted = (stamp_floor, checksum, ranges);
 
-        let unknown = self.lacking_heads().map(|(topic, stamp)| (topic.into(), stamp));
-        let details: Details = (incarnations.to_vec(), unknown.collect());
+        let details: Details<'_> = (incarnations.to_vec(), self.lacking_heads().collect());
         let given_up: GivenUp = self.ledger.given_up().collect();
         let abandoned = self.ledger.archive.as_deref().map(Archive::save_abandoned);
 
@@ -251,12 +250,12 @@ fn no_floor() -> Stamp {
 /// first parts.
 fn decode_evicted(
     mut bytes: &[u8],
-) -> Option<(Evicted, Senders, Details, GivenUp, Abandoned, Room)> {
-    fn next<T: DeserializeOwned>(bytes: &mut &[u8], if_absent: Option<T>) -> Option<T> {
+) -> Option<(Evicted, Senders, Details<'_>, GivenUp, Abandoned, Room)> {
+    fn next<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
         }
-        let (value, used) = codec::decode_prefix(bytes).ok()?;
+        let (value, used) = codec::decode_saved(bytes)?;
         *bytes = &bytes[used..];
         Some(value)
     }
@@ -266,7 +265,7 @@ fn decode_evicted(
     let unstamped = ((0, None, stamp_floor), vec![SavedSender::default(); ranges.len()]);
     let (horizon @ (_, span, _), senders): Senders = next(&mut bytes, Some(unstamped))?;
     next(&mut bytes, Some(no_floor()))?;
-    let (spans, unknown): Details = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
+    let (spans, unknown): Details<'_> = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
     let abandoned: Abandoned = next(&mut bytes, Some(Abandoned::default()))?;
     let room: Room = next(&mut bytes, Some(Vec::new()))?;
@@ -294,4 +293,20 @@ fn decode_message(me: NodeId, now: Monotonic, bytes: &[u8]) -> Option<(Arrival<'
     // With `LinkId::NONE`, no link gets a copy. Peers learn of the message through anti-entropy.
     let arrival = Arrival { rumor, received_at, arrived: now, newest_link: LinkId::NONE };
     (is_valid && (is_own || is_relayed())).then_some((arrival, flags))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The room of a node that retains 16 million messages.
+    #[test]
+    fn state_of_a_large_retention_opens() {
+        let mut bytes = Store::default().save_evicted(Monotonic(0), 0);
+        bytes.truncate(bytes.len() - codec::encode(&Room::new()).len());
+        let room = Room::from_iter(0..4_000_000);
+        codec::encode_into(&room, &mut bytes);
+
+        assert!(decode_evicted(&bytes).is_some_and(|(.., decoded)| decoded == room));
+    }
 }
