@@ -134,7 +134,7 @@ impl Store {
             let is_deferred = step == Step::Evict && !needs_room && self.is_room_full(limits);
             if step == Step::PassOver || needs_room || is_deferred {
                 if is_in_log && let Some(record) = self.pop_log() {
-                    peers.on_left_log(&record, !needs_room);
+                    peers.on_left_log(&record, step == Step::PassOver);
                     self.pass_over(slot, record);
                 }
                 if step == Step::Expire {

@@ -39,6 +39,8 @@ pub(super) struct WaitingRoom {
     held_back: Usage,
     /// The others, in the order in which they leave, each with the time of its release.
     released: VecDeque<(Guest, Monotonic)>,
+    /// The messages whose [eviction is deferred](Store::defer_eviction), each with the time of its turn.
+    deferred: VecDeque<(Guest, Monotonic)>,
     /// All messages in the room.
     usage: Usage,
     /// The recent releases, by their last ids. They do not overlap.
@@ -151,13 +153,13 @@ impl Store {
         }
     }
 
-    /// Takes a kept message out of the line, to be the first that leaves the room.
+    /// Takes a kept message out of the line, to leave the room before those that were released.
     ///
     /// Call this while the room is [full](Store::is_room_full). Evicting the message now would keep
     /// more older ones than a room holds. So it goes at the next instant, together with that excess.
     pub(super) fn defer_eviction(&mut self, now: Monotonic, slot: Slot) {
         if let Some((_, guest)) = self.admit(slot) {
-            self.room.get_or_insert_default().released.push_front((guest, now));
+            self.room.get_or_insert_default().deferred.push_back((guest, now));
         }
     }
 
@@ -202,7 +204,9 @@ impl Store {
         let room = self.room.as_mut()?;
         let has_to_leave = |released_at| released_at < if is_full { now } else { room.read_before };
 
-        let (guest, _) = room.released.pop_front_if(|(_, at)| has_to_leave(*at))?;
+        let deferred = room.deferred.pop_front_if(|(_, at)| *at < now);
+        let (guest, _) =
+            deferred.or_else(|| room.released.pop_front_if(|(_, at)| has_to_leave(*at)))?;
         room.usage = room.usage - guest.usage;
         Some(guest.slot)
     }
@@ -271,12 +275,12 @@ impl Store {
         }
     }
 
-    /// Returns the indexes of the messages in the room. The released ones are first, in their order.
+    /// Returns the indexes of the messages in the room. Those that will leave are first, in their order.
     pub(super) fn save_room(&self) -> Vec<u64> {
         let Some(room) = &self.room else { return Vec::new() };
         let held_back = room.senders.values().flat_map(|sender| sender.guests.values());
-        let guests = room.released.iter().map(|(guest, _)| guest).chain(held_back);
-        guests.map(|guest| guest.slot.0).collect()
+        let leaving = room.deferred.iter().chain(&room.released).map(|(guest, _)| guest);
+        leaving.chain(held_back).map(|guest| guest.slot.0).collect()
     }
 
     /// Notes the result of [`Store::save_room`], for [`Store::refill_room`].

@@ -181,6 +181,51 @@ fn newer_messages_go_only_with_the_excess_of_the_room() {
     assert_eq!(fixture.stored(1), Vec::from_iter(12..=75));
 }
 
+/// Has deferred the eviction of 2.1 to 2.11, which are its own messages and nowhere else.
+fn deferring_own_messages() -> Fixture {
+    let mut fixture = Fixture::with_hole(40, 0);
+    fixture.store.spares = true;
+    for sequence in 1..=11 {
+        let mut own = Arrival::of(MessageId::new(2, 1, sequence), b"x", 0, &[]);
+        own.rumor.sent_at = Wall(50);
+        fixture.store.insert(&own, SentCopies::default());
+    }
+    (1..=64).for_each(|sequence| fixture.insert(MessageId::new(1, 1, sequence), 100, 1, None));
+    fixture.evict();
+    assert_eq!(fixture.store.room_len(), 39 + 11);
+    fixture
+}
+
+#[test]
+fn only_copies_are_spared_after_a_deferred_eviction() {
+    let mut fixture = deferring_own_messages();
+    fixture.evict();
+    assert_eq!((fixture.store.room_len(), fixture.store.spared().count()), (16, 11));
+}
+
+/// In any other order, the ledger would take quadratic time to forget them.
+#[test]
+fn deferred_messages_leave_oldest_first() {
+    let Fixture { mut store, limits, mut now } = deferring_own_messages();
+    assert_eq!(store.leave_room(now, &limits), None);
+
+    now.0 += 1;
+    let slots = Vec::from_iter(std::iter::from_fn(|| store.leave_room(now, &limits)).take(11));
+    let ids = slots.into_iter().map(|slot| store.at(slot).unwrap().id);
+    assert!(ids.eq((1..=11).map(|sequence| MessageId::new(2, 1, sequence))));
+}
+
+#[test]
+fn restart_completes_a_deferred_eviction() {
+    let mut fixture = Fixture::with_hole(40, 25);
+    (26..=75).for_each(|sequence| fixture.insert(MessageId::new(1, 1, sequence), 100, 1, None));
+    fixture.evict();
+
+    let restarted = fixture.restarted();
+    assert_eq!(restarted.stored(3), Vec::from_iter(25..=40));
+    assert_eq!(restarted.stored(1), Vec::from_iter(12..=75));
+}
+
 #[test]
 fn move_from_the_line_to_the_room_asks_for_a_save() {
     let mut fixture = Fixture::small();
