@@ -33,6 +33,7 @@ use crate::sync::lock;
 mod lag;
 mod replay;
 
+#[cfg(feature = "control")]
 pub use lag::FollowerStatus;
 use lag::Progress;
 #[cfg(feature = "storage")]

@@ -19,6 +19,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A follower that is connected to a node. Not a stable API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(not(feature = "control"), expect(unreachable_pub, reason = "only clients get it"))]
 pub struct FollowerStatus {
     /// `None` for all topics.
     pub topic: Option<Topic>,
