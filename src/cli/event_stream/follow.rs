@@ -5,18 +5,22 @@
 
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
-use crossbeam_channel::Sender;
+use crossbeam_channel::{Sender, after};
 use gossip_node::control::Excerpt;
 use gossip_node::control::Response;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, Gap, NodeId, Wall};
 
 use crate::cli::Error;
+use crate::cli::follow::RECONNECT_MIN;
 use crate::network::{NodeRecord, ProcessId, Record, StateDir};
 
 /// A small stack, so that a thousand followers are cheap.
 const STACK_BYTES: usize = 128 << 10;
+/// How long a running node may refuse a subscription before it counts as gone.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An update from one node's follower.
 #[derive(Debug)]
@@ -66,7 +70,7 @@ pub(crate) fn start(
 fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
     let mut forwarder = Forwarder { node, sender, lost: 0 };
     let subscribe = |record: &Record| record.client(node).ok()?.subscribe().ok();
-    let mut events = subscribe(record)?;
+    let mut events = subscribe(record).or_else(|| retry(record, node, subscribe))?;
     sender.send((node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
 
@@ -89,16 +93,27 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
             // The node exited, or disconnected us because this process was suspended for too long, or
             // because the key has changed.
             Err(_) => {
-                let runs = record.is_running(record.find(node).ok()?);
-                let current =
-                    runs.then(|| StateDir::from_env().ok()?.load(&record.name).ok())??;
-                events = subscribe(&current)?;
+                events = retry(record, node, subscribe)?;
                 sender.send((node, Update::Lost(None))).ok()?;
             }
         }
 
         forwarder.send_lost();
     }
+}
+
+/// Repeats an attempt on the current record while the node runs. After a change of keys, a node can
+/// close its connections before the record has the new key.
+fn retry<T>(record: &Record, node: NodeId, attempt: impl Fn(&Record) -> Option<T>) -> Option<T> {
+    let deadline = after(SUBSCRIBE_TIMEOUT);
+    while record.is_running(record.find(node).ok()?) {
+        let current = StateDir::from_env().ok()?.load(&record.name).ok()?;
+        let result = attempt(&current);
+        if result.is_some() || deadline.recv_timeout(RECONNECT_MIN).is_ok() {
+            return result;
+        }
+    }
+    None
 }
 
 /// Forwards updates without blocking.
