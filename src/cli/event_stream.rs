@@ -124,7 +124,7 @@ pub(crate) fn watch(
     let mut changes = state.changes(&global.network)?;
     let changes = interrupt::notices("changes", move || changes.wait());
     let record = state.load(&global.network)?;
-    allow_connections(&record)?;
+    allow_connections(&record, 0)?;
     let reader_left = output::reader_left();
 
     let expected = record.nodes.iter().filter(|node| record.is_running(node)).count();
@@ -320,19 +320,21 @@ impl Watch<'_> {
         let Ok(record) = state.load(&self.global.network) else { return Ok(()) };
         self.waiting.extend(history::between(&self.troubles, &record.history.troubles));
         self.troubles.clone_from(&record.history.troubles);
-        allow_connections(&record)?;
+        allow_connections(&record, self.followed.len())?;
         self.follow(record)
     }
 }
 
-/// Raises the limit on open files, of which each watched node takes one.
-pub(crate) fn allow_connections(record: &Record) -> Result<(), Error> {
-    let nodes = record.nodes.len() as u64;
-    network::allow_files(nodes).map_err(|TooFewFiles { needed, limit }| {
-        Error::failed(
-            format!("cannot watch {nodes} nodes at once"),
-            format!("{needed} open files are needed, but the limit is {limit}"),
-            format!("`ulimit -n {needed}` raises that limit"),
-        )
-    })
+/// Raises the limit on open files, of which each watched node takes one. `open` of them have theirs.
+pub(crate) fn allow_connections(record: &Record, open: usize) -> Result<(), Error> {
+    let nodes = record.nodes.len();
+    network::allow_files(nodes.saturating_sub(open) as u64).map_err(
+        |TooFewFiles { needed, limit }| {
+            Error::failed(
+                format!("cannot watch {nodes} nodes at once"),
+                format!("{needed} open files are needed, but the limit is {limit}"),
+                format!("`ulimit -n {needed}` raises that limit"),
+            )
+        },
+    )
 }

@@ -4,6 +4,7 @@ use crate::harness;
 
 use std::process::Child;
 
+use crate::follow::{Background, parse};
 use crate::harness::{Lab, Lines, finish, wait_for};
 use gossip_node::control::Response;
 use gossip_node::control::client::Events;
@@ -276,6 +277,21 @@ fn reports_descriptor_limit() {
     let error = finish(shell.spawn().unwrap()).fails("watch-network");
     assert!(error.contains("40 nodes"), "{error}");
     assert!(error.contains("limit is 40"), "{error}");
+}
+
+#[test]
+fn takes_one_descriptor_per_node() {
+    let lab = Lab::new();
+    lab.start("circular -n 40");
+    let gossip = env!("CARGO_BIN_EXE_gossip");
+    let mut shell = lab.tool("sh");
+    shell.args(["-c", &format!("ulimit -n 80; exec '{gossip}' watch-network --json")]);
+    let mut watcher = Background::of(shell.spawn().unwrap(), "watching 40 nodes");
+    let mut events = watcher.lines();
+
+    lab.ok("add-node");
+    events.until("the new node", |line| parse(line)["event"] == "joined");
+    assert_eq!(watcher.end(Signal::INT), Some(0));
 }
 
 /// More events than are queued for a slow reader.

@@ -37,7 +37,7 @@ pub(crate) fn serve(
     let state = StateDir::from_env()?;
     let record = state.load(&global.network)?;
     check_size(record.nodes.len())?;
-    event_stream::allow_connections(&record)?;
+    event_stream::allow_connections(&record, 0)?;
 
     let scene = plot::scene(&record);
     let nodes = record.nodes.iter().map(|node| node.node.0);
