@@ -266,7 +266,7 @@ pub(crate) enum Happened {
     Joined,
     /// The connection to the node was closed.
     Gone,
-    /// Events were dropped because they arrived too fast.
+    /// Events were dropped because they arrived too fast, or missed during a reconnection.
     Lost {
         /// The number of dropped events; null if unknown.
         count: Option<u64>,

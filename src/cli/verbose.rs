@@ -1,4 +1,4 @@
-//! The lines that `--verbose` prints about queries to nodes.
+//! The lines that `-v` prints about queries to nodes.
 
 use super::output;
 use super::render::{count, time, word};

@@ -5,22 +5,23 @@
 
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Sender, after};
+use crossbeam_channel::{Receiver, Sender, after, never};
 use gossip_node::control::Excerpt;
 use gossip_node::control::Response;
+use gossip_node::control::client::Events;
 use gossip_node::runtime::clock;
 use gossip_protocol::{Event, Gap, NodeId, Wall};
 
-use crate::cli::Error;
-use crate::cli::follow::RECONNECT_MIN;
+use crate::cli::follow::{RECONNECT_MAX, RECONNECT_MIN};
+use crate::cli::{Error, output};
 use crate::network::{NodeRecord, ProcessId, Record, StateDir};
 
 /// A small stack, so that a thousand followers are cheap.
 const STACK_BYTES: usize = 128 << 10;
-/// How long a running node may refuse a subscription before it counts as gone.
-const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node that has never accepted a subscription is retried, before it counts as gone.
+const FIRST_SUBSCRIPTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An update from one node's follower.
 #[derive(Debug)]
@@ -35,7 +36,7 @@ pub(crate) enum Update {
     },
     /// The node found a gap at this time.
     Gap(Wall, Gap),
-    /// This many events were dropped; `None` if unknown because the watcher was suspended.
+    /// This many events were dropped; `None` if unknown because the subscription was interrupted.
     Lost(Option<u64>),
     /// The node disconnected or never responded. The process identifies its incarnation.
     Gone(ProcessId, Wall),
@@ -49,13 +50,12 @@ pub(crate) fn start(
 ) -> Result<(), Error> {
     let record = Arc::clone(record);
     let sender = sender.clone();
-    let number = node.node;
-    let process = node.process;
+    let node = node.clone();
 
-    let named = thread::Builder::new().name(format!("node-{number}")).stack_size(STACK_BYTES);
+    let named = thread::Builder::new().name(format!("node-{}", node.node)).stack_size(STACK_BYTES);
     let followed = named.spawn(move || {
-        follow(&record, number, &sender);
-        let _ = sender.send((number, Update::Gone(process, clock::now().wall)));
+        follow(&record, &node, &sender);
+        let _ = sender.send((node.node, Update::Gone(node.process, clock::now().wall)));
     });
     followed.map(drop).map_err(|error| {
         Error::failed(
@@ -67,11 +67,11 @@ pub(crate) fn start(
 }
 
 /// Forwards a node's events until it exits.
-fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> Option<()> {
-    let mut forwarder = Forwarder { node, sender, lost: 0 };
-    let subscribe = |record: &Record| record.client(node).ok()?.subscribe().ok();
-    let mut events = subscribe(record).or_else(|| retry(record, node, subscribe))?;
-    sender.send((node, Update::Followed(clock::now().wall))).ok()?;
+fn follow(record: &Record, node: &NodeRecord, sender: &Sender<(NodeId, Update)>) -> Option<()> {
+    let mut forwarder = Forwarder { node: node.node, sender, lost: 0 };
+    let mut events = subscribe(record, node.node)
+        .or_else(|| subscribe_again(record, node, &after(FIRST_SUBSCRIPTION_TIMEOUT)))?;
+    sender.send((node.node, Update::Followed(clock::now().wall))).ok()?;
     yield_to_nodes();
 
     loop {
@@ -93,8 +93,10 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
             // The node exited, or disconnected us because this process was suspended for too long, or
             // because the key has changed.
             Err(_) => {
-                events = retry(record, node, subscribe)?;
-                sender.send((node, Update::Lost(None))).ok()?;
+                // The limit on open files allows for one connection per node.
+                drop(events);
+                events = subscribe_again(record, node, &never())?;
+                sender.send((node.node, Update::Lost(None))).ok()?;
             }
         }
 
@@ -102,16 +104,38 @@ fn follow(record: &Record, node: NodeId, sender: &Sender<(NodeId, Update)>) -> O
     }
 }
 
-/// Repeats an attempt on the current record while the node runs. After a change of keys, a node can
-/// close its connections before the record has the new key.
-fn retry<T>(record: &Record, node: NodeId, attempt: impl Fn(&Record) -> Option<T>) -> Option<T> {
-    let deadline = after(SUBSCRIBE_TIMEOUT);
-    while record.is_running(record.find(node).ok()?) {
-        let current = StateDir::from_env().ok()?.load(&record.name).ok()?;
-        let result = attempt(&current);
-        if result.is_some() || deadline.recv_timeout(RECONNECT_MIN).is_ok() {
-            return result;
+fn subscribe(record: &Record, node: NodeId) -> Option<Events> {
+    let events = record
+        .client(node)
+        .map_err(Error::from)
+        .and_then(|client| client.subscribe().map_err(|error| Error::no_answer(node, &error)));
+    events.inspect_err(|error| output::detail(|| error.on_one_line())).ok()
+}
+
+/// Tries to subscribe for as long as the node's process runs, or until the deadline. Each attempt
+/// reads the record again, because a node can drop a key before the record has the new one.
+fn subscribe_again(
+    record: &Record,
+    node: &NodeRecord,
+    deadline: &Receiver<Instant>,
+) -> Option<Events> {
+    let mut delay = RECONNECT_MIN;
+    while record.is_running(node) {
+        match StateDir::from_env().and_then(|state| state.peek(&record.name)) {
+            Ok(current) => {
+                let is_same = |now: &NodeRecord| now.process == node.process && !now.removed;
+                let current = current.filter(|it| it.find(node.node).is_ok_and(is_same))?;
+                if let Some(events) = subscribe(&current, node.node) {
+                    return Some(events);
+                }
+            }
+            Err(error) => output::detail(|| Error::from(error).on_one_line()),
         }
+
+        if deadline.recv_timeout(delay).is_ok() {
+            break;
+        }
+        delay = (delay * 2).min(RECONNECT_MAX);
     }
     None
 }

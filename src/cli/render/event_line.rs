@@ -63,11 +63,12 @@ impl Line {
         Self::new(at, node, Happened::Gap { gap: item::gap_json(gap) }, &format!("missed {gap}"))
     }
 
-    /// Reports events that were dropped because they arrived too fast.
+    /// Reports events that were dropped because they arrived too fast, or missed between two
+    /// subscriptions.
     pub(crate) fn lost(at: Wall, node: NodeId, lost: Option<u64>) -> Self {
         let words = match lost {
             Some(lost) => format!("produced events too fast: {} not shown", count(lost, "event")),
-            None => "produced events too fast: an unknown number not shown".into(),
+            None => "was reconnected: events may be missing".into(),
         };
         Self::new(at, node, Happened::Lost { count: lost }, &words)
     }

@@ -77,6 +77,27 @@ fn directory_follows_a_rotation() {
     refusal(&lab, "");
 }
 
+/// The node drops the old key at once, but needs the network's lock to record the new one.
+#[test]
+fn watcher_waits_for_the_new_key() {
+    let lab = lab();
+    let [_, new] = old_and_new(&lab);
+    let mut node = [start(&lab, 1, "1")];
+    let mut watcher = Background::start(&lab, "watch-network --json -v", "watching");
+    let mut events = watcher.lines();
+
+    let lock = fs::File::open(lab.network_dir("default").join("lock")).unwrap();
+    lock.lock().unwrap();
+    set_keys(&lab, &[&new], &mut node);
+    watcher.stderr.until("a refusal", |line| line.contains("node 1"));
+    lock.unlock().unwrap();
+
+    assert_eq!(parse(&events.next("the new subscription"))["event"], "lost");
+    lab.ok("send-message 1 apple");
+    assert_eq!(parse(&events.next("the message"))["text"], "apple");
+    assert_eq!(watcher.end(Signal::INT), Some(0));
+}
+
 /// Each pipe always has lines on their way, while the nodes take the three steps.
 #[test]
 #[ignore = "slow"]
