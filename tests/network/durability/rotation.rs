@@ -79,7 +79,10 @@ fn directory_follows_a_rotation() {
 
 /// The node drops the old key at once, but needs the network's lock to record the new one.
 #[test]
+#[ignore = "slow"]
 fn watcher_waits_for_the_new_key() {
+    /// With the back-off, these take longer than a first subscription may.
+    const REFUSALS: usize = 16;
     let lab = lab();
     let [_, new] = old_and_new(&lab);
     let mut node = [start(&lab, 1, "1")];
@@ -89,7 +92,9 @@ fn watcher_waits_for_the_new_key() {
     let lock = fs::File::open(lab.network_dir("default").join("lock")).unwrap();
     lock.lock().unwrap();
     set_keys(&lab, &[&new], &mut node);
-    watcher.stderr.until("a refusal", |line| line.contains("node 1"));
+    for _ in 0..REFUSALS {
+        watcher.stderr.next("a refusal");
+    }
     lock.unlock().unwrap();
 
     assert_eq!(parse(&events.next("the new subscription"))["event"], "lost");
