@@ -61,6 +61,7 @@ pub(in crate::broadcast) fn admitted_count(run: &[Rumor<'_>], room: usize) -> us
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
     use std::time::Duration;
 
     use proptest::prelude::*;
@@ -148,9 +149,80 @@ mod tests {
         assert_eq!(with_runs, without_runs);
     }
 
-    /// Generates a burst: the sender, whether it has a topic, the payload lengths, the relay limit,
-    /// and the pause after it in microseconds.
-    fn burst() -> impl Strategy<Value = (u32, bool, Vec<usize>, u8, u64)> {
+    /// The sender, whether it has a topic, the payload lengths, the relay limit, and the pause after
+    /// the burst in microseconds.
+    type Burst = (u32, bool, Vec<usize>, u8, u64);
+
+    /// Sends the same bursts with and without runs. Without loss, both networks behave identically.
+    /// `lost` holds the numbers of the datagrams to drop.
+    fn compare(
+        bursts: &[Burst],
+        messages_max: usize,
+        datagram_bytes: usize,
+        lost: &BTreeSet<u32>,
+    ) -> Result<(), TestCaseError> {
+        let [mut with_runs, mut without_runs] = [true, false].map(|takes_runs| {
+            let mut network = TestNetwork::with(5, &LINKS, |config| {
+                config.limits_mut().messages_max = messages_max;
+                config.limits_mut().packed_datagram_bytes_max = datagram_bytes;
+            });
+            (1..=5).for_each(|node| network.node(node).broadcast.strategy.takes_runs = takes_runs);
+            network.run(Duration::from_secs(1));
+            let (lost, mut numbers) = (lost.clone(), 0..);
+            network.filter = Box::new(move |_, _, _| !lost.contains(&numbers.next().unwrap()));
+            network.recorded = Some(Vec::new());
+            for (node, has_topic, lengths, relays, pause_us) in bursts {
+                let payloads: Vec<_> = lengths.iter().map(|n| vec![*n as u8; *n]).collect();
+                let topic = if *has_topic { "t" } else { "" };
+                send_within_window(&mut network, *node, topic, &payloads, *relays);
+                network.run(Duration::from_micros(*pause_us));
+            }
+            network.run(Duration::from_secs(1));
+            network
+        });
+        if !lost.is_empty() {
+            // A run sets timers once, so after a loss probes may leave at other times. Check
+            // only that all messages arrive and are acknowledged.
+            let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
+            for node in 1..=5 {
+                for node in [with_runs.node(node), without_runs.node(node)] {
+                    let counts = (node.counters().delivered, node.in_flight());
+                    prop_assert_eq!(counts, (sent as u64, 0));
+                }
+            }
+            return Ok(());
+        }
+        prop_assert!(with_runs.recorded == without_runs.recorded, "the datagrams differ");
+        prop_assert!(with_runs.events == without_runs.events, "the events differ");
+        let query = MessageQuery { which: Which::All, last: None, after: None };
+        for node in 1..=5 {
+            let (with_runs, without_runs) = (with_runs.node(node), without_runs.node(node));
+            prop_assert!(
+                with_runs.messages(&query) == without_runs.messages(&query),
+                "the records differ"
+            );
+            prop_assert_eq!(with_runs.status().counters, without_runs.status().counters);
+            prop_assert_eq!(with_runs.in_flight(), without_runs.in_flight());
+        }
+        Ok(())
+    }
+
+    /// Node 3 has a manifest of the 45th message from node 2, and then gets it whole from node 1, as the
+    /// start of a run. The copy from node 2 must be relayed before the 46th message.
+    #[test]
+    fn copy_that_waited_for_its_payload_keeps_its_place() {
+        let lengths = vec![
+            12, 15, 6, 256, 7, 247, 245, 17, 252, 241, 240, 255, 248, 12, 257, 14, 1119, 18, 8,
+            248, 19, 13, 6, 243, 14, 259, 248, 3, 15, 259, 3, 14, 244, 16, 251, 7, 245, 19, 255,
+            10, 7, 248, 247, 246, 1267, 7, 7, 253, 246, 2, 10, 1, 2, 19, 246, 3, 19, 251, 19, 252,
+            254, 1, 254, 1, 254, 243, 248, 3, 1, 245, 18, 19, 3, 250, 254, 1, 1203, 12, 247, 10, 2,
+            4, 9, 17, 11, 17, 255, 247, 3, 19, 7, 246, 254, 4, 2, 4, 7, 10, 240, 3, 10, 251, 243,
+            18, 1, 9, 11,
+        ];
+        compare(&[(1, true, lengths, 2, 0)], 100_000, 8_192, &BTreeSet::new()).unwrap();
+    }
+
+    fn burst() -> impl Strategy<Value = Burst> {
         let length = prop_oneof![30 => 1..20usize, 30 => 240..260usize, 1 => 1_050..1_300usize];
         (1..=5u32, any::<bool>(), prop::collection::vec(length, 1..150), 1..=2u8, 0..3_000u64)
     }
@@ -158,60 +230,16 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
-        /// Sends the same bursts with and without runs. Without loss, both networks behave
-        /// identically. `lost` holds the numbers of the datagrams to drop.
         #[test]
         #[ignore = "slow"]
         fn runs_match_single_messages(
             bursts in prop::collection::vec(burst(), 1..6),
             messages_max in prop::sample::select(vec![200, 100_000]),
             datagram_bytes in prop::sample::select(vec![100, 1_200, 8_192, 32_768]),
-            lost in prop::option::of(prop::collection::btree_set(0..100, 1..4))
+            lost in prop::option::of(prop::collection::btree_set(0..100u32, 1..4))
                 .prop_map(Option::unwrap_or_default),
         ) {
-            let [mut with_runs, mut without_runs] = [true, false].map(|takes_runs| {
-                let mut network = TestNetwork::with(5, &LINKS, |config| {
-                    config.limits_mut().messages_max = messages_max;
-                    config.limits_mut().packed_datagram_bytes_max = datagram_bytes;
-                });
-                (1..=5).for_each(|node| network.node(node).broadcast.strategy.takes_runs = takes_runs);
-                network.run(Duration::from_secs(1));
-                let (lost, mut numbers) = (lost.clone(), 0..);
-                network.filter = Box::new(move |_, _, _| !lost.contains(&numbers.next().unwrap()));
-                network.recorded = Some(Vec::new());
-                for (node, has_topic, lengths, relays, pause_us) in &bursts {
-                    let payloads: Vec<_> = lengths.iter().map(|n| vec![*n as u8; *n]).collect();
-                    let topic = if *has_topic { "t" } else { "" };
-                    send_within_window(&mut network, *node, topic, &payloads, *relays);
-                    network.run(Duration::from_micros(*pause_us));
-                }
-                network.run(Duration::from_secs(1));
-                network
-            });
-            if !lost.is_empty() {
-                // A run sets timers once, so after a loss probes may leave at other times. Check
-                // only that all messages arrive and are acknowledged.
-                let sent: usize = bursts.iter().map(|burst| burst.2.len()).sum();
-                for node in 1..=5 {
-                    for node in [with_runs.node(node), without_runs.node(node)] {
-                        let counts = (node.counters().delivered, node.in_flight());
-                        prop_assert_eq!(counts, (sent as u64, 0));
-                    }
-                }
-                return Ok(());
-            }
-            prop_assert!(with_runs.recorded == without_runs.recorded, "the datagrams differ");
-            prop_assert!(with_runs.events == without_runs.events, "the events differ");
-            let query = MessageQuery { which: Which::All, last: None, after: None };
-            for node in 1..=5 {
-                let (with_runs, without_runs) = (with_runs.node(node), without_runs.node(node));
-                prop_assert!(
-                    with_runs.messages(&query) == without_runs.messages(&query),
-                    "the records differ"
-                );
-                prop_assert_eq!(with_runs.status().counters, without_runs.status().counters);
-                prop_assert_eq!(with_runs.in_flight(), without_runs.in_flight());
-            }
+            compare(&bursts, messages_max, datagram_bytes, &lost)?;
         }
     }
 }
