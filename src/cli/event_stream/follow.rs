@@ -135,7 +135,12 @@ fn subscribe_again(
         if deadline.recv_timeout(delay).is_ok() {
             break;
         }
-        delay = (delay * 2).min(RECONNECT_MAX);
+        // A node that is exiting refuses too, so a short wait is not worth a note.
+        let longer = (delay * 2).min(RECONNECT_MAX);
+        if delay < longer && longer == RECONNECT_MAX {
+            output::note(&format!("node {} does not accept a subscription; retrying", node.node));
+        }
+        delay = longer;
     }
     None
 }

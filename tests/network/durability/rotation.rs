@@ -95,6 +95,7 @@ fn watcher_waits_for_the_new_key() {
     for _ in 0..REFUSALS {
         watcher.stderr.next("a refusal");
     }
+    watcher.stderr.until("a note about the wait", |line| line.contains("retrying"));
     lock.unlock().unwrap();
 
     assert_eq!(parse(&events.next("the new subscription"))["event"], "lost");
