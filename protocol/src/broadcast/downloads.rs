@@ -196,6 +196,10 @@ impl Downloads {
         self.by_id.keys().copied()
     }
 
+    pub(super) fn contains(&self, id: MessageId) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
     pub(super) fn get_mut(&mut self, id: MessageId) -> Option<&mut Download> {
         self.by_id.get_mut(&id).map(Box::as_mut)
     }

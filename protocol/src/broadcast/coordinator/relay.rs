@@ -83,7 +83,7 @@ impl Broadcast {
     }
 
     /// Relays, stores and delivers new messages, which [`Self::on_unknown`] has found complete and
-    /// within the limits. A congestion window may cut the run short.
+    /// within the limits. A congestion window may cut the run short. A message with a download comes alone.
     fn on_new(
         &mut self,
         fx: &mut Effects,
@@ -107,9 +107,7 @@ impl Broadcast {
         if onward == Onward::Relay {
             self.anti_entropy.on_relayed(fx, &self.links, &self.strategy, run::ids(run));
         }
-        if self.downloads.is_some() {
-            run.iter().for_each(|rumor| self.on_download_overtaken(fx, rumor.id));
-        }
+        self.on_download_overtaken(fx, run[0].id);
         self.evict(fx);
         Handled { count: run.len(), ack }
     }

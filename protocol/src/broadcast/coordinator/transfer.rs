@@ -357,6 +357,10 @@ impl Broadcast {
         download.served.iter().for_each(|peer| self.count_payload(id, *peer));
     }
 
+    pub(super) fn has_download(&self, id: MessageId) -> bool {
+        self.downloads.as_ref().is_some_and(|downloads| downloads.contains(id))
+    }
+
     /// Ends the download of a message that will not be delivered.
     pub(super) fn cancel_download(&mut self, id: MessageId) {
         if self.downloads.as_mut().is_some_and(|downloads| downloads.remove(id).is_some()) {
