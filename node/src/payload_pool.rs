@@ -18,7 +18,7 @@ use crate::sync::lock;
 const SHARED_BYTES_MIN: usize = 512;
 /// The limit is enforced whenever this much has been copied.
 const SWEEP_BYTES: usize = 4 << 20;
-/// The most readers that have blocks of the archive in memory.
+/// The most readers that have blocks of the history in memory.
 const REPLAYS_MAX: usize = 4;
 
 /// The long payloads of a batch. Their messages have only [`PayloadPool::PLACEHOLDER`]. Not a stable

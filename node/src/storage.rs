@@ -1,6 +1,6 @@
 //! The data directory: a node's identity, messages and read marks on disk.
 //!
-//! Messages go to the [`archive`]. All else is small, and lives in a redb database: the *checkpoint*. A start
+//! Messages go to the [`history`]. All else is small, and lives in a redb database: the *checkpoint*. A start
 //! fills the node's store from the checkpoint and the messages that follow it. This module adds what redb does
 //! not provide: a damaged file is refused without a panic, a write or a rollback.
 //!
@@ -17,12 +17,12 @@
 //! - [`tables`] maps [`Checkpoint`] and [`Contents`] to [`row`]s.
 //! - [`migration`] converts format 1.
 
-mod archive;
 mod claim;
 mod device;
 mod directory;
 mod error;
 mod header;
+mod history;
 mod identity;
 mod migration;
 mod overlay;
@@ -42,13 +42,13 @@ use std::sync::Arc;
 use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase, StorageBackend, WriteTransaction};
 
-use self::archive::Archive;
-pub(crate) use self::archive::{ArchiveReader, Changes, Upkeep};
 pub(crate) use self::claim::{Claim, fingerprints};
 use self::device::Device;
 use self::directory::{Directory, State};
 pub use self::error::StorageError;
 use self::error::{ErrorCause, is_full};
+use self::history::History;
+pub(crate) use self::history::{Changes, HistoryReader, Upkeep};
 pub(crate) use self::identity::{Identity, SavedTags};
 use self::overlay::Overlay;
 use self::volume::{Folder, Volume};
@@ -70,7 +70,7 @@ pub(crate) struct Contents {
     pub(crate) first: u64,
     /// Messages with contiguous indexes, each with its read mark.
     pub(crate) messages: Vec<(Vec<u8>, bool)>,
-    /// The retained values and other stored messages that were not in the log at the last pruning, by index.
+    /// The retained values and other stored messages that were not in the arrival queue at the last pruning, by index.
     pub(crate) retained: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -104,7 +104,7 @@ pub(crate) struct Batch {
     pub(crate) upkeep: Upkeep,
     /// The index of the first of `messages`, ignored if there are none.
     pub(crate) first: u64,
-    /// Packed messages from the node's store, and from other archives.
+    /// Packed messages from the node's store, and from other histories.
     pub(crate) messages: Vec<u8>,
     pub(crate) fetched: Vec<u8>,
 }
@@ -115,7 +115,7 @@ pub(crate) struct DataDir {
     // Fields are dropped in order: the database closes before the locks are released.
     /// `None` after a failed commit, because redb refuses all work after an I/O error.
     database: Option<Database>,
-    archive: Archive,
+    history: History,
     volume: Arc<dyn Volume>,
     device: Device,
     directory: Directory,
@@ -151,31 +151,31 @@ impl DataDir {
         path: &Path,
         claim: &Claim,
         wrap_database: impl FnOnce(FileBackend) -> Arc<dyn StorageBackend>,
-        wrap_archive: impl FnOnce(Folder) -> Arc<dyn Volume>,
+        wrap_history: impl FnOnce(Folder) -> Arc<dyn Volume>,
     ) -> Result<(Self, Contents), ErrorCause> {
         let directory = Directory::lock(path)?;
         let state = directory.inspect()?;
         let device =
             Device::lock(wrap_database(FileBackend::new(directory.open_database(state)?)))?;
-        let volume = wrap_archive(directory.archive());
+        let volume = wrap_history(directory.history());
 
-        let (database, archive, contents) = if state == State::Vacant {
-            let archive = Archive::empty(Arc::clone(&volume), 0);
-            (create(&directory, &device)?, archive, Contents::default())
+        let (database, history, contents) = if state == State::Vacant {
+            let history = History::empty(Arc::clone(&volume), 0);
+            (create(&directory, &device)?, history, Contents::default())
         } else {
-            let (archive, contents) = verify(&device, Arc::clone(&volume), state)?;
+            let (history, contents) = verify(&device, Arc::clone(&volume), state)?;
             if let Some(owner) = contents.identity.as_deref().and_then(Identity::decode) {
                 claim.check(&owner)?;
             }
             // The process that created the database may have been killed after renaming the
             // file into place, but before syncing the directory.
             directory.sync()?;
-            (open_database(&device)?, archive, contents)
+            (open_database(&device)?, history, contents)
         };
 
         let mut opened = Self {
             database: Some(database),
-            archive,
+            history,
             volume,
             device,
             directory,
@@ -195,17 +195,17 @@ impl DataDir {
     /// Sets the size above which commits drop the oldest segments.
     pub(crate) fn limit_history(&mut self, bytes_max: u64) {
         self.history_bytes_max = bytes_max;
-        self.archive.set_limit(bytes_max);
+        self.history.set_limit(bytes_max);
     }
 
     /// Call this after the first commit.
-    pub(crate) fn reader(&self) -> ArchiveReader {
-        self.archive.reader()
+    pub(crate) fn reader(&self) -> HistoryReader {
+        self.history.reader()
     }
 
-    /// Returns what has happened to the archive since the last call. The first call returns all that it has.
+    /// Returns what has happened to the history since the last call. The first call returns all that it has.
     pub(crate) fn take_changes(&mut self) -> Changes {
-        self.archive.take_changes()
+        self.history.take_changes()
     }
 
     /// Applies `batch`. It is durable when this returns `Ok`.
@@ -217,7 +217,7 @@ impl DataDir {
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
         let mut result = self.try_commit(batch);
         if matches!(&result, Err(ErrorCause::Io(error)) if is_full(error))
-            && self.archive.free_space()
+            && self.history.free_space()
         {
             result = self.try_commit(batch);
         }
@@ -228,16 +228,16 @@ impl DataDir {
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {
         self.migrate()?;
-        self.archive.repair()?;
+        self.history.repair()?;
 
         // The checkpoint comes first, because the messages may begin where it prunes.
         if batch.checkpoint != Checkpoint::default() {
             self.write_checkpoint(&batch.checkpoint)?;
         }
 
-        self.archive.trim(batch.upkeep, (batch.messages.len() + batch.fetched.len()) as u64)?;
-        self.archive.append(batch.first, &batch.messages)?;
-        Ok(self.archive.append_fetched(&batch.fetched)?)
+        self.history.trim(batch.upkeep, (batch.messages.len() + batch.fetched.len()) as u64)?;
+        self.history.append(batch.first, &batch.messages)?;
+        Ok(self.history.append_fetched(&batch.fetched)?)
     }
 
     fn migrate(&mut self) -> Result<(), ErrorCause> {
@@ -245,7 +245,7 @@ impl DataDir {
             let database = self.take_database()?;
             let database = self.database.insert(database);
             let bytes_max = self.history_bytes_max;
-            self.archive = migration::copy(&self.directory, database, &self.volume, bytes_max)?;
+            self.history = migration::copy(&self.directory, database, &self.volume, bytes_max)?;
             self.state = State::Migrated;
         }
         if self.state == State::Migrated {
@@ -266,11 +266,11 @@ impl DataDir {
         self.device.forget_failure();
         self.failed_bytes = checkpoint.bytes();
         let database = self.take_database()?;
-        transact(&database, |it| tables::apply(it, checkpoint, self.archive.end()))?;
+        transact(&database, |it| tables::apply(it, checkpoint, self.history.end()))?;
         self.database = Some(database);
 
-        checkpoint.prune.iter().for_each(|(below, _)| self.archive.on_pruned(*below));
-        self.recorded_end = Some(self.archive.end());
+        checkpoint.prune.iter().for_each(|(below, _)| self.history.on_pruned(*below));
+        self.recorded_end = Some(self.history.end());
         Ok(())
     }
 
@@ -287,12 +287,12 @@ impl DataDir {
 }
 
 impl Drop for DataDir {
-    /// Records where the archive ends, so that the next start notices a missing segment. Nothing is lost if
+    /// Records where the history ends, so that the next start notices a missing segment. Nothing is lost if
     /// this fails.
     fn drop(&mut self) {
         if let Some(end) = self.recorded_end
-            && self.archive.close().is_ok()
-            && end != self.archive.end()
+            && self.history.close().is_ok()
+            && end != self.history.end()
         {
             let _ = self.write_checkpoint(&Checkpoint::default());
         }
@@ -315,7 +315,7 @@ fn verify(
     device: &Device,
     volume: Arc<dyn Volume>,
     state: State,
-) -> Result<(Archive, Contents), ErrorCause> {
+) -> Result<(History, Contents), ErrorCause> {
     header::check(device.file().as_ref())?;
     let database = Database::builder()
         .set_cache_size(CACHE_BYTES)
@@ -324,16 +324,16 @@ fn verify(
     let transaction = database.begin_read()?;
     let bounds = tables::bounds(&transaction)?;
 
-    let (archive, messages) = match state {
-        State::Old => (Archive::empty(volume, bounds.start), tables::load_messages(&transaction)?),
-        _ => Archive::open(volume, bounds).map_err(|cause| match cause {
+    let (history, messages) = match state {
+        State::Old => (History::empty(volume, bounds.start), tables::load_messages(&transaction)?),
+        _ => History::open(volume, bounds).map_err(|cause| match cause {
             ErrorCause::Io(error) if error.kind() == ErrorKind::NotFound => {
-                ErrorCause::corrupt(format!("{} is missing", directory::ARCHIVE))
+                ErrorCause::corrupt(format!("{} is missing", directory::HISTORY))
             }
             cause => cause,
         })?,
     };
-    Ok((archive, tables::load(&transaction, messages)?))
+    Ok((history, tables::load(&transaction, messages)?))
 }
 
 fn open_database(device: &Device) -> Result<Database, ErrorCause> {

@@ -19,17 +19,17 @@
 //! | [`misses`] | Counts the gaps on which operators alert |
 //! | [`store`] | Keeps messages and retained values |
 //! | [`ledger`] | Knows each sender: which ids are held, gone, awaited or given up |
-//! | [`archive`] | Knows what the driver has on disk, and replays it |
+//! | [`history`] | Knows what the driver has on disk, and replays it |
 //! | [`copies`] | Counts one message's copies on each link |
 //! | [`stamp_clock`] | Stamps new messages |
 
 mod anti_entropy;
-pub(crate) mod archive;
 pub(crate) mod catch_up;
 mod coordinator;
 pub(crate) mod copies;
 pub(crate) mod downloads;
 mod flow_control;
+pub(crate) mod history;
 mod holders;
 pub(crate) mod ledger;
 pub(crate) mod links;

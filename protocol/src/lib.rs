@@ -172,8 +172,8 @@
 mod aggregation;
 /// What a driver needs to keep history on disk. Not a stable API.
 #[doc(hidden)]
-pub mod archive {
-    pub use crate::broadcast::archive::{Block, LoadError, Run, Runs, Segments, pack, unpack};
+pub mod history {
+    pub use crate::broadcast::history::{Block, LoadError, Run, Runs, Segments, pack, unpack};
     pub use crate::broadcast::{Fetched, PageJob};
     pub use crate::report::history::FollowerLag;
 }

@@ -25,13 +25,13 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
-use history::History;
+use history::Replayer;
 use losses::{Losses, Since};
 use sent_from::SentFrom;
 use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::archive::{LoadError, Saved, Segments};
+use crate::broadcast::history::{LoadError, Saved, Segments};
 use crate::broadcast::ledger::Moment;
 use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Slot, Store};
@@ -186,7 +186,7 @@ pub struct Subscription {
     /// has forgotten them, and their age may be too low to show that they are old.
     known_at_start: Vec<MessageId>,
     pub(crate) losses: Losses,
-    history: Option<Box<History>>,
+    replayer: Option<Box<Replayer>>,
 }
 
 /// What [`Subscription::find_pending`] saw, so that its next call can look only at what is new.
@@ -220,8 +220,8 @@ enum Next {
     Skip {
         last: MessageId,
     },
-    /// The sender's next message is only in the archive.
-    Archived {
+    /// The sender's next message is only in the history.
+    OnDisk {
         first: MessageId,
     },
     Message {
@@ -235,14 +235,14 @@ enum Next {
 enum Wait {
     /// Its next message is still awaited, or has not been sent.
     Message,
-    /// The archive has yet to get that message, or its predecessor has yet to be replayed.
+    /// The history has yet to get that message, or its predecessor has yet to be replayed.
     History,
 }
 
 impl Next {
     fn origin(&self) -> Origin {
         match self {
-            Self::Gap { first, .. } | Self::Archived { first } => first.origin,
+            Self::Gap { first, .. } | Self::OnDisk { first } => first.origin,
             Self::Skip { last } => last.origin,
             Self::Message { stamp, .. } => stamp.id.origin,
         }
@@ -308,7 +308,7 @@ impl Merge<'_> {
         match *next {
             Next::Gap { .. } => true,
             Next::Skip { .. } => self.bytes < BATCH_BYTES,
-            Next::Archived { .. } => false,
+            Next::OnDisk { .. } => false,
             Next::Message { slot, .. } => self.has_room_for_message(Slot(slot)),
         }
     }
@@ -337,12 +337,12 @@ impl Subscription {
         let now = at.monotonic;
         let store = &broadcast.store;
         let has_cursor = start != StartAt::Beginning && start != StartAt::Cursor(Cursor::default());
-        let history = History::new(at, store, has_cursor);
-        let mut new = Self { topic, live_from: store.messages.end, history, ..Self::default() };
+        let replayer = Replayer::new(at, store, has_cursor);
+        let mut new = Self { topic, live_from: store.messages.end, replayer, ..Self::default() };
 
         match start {
             StartAt::Beginning => new,
-            StartAt::Retained => Self { next_value_slot: Some(0), history: None, ..new },
+            StartAt::Retained => Self { next_value_slot: Some(0), replayer: None, ..new },
             StartAt::Time(time) => {
                 let cursor = vec![Position::of_sent_from(time)].into();
                 Self::new(at, broadcast, new.topic, StartAt::Cursor(cursor))
@@ -525,7 +525,7 @@ impl Subscription {
     /// Returns how many messages the subscription has yet to pass, on any topic, and the time by which
     /// the first of them had been sent. Call it after a read.
     pub(crate) fn unread(&self, store: &Store) -> (u64, Option<Wall>) {
-        let waiting = self.history.iter().flat_map(|history| history.waiting());
+        let waiting = self.replayer.iter().flat_map(|replayer| replayer.waiting());
         let (mut count, mut oldest) = (0u64, None::<Wall>);
 
         for origin in self.pending.iter().copied().chain(waiting) {
@@ -535,7 +535,7 @@ impl Subscription {
 
             let next = MessageId { origin, sequence: read.saturating_add(1) };
             let stored = store.get(next).map(|record| record.as_saved().born());
-            let born = stored.or_else(|| store.ledger.archive.as_ref()?.estimate_birth(next));
+            let born = stored.or_else(|| store.ledger.history.as_ref()?.estimate_birth(next));
             oldest = oldest.into_iter().chain(born).min();
         }
         (count, oldest)
@@ -578,7 +578,7 @@ impl Subscription {
                 entries = self.merge(now, broadcast, fill_bytes);
             }
             self.prune(store, store.ledger.capacity(senders_max));
-            let is_waiting = self.history.as_ref().is_some_and(|it| it.waiting().next().is_some());
+            let is_waiting = self.replayer.as_ref().is_some_and(|it| it.waiting().next().is_some());
             self.is_drained = self.pending.is_empty() && !is_waiting;
         }
 
@@ -693,7 +693,7 @@ impl Subscription {
                     Progress::Skipped(Position::new(last, stamp_time))
                 }
                 Next::Message { stamp, slot } => self.read_messages(&mut merge, stamp, slot),
-                Next::Archived { .. } => unreachable!("a batch has no room for it"),
+                Next::OnDisk { .. } => unreachable!("a batch has no room for it"),
             };
 
             // Forgotten messages are reported once the cursor passes them. Any sooner, and a consumer
@@ -709,10 +709,10 @@ impl Subscription {
             }
         }
 
-        let needs_disk = matches!(merge.frontier.peek(), Some(Reverse(Next::Archived { .. })));
+        let needs_disk = matches!(merge.frontier.peek(), Some(Reverse(Next::OnDisk { .. })));
         let entries = self.finish_merge(merge);
-        if let Some(archive) = store.ledger.archive.as_deref().filter(|_| needs_disk) {
-            self.begin_replay(broadcast, archive);
+        if let Some(history) = store.ledger.history.as_deref().filter(|_| needs_disk) {
+            self.begin_replay(broadcast, history);
         }
         entries
     }
@@ -800,7 +800,7 @@ impl Subscription {
         self.cursor.extend([position]);
         // From here on, the position is one of this network.
         self.unverified.remove(&position.id.origin);
-        self.history.iter_mut().for_each(|history| history.on_cursor_moved());
+        self.replayer.iter_mut().for_each(|replayer| replayer.on_cursor_moved());
 
         match progress {
             Progress::Yielded(_) => self.skipped.remove(position.id.origin),
@@ -869,11 +869,10 @@ impl Subscription {
                 (1..=id.sequence).contains(&date.sequence) && date.sent_at <= now.wall
             });
         let stamp = stored.map(|record| record.first_copy().stamp());
-        let archive = store.ledger.archive.as_deref();
-        let archived = archive.and_then(|it| it.run_from(MessageId { origin, sequence: 1 }));
-        let archived =
-            archived.filter(|run| run.ids.first <= id.sequence).map(|run| run.first_stamp);
-        let Some(found) = stamp.or(evicted.map(|date| date.sent_at.0)).or(archived) else { return };
+        let history = store.ledger.history.as_deref();
+        let on_disk = history.and_then(|it| it.run_from(MessageId { origin, sequence: 1 }));
+        let on_disk = on_disk.filter(|run| run.ids.first <= id.sequence).map(|run| run.first_stamp);
+        let Some(found) = stamp.or(evicted.map(|date| date.sent_at.0)).or(on_disk) else { return };
 
         self.unverified.remove(&origin);
         if found > time {
@@ -885,8 +884,8 @@ impl Subscription {
     /// Returns what comes next from a sender, or notes what it waits for.
     fn look_at(&mut self, now: Now, store: &Store, origin: Origin) -> Option<Next> {
         let next = self.next_of(now, store, origin);
-        if let (Err(Wait::History), Some(history)) = (&next, &mut self.history) {
-            history.note_waiting(origin);
+        if let (Err(Wait::History), Some(replayer)) = (&next, &mut self.replayer) {
+            replayer.note_waiting(origin);
         }
         next.ok()
     }
@@ -910,7 +909,7 @@ impl Subscription {
         {
             return match () {
                 () if self.awaits_predecessor(store, id) => Err(Wait::Message),
-                () if self.follows_archived(id) || self.follows_sought(store, record) => {
+                () if self.follows_replayed(id) || self.follows_sought(store, record) => {
                     Err(Wait::History)
                 }
                 () => Ok(Next::Message { stamp: merge_stamp(store, record), slot: slot.0 }),
@@ -959,7 +958,7 @@ impl Subscription {
     /// Whether a message is history instead of live: it was stored before the subscription began,
     /// or was fetched by repair while the node caught up.
     pub(crate) fn is_replayed(&self, broadcast: &Broadcast, record: &Record, slot: Slot) -> bool {
-        slot.0 < self.live_from || (record.repaired && broadcast.history.contains(slot))
+        slot.0 < self.live_from || (record.repaired && broadcast.first_catch_up.contains(slot))
     }
 }
 

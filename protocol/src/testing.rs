@@ -54,7 +54,7 @@ mod waiting_room;
 /// library.
 pub use snow;
 
-use crate::broadcast::archive::{Block, Saved};
+use crate::broadcast::history::{Block, Saved};
 use crate::datagram::frame::Rumor;
 use crate::ids::{Incarnation, Start};
 pub use crate::inspect;

@@ -32,7 +32,6 @@ use crate::topology::{self, Graph};
 mod action;
 mod allowances;
 mod application;
-mod archive;
 mod arrival;
 #[doc(hidden)]
 pub mod bounds;
@@ -48,6 +47,7 @@ mod evictions;
 pub mod experiment;
 mod feed;
 mod history;
+mod history_invariants;
 mod holders;
 mod hosts;
 mod invariants;
@@ -73,12 +73,12 @@ pub use action::Action;
 pub(crate) use allowances::Allowance;
 pub use application::Application;
 use application::Applications;
-#[doc(hidden)]
-pub use archive::History;
 use eavesdropper::Eavesdropper;
 pub use eavesdropper::{EARS, Recorded};
 use event_queue::{EventQueue, SHORT_BYTES_MAX};
 use feed::Feed;
+#[doc(hidden)]
+pub use history::HistorySettings;
 pub use hosts::{Host, HostTraffic, Hosts, LinkTraffic, Shaper};
 use hosts::{Packet, Paths};
 use invariants::{Accepted, Checker};
@@ -455,8 +455,8 @@ impl Simulation {
         if let Some(applications) = &mut self.applications {
             let began_to_leave = applications.drive(index, self.at, node, now);
             member.leaving |= began_to_leave;
-            if let Some(archive) = &mut member.archive {
-                archive.drive(self.at, now, node, &mut applications.of(index).disk);
+            if let Some(history) = &mut member.history {
+                history.drive(self.at, now, node, &mut applications.of(index).disk);
             }
         }
 

@@ -1,6 +1,6 @@
 //! Clusters whose nodes keep a history on disk, of ten times what their memory holds.
 //!
-//! The simulator objects to any gap that a reachable archive could have filled. These tests also check that
+//! The simulator objects to any gap that a reachable history could have filled. These tests also check that
 //! every history ends up whole, and that an outage within the limits costs no message at all.
 
 use std::error::Error;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip_protocol::{ClusterOptions, Item, Limits};
 use gossip_sim::simulator::bounds::MissPolicy;
-use gossip_sim::simulator::{Action, Application, History, Life, Simulation};
+use gossip_sim::simulator::{Action, Application, HistorySettings, Life, Simulation};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
@@ -20,7 +20,7 @@ use crate::members::keep_tables;
 
 const MEMORY_MESSAGES: usize = 50;
 /// About 500 short messages.
-const HISTORY: History = History { bytes_max: 32_000, latency: millis(2) };
+const HISTORY: HistorySettings = HistorySettings { bytes_max: 32_000, latency: millis(2) };
 
 fn cluster(nodes: u32, seed: u64, latency: Duration) -> Simulation {
     let limits = Limits { messages_max: MEMORY_MESSAGES, ..Limits::default() };
@@ -35,7 +35,7 @@ fn cluster(nodes: u32, seed: u64, latency: Duration) -> Simulation {
     simulation
 }
 
-fn application(history: Option<History>) -> Application {
+fn application(history: Option<HistorySettings>) -> Application {
     let mut application = Application::default();
     application.history = history;
     application.keeps_items = true;
@@ -111,10 +111,10 @@ fn histories_of_a_large_cluster_are_soon_whole() {
     assert_eq!(partial(&simulation), [0; 0]);
 }
 
-/// The other two archives are the last members that node 3 asks.
+/// The other two histories are the last members that node 3 asks.
 #[test]
 #[ignore = "slow"]
-fn few_archives_among_many_members_find_each_other() {
+fn few_histories_among_many_members_find_each_other() {
     const NODES: u32 = 100;
     let mut simulation = cluster(NODES, 1, millis(1));
     simulation.set_seeds(&[50]);
@@ -253,7 +253,8 @@ fn live_through_faults(
     let share_with_history = [1.0, 1.0, 0.6][rng.random_range(0..3)];
     for node in 1..=nodes {
         let latency = millis([1, 5, 200][rng.random_range(0..3)]);
-        let history = History { latency, bytes_max: HISTORY.bytes_max * rng.random_range(1..=3) };
+        let history =
+            HistorySettings { latency, bytes_max: HISTORY.bytes_max * rng.random_range(1..=3) };
         let mut application = application(rng.random_bool(share_with_history).then_some(history));
         application.keeps_items = false;
         application.forgets_cursor = rng.random_ratio(1, 8);

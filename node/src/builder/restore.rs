@@ -82,7 +82,7 @@ impl Builder {
         let history_bytes_max = history_bytes_max.unwrap_or(HISTORY_BYTES_DEFAULT);
         directory.limit_history(history_bytes_max);
         if history_bytes_max > 0 {
-            runtime.node.keep_archive();
+            runtime.node.keep_history();
         }
 
         // Load the messages, the retained values and the clock that stamps messages. `open_storage`

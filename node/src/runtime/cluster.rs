@@ -268,8 +268,8 @@ impl Runtime {
 
         // Start the new store at the old store's next index, because subscriptions and the data
         // directory expect indexes to keep rising.
-        if self.node.has_archive() {
-            node.keep_archive();
+        if self.node.has_history() {
+            node.keep_history();
         }
         let no_messages = std::iter::empty::<(&[u8], bool)>();
         node.restore(now, None, self.node.stored().end, no_messages).expect("a new node is empty");

@@ -49,7 +49,7 @@ mod values;
 mod worker;
 
 use backlog::Backlog;
-use history::History;
+use history::HistoryUpkeep;
 use pages::Pages;
 use values::SavedValues;
 use worker::{Worker, Written};
@@ -83,7 +83,7 @@ pub(super) struct Journal {
     worker: Worker,
     /// For the messages of the next batch.
     buffer: Vec<u8>,
-    history: History,
+    history: HistoryUpkeep,
     /// `None` if the node keeps no history.
     pages: Option<Pages>,
     /// The indexes of the messages that a start would load.
@@ -164,19 +164,19 @@ impl Runtime {
         configured_tags: Tags,
     ) -> io::Result<()> {
         let queue = Arc::downgrade(&self.queue);
-        let archive = self.node.has_archive().then(|| directory.reader());
+        let history = self.node.has_history().then(|| directory.reader());
         let changes = directory.take_changes();
 
         let mut journal =
             Journal::open(directory, identity, saved, &self.node, Weak::clone(&queue))?;
         journal.values = SavedValues::new(values, journal.saved.start);
         journal.configured_tags = configured_tags;
-        journal.pages = archive.clone().map(|archive| Pages::spawn(archive, queue)).transpose()?;
+        journal.pages = history.clone().map(|history| Pages::spawn(history, queue)).transpose()?;
 
         journal.history.on_changes(self.clock.now(), &mut self.node, changes);
 
         self.journal = Some(Box::new(journal));
-        self.readers.archive = archive.map(|archive| Arc::new(archive) as _);
+        self.readers.history = history.map(|history| Arc::new(history) as _);
         self.admission.waits_for_disk = self.node.options().commit_interval.is_zero();
         self.node.report_storage(Ok(()));
         Ok(())
@@ -195,7 +195,7 @@ impl Journal {
             path: directory.path().to_owned(),
             worker: Worker::spawn(directory, queue)?,
             buffer: Vec::new(),
-            history: History::default(),
+            history: HistoryUpkeep::default(),
             pages: None,
             saved,
             values: SavedValues::default(),
@@ -527,7 +527,7 @@ impl Journal {
         if !transaction.is_outdated {
             self.history.on_changes(now, node, changes);
         }
-        self.needs_turn |= node.has_archive();
+        self.needs_turn |= node.has_history();
     }
 
     fn on_stalled(&mut self) {

@@ -38,7 +38,7 @@ pub use lag::FollowerStatus;
 use lag::Progress;
 #[cfg(feature = "storage")]
 pub(super) use replay::pause_for_disk;
-use replay::{Archive, Disk};
+use replay::{Disk, History};
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
@@ -275,9 +275,9 @@ impl StoreReader {
             let first_batch = is_from_now.then(read);
             let disk = runtime
                 .readers
-                .archive
+                .history
                 .clone()
-                .map(|archive| Disk { archive, clock: runtime.clock });
+                .map(|history| Disk { history, clock: runtime.clock });
             (Some(subscription), first_batch, disk, runtime.readers.spool.clone())
         });
         let (subscription, first_batch, disk, spool) = subscribed.await?;
@@ -493,7 +493,7 @@ pub(crate) struct Readers {
     /// The lent subscriptions, whose readers are waiting for a batch.
     loans: Vec<Loan>,
     pub(crate) spool: spool::Options,
-    pub(super) archive: Option<Archive>,
+    pub(super) history: Option<History>,
     followers: Vec<Weak<Signals>>,
     /// When their lag is next reported to the node.
     report_at: Monotonic,

@@ -21,8 +21,8 @@ const VERSION: u32 = 2;
 const MARKER_PREFIX: &str = "gossip-format-";
 pub(super) const DATABASE: &str = "gossip.redb";
 pub(super) const DRAFT_DATABASE: &str = "gossip.redb.new";
-/// The directory of the [archive](super::archive).
-pub(super) const ARCHIVE: &str = "log";
+/// The directory of the [history](super::history).
+pub(super) const HISTORY: &str = "log";
 
 const DIRECTORY_MODE: u32 = 0o700;
 
@@ -35,7 +35,7 @@ pub(super) enum State {
     Old,
     /// Format 2, and the remains of format 1.
     Migrated,
-    /// A marker, a database and an archive.
+    /// A marker, a database and a history.
     Complete,
 }
 
@@ -138,7 +138,7 @@ impl Directory {
         }
         self.sync_ancestors()?;
         self.add_marker()?;
-        self.create_archive()?;
+        self.create_history()?;
         fs::rename(self.path.join(DRAFT_DATABASE), self.path.join(DATABASE))?;
         self.sync()
     }
@@ -154,24 +154,24 @@ impl Directory {
         ignoring(ErrorKind::NotFound, fs::remove_file(self.path.join(format!("{MARKER_PREFIX}1"))))
     }
 
-    pub(super) fn archive(&self) -> Folder {
-        Folder(self.path.join(ARCHIVE))
+    pub(super) fn history(&self) -> Folder {
+        Folder(self.path.join(HISTORY))
     }
 
-    pub(super) fn create_archive(&self) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(self.archive().0)?;
+    pub(super) fn create_history(&self) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(self.history().0)?;
         self.sync()
     }
 
-    /// Removes the archive's files, and nothing else that someone keeps in its directory.
-    pub(super) fn clear_archive(&self) -> io::Result<()> {
-        let archive = self.archive();
-        let remove = |(name, _): (String, u64)| match super::archive::is_own_file(&name) {
-            true => archive.remove(&name),
+    /// Removes the history's files, and nothing else that someone keeps in its directory.
+    pub(super) fn clear_history(&self) -> io::Result<()> {
+        let history = self.history();
+        let remove = |(name, _): (String, u64)| match super::history::is_own_file(&name) {
+            true => history.remove(&name),
             false => Ok(()),
         };
-        let removed = archive.list().and_then(|files| files.into_iter().try_for_each(remove));
-        ignoring(ErrorKind::NotFound, removed.and_then(|()| archive.sync()))
+        let removed = history.list().and_then(|files| files.into_iter().try_for_each(remove));
+        ignoring(ErrorKind::NotFound, removed.and_then(|()| history.sync()))
     }
 
     pub(super) fn free_bytes(&self) -> io::Result<u64> {

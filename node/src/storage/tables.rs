@@ -4,17 +4,17 @@
 //! |---|---|---|
 //! | `meta` | 0, 1, 2 | the first and the end index; the identity; the eviction record |
 //! | `marks` | index / 1024 | a bitmap of read marks |
-//! | `retained` | index | a retained value, or another message that has left the log |
+//! | `retained` | index | a retained value, or another message that has left the arrival queue |
 //! | `passed-over` | index | the same, from releases 0.1.5 to 0.2.0. Its rows are only read and deleted |
 //! | `messages` | the index after the row's last message | Only in format 1: packed messages |
 //!
-//! `retained` and `passed-over` are created when they are first needed. The archive may go on after the end
+//! `retained` and `passed-over` are created when they are first needed. The history may go on after the end
 //! index.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Range;
 
-use gossip_protocol::archive::unpack;
+use gossip_protocol::history::unpack;
 use redb::{ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
 use super::error::ErrorCause;
@@ -115,7 +115,7 @@ fn load_rows(
     rows.collect()
 }
 
-/// Makes the changes of `checkpoint` in the transaction. `end` is the index after the archive's messages.
+/// Makes the changes of `checkpoint` in the transaction. `end` is the index after the history's messages.
 pub(super) fn apply(
     transaction: &WriteTransaction,
     checkpoint: &Checkpoint,

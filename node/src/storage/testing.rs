@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
 use std::{env, fs, io, process};
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
-use gossip_protocol::archive::{pack, unpack};
+use gossip_protocol::history::{pack, unpack};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, RngExt};
 use redb::backends::FileBackend;
@@ -107,8 +107,8 @@ impl Default for Hangs {
 impl Disk {
     pub(crate) fn open(&self, path: &Path) -> Result<(DataDir, Contents), StorageError> {
         let database = |file| Arc::new(Faulty { file, disk: self.clone() }) as _;
-        let archive = |file| Arc::new(Faulty { file, disk: self.clone() }) as _;
-        DataDir::open_with(path, &Claim::default(), database, archive)
+        let history = |file| Arc::new(Faulty { file, disk: self.clone() }) as _;
+        DataDir::open_with(path, &Claim::default(), database, history)
             .map_err(|cause| cause.at(path))
     }
 

@@ -1,4 +1,4 @@
-//! The archive's access to the file system, which tests replace with one that fails.
+//! The history's access to the file system, which tests replace with one that fails.
 
 use std::fmt::Debug;
 use std::fs::{self, File};

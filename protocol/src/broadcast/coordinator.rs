@@ -12,11 +12,11 @@
 //! - To *expect* an id is to note that its message exists, so that a gap is reported if it never
 //!   arrives.
 
-use archive::Exchange;
 use catch_up::{Mark, Owed};
 use delivery::Delivery;
+use first_catch_up::FirstCatchUp;
 use gaps::Search;
-use history::History;
+use history::Exchange;
 use relay::Predecessor;
 use signals::Signals;
 
@@ -41,10 +41,10 @@ use crate::ids::set::IdRange;
 use crate::ids::{MessageId, NodeId};
 use crate::time::Monotonic;
 
-mod archive;
 mod catch_up;
 mod delivery;
 mod duplicates;
+mod first_catch_up;
 mod gaps;
 mod history;
 mod relay;
@@ -53,9 +53,9 @@ mod strategy_driver;
 mod transfer;
 mod transmit;
 
-pub use archive::{Fetched, PageJob};
 pub(crate) use catch_up::{Members, describe_discovery};
 pub(crate) use gaps::{Presence, Reachability};
+pub use history::{Fetched, PageJob};
 pub(crate) use relay::Draft;
 pub(crate) use relay::run::{RUN_MAX, Run};
 
@@ -82,7 +82,7 @@ pub(crate) struct Broadcast {
     pub(crate) catch_up: CatchUp<Mark>,
     /// Allocated while the node is catching up.
     owed: Option<Box<Owed>>,
-    pub(crate) history: History,
+    pub(crate) first_catch_up: FirstCatchUp,
     /// Allocated on first use.
     pub(crate) delivery: Option<Box<Delivery>>,
     /// Allocated on first use.
@@ -202,7 +202,7 @@ impl Broadcast {
             self.release_orphans(fx.now);
         }
         self.tick_gaps(fx, members);
-        self.tick_archive(fx, members);
+        self.tick_history(fx, members);
 
         if membership_ticked {
             // The front of a window may have been given up.

@@ -31,7 +31,7 @@ pub(crate) enum Ack {
     /// Not awaited yet, because the peer has another supplier; see `recovery::skips`.
     Skipped,
     /// Not awaited, because the copy was dropped while the peer was unreachable, or the message has
-    /// left the store's log and is only kept.
+    /// left the store's arrival queue and is only kept.
     Dropped,
     /// Not awaited: the peer has the message or cannot receive it.
     Settled,

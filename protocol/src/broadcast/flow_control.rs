@@ -95,7 +95,7 @@ impl FlowControl {
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
     fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
-        // The backlog lies in the log, which may be down to a quarter beside passed-over messages.
+        // The backlog lies in the arrival queue, which may be down to a quarter beside passed-over messages.
         let divisor = if store.is_mostly_passed_over() { 2 * LAG_DIVISOR } else { LAG_DIVISOR };
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, divisor)
     }

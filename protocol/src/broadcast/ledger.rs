@@ -13,8 +13,8 @@
 //! Held and gone ids are *known*. Two rules bound the ledger, and [`room`] applies them:
 //!
 //! 1. **A new id is never refused for lack of room.** The oldest knowledge goes instead.
-//! 2. **Ids outlive messages.** A sender with a stored message is listed and remembered, and one with an
-//!    archived message is remembered.
+//! 2. **Ids outlive messages.** A sender with a stored message is listed and remembered, and one with a
+//!    message in the history is remembered.
 //!
 //! The ledger knows nothing of payloads, peers or frames.
 //!
@@ -24,19 +24,19 @@
 use gaps::Gaps;
 use room::Room;
 
-use super::archive::Archive;
+use super::history::History;
 use crate::datagram::extension::Unsent;
 use crate::ids::by_origin::ByOrigin;
 use crate::ids::set::{Checksum, IdRange, Ids};
 use crate::ids::{Incarnation, MessageId, NodeId, Origin};
 use crate::time::Monotonic;
 
-mod archived;
 mod date;
 mod entry;
 #[cfg(test)]
 mod exhaustive;
 mod gaps;
+mod history;
 mod horizon;
 mod room;
 mod successors;
@@ -62,7 +62,7 @@ pub(crate) struct Ledger {
     pub(crate) gaps: Option<Box<Gaps>>,
     room: Option<Box<Room>>,
     /// Present if the driver keeps one.
-    pub(crate) archive: Option<Box<Archive>>,
+    pub(crate) history: Option<Box<History>>,
 }
 
 /// The result of looking up a message id.
@@ -70,7 +70,7 @@ pub(crate) struct Ledger {
 pub(crate) enum Lookup {
     /// The message is stored in this slot.
     Held(Slot),
-    /// The id is known, but the message has left the log or was refused.
+    /// The id is known, but the message has left the arrival queue or was refused.
     Gone,
     Unknown,
 }
@@ -184,7 +184,7 @@ impl Ledger {
         });
     }
 
-    /// Records that a retained value has left the log. It stays held, without a slot.
+    /// Records that a retained value has left the arrival queue. It stays held, without a slot.
     pub(crate) fn keep(&mut self, id: MessageId) {
         self.change(id.origin, |entry| entry.remove_slots(IdRange::one(id)));
     }

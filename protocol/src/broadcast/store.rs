@@ -4,14 +4,14 @@
 //! oldest are evicted (`eviction`). Their ids stay known, so that they are neither delivered again nor
 //! counted as missing, until their sender is forgotten. The store knows nothing about neighbours.
 //!
-//! Each message has an index in arrival order, its [`Slot`]. It is in one of two places: the *log* of
-//! consecutive slots, or among those that are `kept` after they have left the log.
+//! Each message has an index in arrival order, its [`Slot`]. It is in one of two places: the *arrival queue* of
+//! consecutive slots, or among those that are `kept` after they have left the queue.
 
 mod age;
+mod arrival_queue;
 mod eviction;
 mod kept;
 mod large;
-mod log;
 mod record;
 mod saved;
 mod usage;
@@ -20,11 +20,11 @@ mod waiting_room;
 
 use std::ops::Range;
 
+use arrival_queue::ArrivalQueue;
 use eviction::Stamps;
 pub(crate) use eviction::{Peers, RECENT_DIVISOR};
 use kept::{Kept, Own};
 use large::Large;
-use log::Log;
 pub(crate) use record::{AckLevel, Arrival, Record, SentCopies, in_flight_bytes};
 pub use saved::RestoreError;
 pub(crate) use usage::Usage;
@@ -56,7 +56,7 @@ const SPARE_PERIOD_MESSAGES: u64 = 1_024;
 /// All messages of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
-    pub(crate) messages: Log,
+    pub(crate) messages: ArrivalQueue,
     pub(crate) ledger: Ledger,
     large: Option<Box<Large>>,
     values: Option<Box<Values>>,
@@ -67,7 +67,7 @@ pub(crate) struct Store {
     room: Option<Box<WaitingRoom>>,
     /// Whether own messages that a peer lacks are spared. With repair off, nobody would fetch it.
     pub(crate) spares: bool,
-    /// Counts the changes that a disk needs beside those of the log.
+    /// Counts the changes that a disk needs beside those of the queue.
     pub(crate) revision: u64,
     /// The index after the last value that was stored for a second time.
     pub(crate) repeated_end: u64,
@@ -78,9 +78,9 @@ pub(crate) struct Store {
     /// The index after the last message that was restored from disk, and the time of the restore.
     pub(crate) restored_end: u64,
     pub(crate) restored_at: Wall,
-    log_bytes: usize,
-    /// The bytes of all messages that have left the log.
-    left_log_bytes: u64,
+    queue_bytes: usize,
+    /// The bytes of all messages that have left the queue.
+    left_queue_bytes: u64,
     /// The number of stored messages that are unread.
     pub(crate) unread: u64,
     /// The capacity to reserve in the next record, so that duplicates do not allocate: the most
@@ -124,9 +124,9 @@ impl Store {
 
     /// Iterates over the stored messages, from the last to arrive.
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
-        let log =
+        let queue =
             (self.messages.first..self.messages.end).rev().filter_map(|index| self.at(Slot(index)));
-        log.chain(self.kept.iter().flat_map(|kept| kept.records.values().rev()))
+        queue.chain(self.kept.iter().flat_map(|kept| kept.records.values().rev()))
     }
 
     /// Iterates over the stored messages from slot `first` on, in arrival order.
@@ -135,9 +135,9 @@ impl Store {
         first: u64,
     ) -> impl DoubleEndedIterator<Item = (Slot, &Record)> {
         let kept = self.kept.iter().flat_map(move |kept| kept.records.range(first..));
-        let log = (first.max(self.messages.first)..self.messages.end).map(Slot);
-        let log = log.filter_map(|slot| Some((slot, self.messages.get(slot)?)));
-        kept.map(|(slot, record)| (Slot(*slot), record)).chain(log)
+        let queue = (first.max(self.messages.first)..self.messages.end).map(Slot);
+        let queue = queue.filter_map(|slot| Some((slot, self.messages.get(slot)?)));
+        kept.map(|(slot, record)| (Slot(*slot), record)).chain(queue)
     }
 
     /// Like [`Store::records_from`], without the messages that outlast eviction.
@@ -155,7 +155,7 @@ impl Store {
 
     /// Returns their bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.log_bytes + self.kept.as_ref().map_or(0, |kept| kept.passed_over_bytes)
+        self.queue_bytes + self.kept.as_ref().map_or(0, |kept| kept.passed_over_bytes)
     }
 
     /// Makes [`Store::in_flight`] scan all messages again, because a link that flow control
@@ -220,7 +220,7 @@ impl Store {
         // store, and scale by the ratio of the stored bytes with paths to those without.
         let stored_without_paths = (self.inserted_bytes - self.evicted_bytes).max(1);
         let since_without_paths = self.inserted_bytes - mark.bytes_before;
-        let scaled = u128::from(since_without_paths) * self.log_bytes as u128;
+        let scaled = u128::from(since_without_paths) * self.queue_bytes as u128;
         let bytes = u64::try_from(scaled / u128::from(stored_without_paths)).unwrap_or(u64::MAX);
         (self.messages.end - mark.first, bytes)
     }
@@ -243,7 +243,7 @@ impl Store {
         Mark { bytes_before: mark.bytes_before + self.large_bytes_from(mark.first), ..mark }
     }
 
-    /// Looks up a message in the log. A kept message is no longer relayed,
+    /// Looks up a message in the queue. A kept message is no longer relayed,
     /// so it counts as gone here; [`Store::slot`] finds it too. Slots are never reused, so a stale
     /// slot cannot refer to another message.
     pub(crate) fn find(&self, id: MessageId) -> Lookup {
@@ -283,7 +283,7 @@ impl Store {
         self.at(self.slot(id)?)
     }
 
-    /// Modifies a message in the log and updates the byte count.
+    /// Modifies a message in the queue and updates the byte count.
     pub(crate) fn update<T>(
         &mut self,
         id: MessageId,
@@ -302,7 +302,7 @@ impl Store {
         let before = record.bytes();
         let result = change(record);
         let after = record.bytes();
-        self.log_bytes = self.log_bytes - before + after;
+        self.queue_bytes = self.queue_bytes - before + after;
         // Reserve as much in the next record as the paths of this one needed.
         let spare = record.later_paths_bytes().min(SPARE_BYTES_MAX);
         self.spare_bytes_seen = self.spare_bytes_seen.max(spare);
@@ -329,7 +329,7 @@ impl Store {
             debug_assert!(!self.held().contains(id), "a message is stored once");
 
             let record = Record::new(&arrival, sent_copies, self.spare_bytes);
-            self.log_bytes += record.bytes();
+            self.queue_bytes += record.bytes();
             self.inserted_bytes += record.in_flight_bytes();
             self.unread += 1;
             if record.is_own() {
@@ -378,7 +378,10 @@ impl Store {
 
     /// Returns all that has ever arrived.
     pub(crate) fn arrived(&self) -> Usage {
-        Usage { messages: self.messages.end, bytes: self.left_log_bytes + self.log_bytes as u64 }
+        Usage {
+            messages: self.messages.end,
+            bytes: self.left_queue_bytes + self.queue_bytes as u64,
+        }
     }
 
     /// Records an unknown message without storing it, so that later copies are ignored, and reports
@@ -519,7 +522,7 @@ mod tests {
         assert_eq!((store.known().iter().count(), store.held().iter().count()), (1, 1));
     }
 
-    /// A retained value whose turn to be evicted has come is no longer in the log, but stays
+    /// A retained value whose turn to be evicted has come is no longer in the queue, but stays
     /// stored.
     #[test]
     fn kept_value_leaves_the_slot_list() {

@@ -22,7 +22,7 @@ use crate::time::{Monotonic, Wall};
 /// higher ones.
 pub(crate) const FEATURES: u64 = 0x3ff;
 /// The further bit of a node that answers [`Extension::WantHistory`].
-pub(crate) const KEEPS_ARCHIVE: u64 = 1 << 10;
+pub(crate) const KEEPS_HISTORY: u64 = 1 << 10;
 
 /// The maximum number of nodes on a route, including both ends.
 pub(crate) const ROUTE_NODES_MAX: usize = 32;

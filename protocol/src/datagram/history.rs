@@ -1,4 +1,4 @@
-//! The wire format by which one archive fetches from another.
+//! The wire format by which one history fetches from another.
 //!
 //! A [`WantHistory`] opens a *stream* of numbered *pages*, and its repetitions acknowledge them. A page
 //! travels in chunks like a large message, under an id that no message has. So it shares the link's
@@ -44,7 +44,7 @@ impl WantHistory {
     }
 }
 
-/// What an archive has.
+/// What a history has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Catalogue {
     /// Oldest first, each with whether the node also holds it in memory.

@@ -72,7 +72,7 @@ impl Node {
     /// then, a [retained value](Node::send_retained) that it sets may lose to an older one.
     #[must_use]
     pub fn knows_stamps(&self) -> bool {
-        self.broadcast.history.knows_stamps
+        self.broadcast.first_catch_up.knows_stamps
     }
 
     /// Says what the node is waiting for, as a phrase that follows "it is", or returns `None` if it
@@ -173,7 +173,7 @@ impl Node {
     /// Whether a node that took itself for the whole cluster has learned of others.
     fn is_no_longer_alone(&self) -> bool {
         let Self { fx, membership, broadcast, .. } = self;
-        broadcast.history.was_alone
+        broadcast.first_catch_up.was_alone
             && broadcast.catch_up.is_done()
             && (broadcast.links.alive().next().is_some() || membership.is_cut_off(fx))
     }
@@ -199,7 +199,7 @@ impl Node {
         let discovery = membership.discovery_time(fx);
         let memory = discovery.max(timing.summary_interval_max * MEMORY_HEARTBEATS);
         // A node that was alone has waited already.
-        let discovery = discovery * u32::from(!broadcast.history.was_alone);
+        let discovery = discovery * u32::from(!broadcast.first_catch_up.was_alone);
         Reach::Linked(Times { discovery, memory })
     }
 

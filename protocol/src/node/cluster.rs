@@ -43,7 +43,7 @@ impl Node {
         if !had_seeds && self.membership.has_seeds() {
             // What the node took for the whole cluster may not be.
             self.broadcast.catch_up.restart();
-            self.broadcast.history = Default::default();
+            self.broadcast.first_catch_up = Default::default();
         }
     }
 

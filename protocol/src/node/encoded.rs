@@ -4,7 +4,7 @@
 //! saves the node an allocation per message, and reading them by hand takes a fraction of the time.
 
 use crate::broadcast::Broadcast;
-use crate::broadcast::archive::{LoadError, Saved, Segments};
+use crate::broadcast::history::{LoadError, Saved, Segments};
 use crate::datagram::codec::{
     self, put_bytes, put_id, put_u16, put_u64, take_bytes, take_u32, take_u64,
 };

@@ -1,9 +1,9 @@
 //! The node's interface for a driver that keeps messages on disk.
 //!
-//! The store is a log: each message has an index in the order of arrival. A driver saves the
+//! The store is a queue: each message has an index in the order of arrival. A driver saves the
 //! messages in that order and at its own pace. Whenever it deletes saved messages, it must also
 //! save the result of [`Node::save_evicted`], so that their ids stay known, and the
-//! [messages that outlast the log](Node::retained_indexes), unless they are among the saved ones.
+//! [messages that outlast the arrival queue](Node::retained_indexes), unless they are among the saved ones.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::ids::MessageId;
 use crate::time::{Monotonic, Now};
 
 impl Node {
-    /// Returns the indexes of the log of stored messages. Both ends only grow. Some earlier messages
+    /// Returns the indexes of the queue of stored messages. Both ends only grow. Some earlier messages
     /// are [still stored](Node::retained_indexes).
     #[must_use]
     pub fn stored(&self) -> Range<u64> {
@@ -53,12 +53,12 @@ impl Node {
         self.fx.counters.senders_held_for_disk > 0
     }
 
-    /// Returns when the oldest message of the log from `index` on arrived. Not a stable API.
+    /// Returns when the oldest message of the arrival queue from `index` on arrived. Not a stable API.
     #[doc(hidden)]
     #[must_use]
     pub fn oldest_arrival_from(&self, index: u64) -> Option<Monotonic> {
-        let log = &self.broadcast.store.messages;
-        Some(log.get(Slot(index.max(log.first)))?.arrived)
+        let queue = &self.broadcast.store.messages;
+        Some(queue.get(Slot(index.max(queue.first)))?.arrived)
     }
 
     /// Returns the index of a stored message.

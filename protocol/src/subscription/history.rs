@@ -1,11 +1,11 @@
-//! Continues a subscription from the node's [archive](crate::broadcast::archive).
+//! Continues a subscription from the node's [history](crate::broadcast::history).
 //!
 //! While any sender's next message is only on disk, the subscription *replays* all senders from there,
 //! which keeps them in stamp order. The driver runs the replay apart from the node. Only the cursor
 //! says how far it has got, so the subscription moves between disk and memory without a repeat or a skip.
 //!
 //! A subscription that begins without a cursor gets gaps for what the node has evicted by then, as it
-//! would without an archive. That gives its consumer a position for each of those senders.
+//! would without a history. That gives its consumer a position for each of those senders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,8 +16,8 @@ use super::{
     content,
 };
 use crate::broadcast::Broadcast;
-use crate::broadcast::archive::{
-    Archive, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken,
+use crate::broadcast::history::{
+    History, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken,
 };
 use crate::broadcast::ledger::Moment;
 use crate::broadcast::store::{Record, Store};
@@ -30,26 +30,26 @@ const SCANNED_BYTES_MAX: usize = 4 << 20;
 /// How many earlier starts are examined for one message.
 const STARTS_MAX: usize = 16;
 
-/// What only the subscriptions of a node with an archive have.
+/// What only the subscriptions of a node with a history have.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct Replayer {
     began: Wall,
     /// For a subscription without a cursor: when it began, and what the node held then.
     first_read: Option<(Moment, IdSet)>,
     /// The senders that wait for a sought message, or for another sender.
     waiting: BTreeSet<Origin>,
-    /// The archive's version when they were last examined; `None` if the cursor has moved since.
+    /// The history's version when they were last examined; `None` if the cursor has moved since.
     examined_at: Option<u64>,
-    /// The archived messages that a replay has stopped at, each with its predecessor until that is read.
+    /// The saved messages that a replay has stopped at, each with its predecessor until that is read.
     successors: BTreeMap<MessageId, Option<MessageId>>,
     replay: Option<Replay>,
     age_max: Option<Duration>,
     losses: Vec<Loss>,
 }
 
-impl History {
+impl Replayer {
     pub(super) fn new(now: Now, store: &Store, has_cursor: bool) -> Option<Box<Self>> {
-        store.ledger.archive.as_ref()?;
+        store.ledger.history.as_ref()?;
         let began = Moment::before(now.monotonic, Duration::ZERO);
         let first_read = (!has_cursor).then(|| (began, store.held().iter().collect()));
         Some(Box::new(Self { began: now.wall, first_read, ..Self::default() }))
@@ -73,29 +73,29 @@ impl Subscription {
     #[doc(hidden)]
     #[must_use]
     pub fn is_replaying(&self) -> bool {
-        self.history.as_ref().is_some_and(|history| history.replay.is_some())
+        self.replayer.as_ref().is_some_and(|replayer| replayer.replay.is_some())
     }
 
     /// Frees the memory that a replay keeps between batches. Not a stable API.
     #[doc(hidden)]
     pub fn free_blocks(&mut self) {
-        self.history.iter_mut().flat_map(|it| &mut it.replay).for_each(Replay::free_blocks);
+        self.replayer.iter_mut().flat_map(|it| &mut it.replay).for_each(Replay::free_blocks);
     }
 
-    pub(crate) fn take_archive_losses(&mut self) -> Vec<Loss> {
-        self.history.as_mut().map(|it| std::mem::take(&mut it.losses)).unwrap_or_default()
+    pub(crate) fn take_history_losses(&mut self) -> Vec<Loss> {
+        self.replayer.as_mut().map(|it| std::mem::take(&mut it.losses)).unwrap_or_default()
     }
 
     /// Makes the waiting senders pending again, if their wait may have ended.
     pub(super) fn examine_waiting(&mut self, store: &Store) {
-        let (Some(history), Some(archive)) = (&mut self.history, &store.ledger.archive) else {
+        let (Some(replayer), Some(history)) = (&mut self.replayer, &store.ledger.history) else {
             return;
         };
-        if history.examined_at.replace(archive.version) == Some(archive.version) {
+        if replayer.examined_at.replace(history.version) == Some(history.version) {
             return;
         }
 
-        history.successors.retain(|id, predecessor| {
+        replayer.successors.retain(|id, predecessor| {
             predecessor.take_if(|last| {
                 let highest = store.ledger.entry(last.origin).map_or(0, |entry| entry.highest);
                 let known = MessageId { sequence: last.sequence.min(highest), ..*last };
@@ -103,10 +103,10 @@ impl Subscription {
             });
             !self.cursor.has_passed(*id)
         });
-        self.pending.append(&mut history.waiting);
+        self.pending.append(&mut replayer.waiting);
     }
 
-    /// Decides about a message that is not held. Without an archive, the next thing would be `gap`.
+    /// Decides about a message that is not held. Without a history, the next thing would be `gap`.
     pub(super) fn next_in_history(
         &self,
         now: Now,
@@ -117,18 +117,18 @@ impl Subscription {
         let gap_up_to = |end: u64| {
             gap.map(|last| Next::Gap { first: id, last: last.min(end) }).ok_or(Wait::Message)
         };
-        let (Some(_), Some(archive)) = (&self.history, &store.ledger.archive) else {
+        let (Some(_), Some(history)) = (&self.replayer, &store.ledger.history) else {
             return gap_up_to(u64::MAX);
         };
         if let Some(last) = self.last_left_out(now, store, id) {
             return gap_up_to(last);
         }
 
-        if archive.archived.ids().contains(id) {
-            let has_to_wait = self.follows_archived(id);
-            return if has_to_wait { Err(Wait::History) } else { Ok(Next::Archived { first: id }) };
+        if history.on_disk.ids().contains(id) {
+            let has_to_wait = self.follows_replayed(id);
+            return if has_to_wait { Err(Wait::History) } else { Ok(Next::OnDisk { first: id }) };
         }
-        match archive.abandoned.ids().common_with(IdRange::starting_at(id)).next() {
+        match history.abandoned.ids().common_with(IdRange::starting_at(id)).next() {
             Some(ids) if ids.first == id.sequence => gap_up_to(ids.first + ids.more),
             _ => Err(if gap.is_some() { Wait::History } else { Wait::Message }),
         }
@@ -136,7 +136,7 @@ impl Subscription {
 
     /// Returns the last of the messages from `id` on that a subscription without a cursor leaves to history.
     pub(super) fn last_left_out(&self, now: Now, store: &Store, id: MessageId) -> Option<u64> {
-        let (began, held) = self.history.as_ref()?.first_read.as_ref()?;
+        let (began, held) = self.replayer.as_ref()?.first_read.as_ref()?;
         if let Some(next) = held.ids().common_with(IdRange::starting_at(id)).next() {
             return (next.first > id.sequence).then(|| next.first - 1);
         }
@@ -150,14 +150,14 @@ impl Subscription {
 
     /// Whether a replay has stopped at this message, for a predecessor that is still unread.
     #[inline]
-    pub(super) fn follows_archived(&self, id: MessageId) -> bool {
-        self.history.as_ref().is_some_and(|it| it.successors.get(&id).is_some_and(Option::is_some))
+    pub(super) fn follows_replayed(&self, id: MessageId) -> bool {
+        self.replayer.as_ref().is_some_and(|it| it.successors.get(&id).is_some_and(Option::is_some))
     }
 
     /// Whether a stored message follows one of an earlier start that waits for the history.
     #[inline]
     pub(super) fn follows_sought(&self, store: &Store, record: &Record) -> bool {
-        let Some(history) = &self.history else { return false };
+        let Some(replayer) = &self.replayer else { return false };
         let next_of = |origin| {
             let read = self.cursor.get(origin).map_or(0, |position| position.id.sequence);
             MessageId { origin, sequence: read.saturating_add(1) }
@@ -165,8 +165,8 @@ impl Subscription {
         let waits = |last: MessageId| {
             let next = next_of(last.origin);
             let unread = IdRange::spanning(last.origin, next.sequence, last.sequence);
-            history.waiting.contains(&last.origin)
-                || self.follows_archived(next)
+            replayer.waiting.contains(&last.origin)
+                || self.follows_replayed(next)
                 || store
                     .ledger
                     .sought(last.origin)
@@ -179,17 +179,17 @@ impl Subscription {
     }
 
     /// Begins a replay of the pending senders.
-    pub(super) fn begin_replay(&mut self, broadcast: &Broadcast, archive: &Archive) {
+    pub(super) fn begin_replay(&mut self, broadcast: &Broadcast, history: &History) {
         let lead = |origin: &Origin| {
             let read = self.cursor.get(*origin).map_or(0, |position| position.id.sequence);
             let next = MessageId { origin: *origin, sequence: read.checked_add(1)? };
-            archive.lead(IdRange::starting_at(next))
+            history.lead(IdRange::starting_at(next))
         };
         let replay = Replay::new(self.pending.iter().filter_map(lead).collect());
 
-        if let Some(history) = &mut self.history {
-            history.replay = Some(replay);
-            history.age_max = broadcast.retention_age();
+        if let Some(replayer) = &mut self.replayer {
+            replayer.replay = Some(replay);
+            replayer.age_max = broadcast.retention_age();
         }
     }
 
@@ -203,15 +203,15 @@ impl Subscription {
         on_message: impl FnMut(&Saved<'_>, bool),
     ) -> Result<Batch, LoadError> {
         let mut batch = Batch::default();
-        let Some(mut history) = self.history.take() else { return Ok(batch) };
+        let Some(mut replayer) = self.replayer.take() else { return Ok(batch) };
         let mut result = Ok(());
 
         // As in `advance`, positions that are left over come before any new item.
-        if let Some(mut replay) = history.replay.take_if(|_| self.skipped.positions().len() == 0) {
-            let expiry = history.age_max.map_or(Wall(0), |age| now - age);
+        if let Some(mut replay) = replayer.replay.take_if(|_| self.skipped.positions().len() == 0) {
+            let expiry = replayer.age_max.map_or(Wall(0), |age| now - age);
             let mut sink = BatchSink {
                 subscription: self,
-                history: &mut history,
+                replayer: &mut replayer,
                 on_message,
                 progress: None,
                 bytes_max: fill_bytes.max(BATCH_BYTES),
@@ -226,12 +226,12 @@ impl Subscription {
                 result = Ok(());
             }
 
-            history.on_cursor_moved();
-            history.losses.append(&mut replay.losses);
-            history.replay = Some(replay).filter(|replay| !replay.has_ended());
+            replayer.on_cursor_moved();
+            replayer.losses.append(&mut replay.losses);
+            replayer.replay = Some(replay).filter(|replay| !replay.has_ended());
         }
 
-        self.history = Some(history);
+        self.replayer = Some(replayer);
         result?;
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         Ok(batch)
@@ -241,7 +241,7 @@ impl Subscription {
 /// Fills one batch from a replay.
 struct BatchSink<'a, F> {
     subscription: &'a mut Subscription,
-    history: &'a mut History,
+    replayer: &'a mut Replayer,
     on_message: F,
     /// The position of the sender that was read last, which is not in the cursor yet.
     progress: Option<Progress>,
@@ -275,7 +275,7 @@ impl<F> BatchSink<'_, F> {
 
         let has_to_wait = last.origin.incarnation < id.origin.incarnation
             && !self.subscription.cursor.has_passed(last);
-        has_to_wait && self.history.successors.entry(id).or_insert(Some(last)).is_some()
+        has_to_wait && self.replayer.successors.entry(id).or_insert(Some(last)).is_some()
     }
 }
 
@@ -307,7 +307,7 @@ impl<F: FnMut(&Saved<'_>, bool)> Sink for BatchSink<'_, F> {
         if self.subscription.wants(message) {
             self.messages += 1;
             self.bytes += content(message).1.len();
-            (self.on_message)(message, message.born() < self.history.began);
+            (self.on_message)(message, message.born() < self.replayer.began);
             self.set_progress(Progress::Yielded(position));
         } else {
             self.set_progress(Progress::Skipped(position));

@@ -118,22 +118,22 @@ impl Losses {
             }
             (Since::FirstBatch(began, wall, version), Some(sender)) => {
                 let is_new = store.last_sent_before(began, now, last).is_none()
-                    && !is_dated_by_archive(now, store, last, began, wall);
-                // A full archive drops its oldest messages all the time, also those that it has just fetched.
-                let was_missed = was_here && !follows_value && store.ledger.archive.is_none();
+                    && !is_dated_by_history(now, store, last, began, wall);
+                // A full history drops its oldest messages all the time, also those that it has just fetched.
+                let was_missed = was_here && !follows_value && store.ledger.history.is_none();
                 sender.version > version && (is_new || was_missed)
             }
         }
     }
 }
 
-/// Whether the archive has a later message that was sent before `began`. While a gap waits for other
-/// archives, the store evicts those that could date it.
+/// Whether the history has a later message that was sent before `began`. While a gap waits for other
+/// histories, the store evicts those that could date it.
 ///
-/// The archive's times are on the wall clock, which may have jumped since. Comparing with `wall` guards
+/// The history's times are on the wall clock, which may have jumped since. Comparing with `wall` guards
 /// against a jump forward, and comparing the age against one backward.
-fn is_dated_by_archive(now: Now, store: &Store, id: MessageId, began: Moment, wall: Wall) -> bool {
-    let run = store.ledger.archive.as_ref().and_then(|archive| archive.run_from(id));
+fn is_dated_by_history(now: Now, store: &Store, id: MessageId, began: Moment, wall: Wall) -> bool {
+    let run = store.ledger.history.as_ref().and_then(|history| history.run_from(id));
     run.filter(|run| run.ids.first >= id.sequence).is_some_and(|run| {
         // A cut run still has the time of a message that it has lost.
         let sent_at = if run.is_cut { run.newest } else { run.oldest };

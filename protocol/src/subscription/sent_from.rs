@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::broadcast::archive::{Run, Saved};
+use crate::broadcast::history::{Run, Saved};
 use crate::broadcast::store::Store;
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
@@ -48,20 +48,20 @@ impl SentFrom {
 
         evicted
             .max(held)
-            .max(self.last_archived_before(store, id))
+            .max(self.last_on_disk_before(store, id))
             .filter(|last| *last >= id.sequence)
     }
 
-    fn last_archived_before(self, store: &Store, id: MessageId) -> Option<u64> {
-        let archive = store.ledger.archive.as_deref()?;
-        let by_run = archive.run_from(id).and_then(|run| match self.follows_run(run) {
+    fn last_on_disk_before(self, store: &Store, id: MessageId) -> Option<u64> {
+        let history = store.ledger.history.as_deref()?;
+        let by_run = history.run_from(id).and_then(|run| match self.follows_run(run) {
             true => run.ids.last(),
             false if run.is_cut => None,
             false => self.follows(Wall(run.first_stamp), run.oldest).then(|| run.ids.first - 1),
         });
 
-        let is_old = archive.abandoned_by.get(&id.origin).is_some_and(|time| *time < self.0);
-        let abandoned = archive.abandoned.ids().common_with(IdRange::starting_at(id)).next();
+        let is_old = history.abandoned_by.get(&id.origin).is_some_and(|time| *time < self.0);
+        let abandoned = history.abandoned.ids().common_with(IdRange::starting_at(id)).next();
         by_run.max(abandoned.filter(|_| is_old).and_then(|ids| ids.last()))
     }
 }

@@ -1,9 +1,9 @@
 //! Tests of retained values and of connectivity events.
 //!
 //! A topic's *value* is its retained message with the highest *stamp*, or logical time. A *marker*
-//! is the message that clears a value. Ordinary messages are evicted from the *log*, oldest first,
-//! while a value stays stored after it has left the log. The tests send "noise" to push values out
-//! of the log. A sender allows 16 MiB of values and `id_ranges_max / 10` topics; a receiver allows
+//! is the message that clears a value. Ordinary messages are evicted from the *arrival queue*, oldest first,
+//! while a value stays stored after it has left the arrival queue. The tests send "noise" to push values out
+//! of the arrival queue. A sender allows 16 MiB of values and `id_ranges_max / 10` topics; a receiver allows
 //! four times as much.
 //!
 //! A node is *cut off* while it may be missing messages. It is *caught up* once it has compared ids
@@ -645,7 +645,7 @@ fn only_a_whole_new_listing_ends_the_comparison() {
 }
 
 /// Node 2 receives a value, but its acknowledgements are lost until the value has left node 1's
-/// log. Node 1 must still learn later that a peer has it.
+/// arrival queue. Node 1 must still learn later that a peer has it.
 #[test]
 fn kept_value_is_confirmed_by_a_peer() {
     let mut network = TestNetwork::with(2, &[(1, 2)], |it| it.limits_mut().messages_max = 16);

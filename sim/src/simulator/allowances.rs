@@ -276,7 +276,7 @@ impl Simulation {
         let sent = &self.checker.sent;
 
         // On disk, the messages behind a hole fill the room until the first of them is dropped.
-        let dropped = member.archive.as_ref().and_then(|it| it.dropped.range(last..).next());
+        let dropped = member.history.as_ref().and_then(|it| it.dropped.range(last..).next());
         if dropped.is_some_and(|id| id.origin == last.origin) {
             return self.allowances.grant(Allowance::OlderThanHistory, true);
         }

@@ -16,9 +16,9 @@ use std::time::Duration;
 use gossip_protocol::{Event, Incarnation, Item, MessageId, Node, NodeId, Now, Topic};
 
 use super::allowances::Allowance;
-use super::archive::{Archive, History};
 use super::disk::Disk;
 use super::drain::Drain;
+use super::history::{History, HistorySettings};
 use super::holders::Holders;
 use super::invariants::Sent;
 use super::member::Member;
@@ -57,7 +57,7 @@ pub struct Application {
     pub save_interval: Option<Duration>,
     /// Makes the node durable from its next start on, with a history. Not a stable API.
     #[doc(hidden)]
-    pub history: Option<History>,
+    pub history: Option<HistorySettings>,
     /// The virtual time during which its disk is restored from a backup at every start. The backup
     /// is taken just before the first of these starts.
     pub restores_backup: Range<Duration>,
@@ -179,7 +179,7 @@ impl Simulation {
     pub fn replace_disk(&mut self, node: u32) {
         let index = node as usize - 1;
         assert!(!self.members[index].is_alive(), "node {node} is running");
-        self.members[index].archive = None;
+        self.members[index].history = None;
         self.applications.iter_mut().for_each(|all| all.of(index).disk = Disk::default());
     }
 
@@ -303,9 +303,9 @@ impl Simulation {
         if has_own_number {
             node.restore_members(&running.disk.members);
         }
-        if let Some(history) = running.behaviour.history {
-            member.archive.get_or_insert_with(|| Box::new(Archive::new(history)));
-            node.keep_archive();
+        if let Some(settings) = running.behaviour.history {
+            member.history.get_or_insert_with(|| Box::new(History::new(settings)));
+            node.keep_history();
         }
         if running.disk.is_used() && has_own_number {
             if let Err(error) = running.disk.restore(node, now) {
@@ -313,8 +313,8 @@ impl Simulation {
             }
             running.subscriber.latest_seen = self.checker.restored(self.at, member);
         }
-        if let Some((archive, node)) = member.archive.as_mut().zip(member.node.as_mut()) {
-            archive.on_start(node, now);
+        if let Some((history, node)) = member.history.as_mut().zip(member.node.as_mut()) {
+            history.on_start(node, now);
         }
     }
 
@@ -438,7 +438,7 @@ impl Simulation {
         {
             disk.save(node, time);
         }
-        let is_durable = behaviour.save_interval.is_some() || member.archive.is_some();
+        let is_durable = behaviour.save_interval.is_some() || member.history.is_some();
         if is_audit && is_durable && member.number == member.id {
             disk.members = node.save_members();
         }
@@ -518,7 +518,7 @@ impl Simulation {
             sent: &self.checker.sent,
             tally: &self.allowances,
             may_forget,
-            archive: member.archive.as_deref(),
+            history: member.history.as_deref(),
         };
         subscriber.read(node, time, member.now(time), reading, on_item)?;
 
@@ -549,7 +549,7 @@ impl Simulation {
         for (id, peer) in evicted.iter().flat_map(|id| neighbours.iter().map(move |it| (*id, *it)))
         {
             if !observed.has_ever_stored(peer, id)
-                && !peer.archive.as_ref().is_some_and(|archive| archive.ever.contains(&id))
+                && !peer.history.as_ref().is_some_and(|history| history.ever.contains(&id))
                 && !self.may_refuse(peer, id)
                 && !self.may_evict_only_copy(member, id)
             {
@@ -581,8 +581,8 @@ impl Simulation {
             running.disk.members = node.save_members();
         }
         let member = &mut self.members[index];
-        if let Some((archive, node)) = member.archive.as_mut().zip(member.node.as_mut()) {
-            archive.on_stop(self.at, node, &mut running.disk, is_graceful);
+        if let Some((history, node)) = member.history.as_mut().zip(member.node.as_mut()) {
+            history.on_stop(self.at, node, &mut running.disk, is_graceful);
         }
         running.unconfirmed.clear();
         running.peers_seen.clear();

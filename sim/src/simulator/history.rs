@@ -1,170 +1,279 @@
-//! The invariants of nodes that keep a history: no gap that a reachable archive could fill, no wait for a
-//! message that none has, and no archive that claims to be whole while it is not.
+//! The simulated history of a node: segments in memory, behind a slow disk.
+//!
+//! A write takes the disk's latency, and a crash loses it or leaves it unreported. Only a few blocks can be
+//! loaded in that time.
 
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gossip_protocol::{Gap, MessageId, NodeId};
+use gossip_protocol::history::{Block, Fetched, LoadError, PageJob, Run, Runs, Segments, unpack};
+use gossip_protocol::{MessageId, Node, Now};
 
-use super::allowances::Allowance;
-use super::archive::Archive;
-use super::member::{Life, Member};
-use super::subscriber::Subscriber;
-use super::{Simulation, nanos};
+use super::disk::Disk;
+use super::nanos;
 
-/// An archive is reachable once a path to it has worked for this long, in which two members find each other.
-const REACHABLE_AFTER: Duration = Duration::from_secs(10);
-/// How long an archive must have had a message. It may itself have been fetching when it was asked.
-const HELD_FOR: Duration = Duration::from_secs(2);
-/// What a message takes in an archive besides its payload, at most.
-const OVERHEAD_BYTES: usize = 100;
+/// A segment is full at this fraction of the history's limit.
+const SEGMENTS: usize = 10;
+const LOADS_PER_LATENCY: u32 = 8;
 
-impl Simulation {
-    /// Makes a block of a node's history unreadable. `choice` selects it.
-    #[doc(hidden)]
-    pub fn damage_history(&mut self, node: u32, choice: usize) {
-        self.members[node as usize - 1]
-            .archive
-            .iter_mut()
-            .for_each(|it| it.damage(self.at, choice));
-    }
+/// A node's history on disk; see [`Application::history`](super::Application::history). Not a stable API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HistorySettings {
+    /// The size above which the oldest segments are dropped.
+    pub bytes_max: usize,
+    /// The time that a write or a few loads take.
+    pub latency: Duration,
+}
 
-    /// Makes a node's next write of fetched messages fail.
-    #[doc(hidden)]
-    pub fn fail_history_write(&mut self, node: u32) {
-        self.members[node as usize - 1]
-            .archive
-            .iter_mut()
-            .for_each(|it| it.fails_fetched_write = true);
-    }
+#[derive(Debug, Default)]
+struct Segment {
+    is_fetched: bool,
+    /// The packed messages of each write. A damaged block is empty.
+    blocks: Vec<Vec<u8>>,
+    index: Runs,
+    bytes: usize,
+}
 
-    /// Makes a node send no history to others for this long, although it answers them.
-    #[doc(hidden)]
-    pub fn stall_history(&mut self, node: u32, time: Duration) {
-        let until = self.at + nanos(time);
-        self.members[node as usize - 1].archive.iter_mut().for_each(|it| it.stalls_until = until);
-    }
+#[derive(Debug)]
+struct Write {
+    ends_at: u64,
+    /// The node's store when the write began.
+    disk: Disk,
+    end: u64,
+    messages: Vec<u8>,
+    fetched: Vec<u8>,
+}
 
-    /// Describes a node that has not got the history of all others, or does not know that it has.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn partial_history(&self) -> Option<String> {
-        self.alive().find_map(|member| {
-            let (node, archive) = member.node.as_ref().zip(member.archive.as_ref())?;
-            if node.statistics().get("is_history_whole") != Some(1) {
-                return Some(format!("the history of node {} is not whole", member.id));
-            }
+#[derive(Debug)]
+pub(super) struct History {
+    pub(super) settings: HistorySettings,
+    segments: BTreeMap<u64, Segment>,
+    last_segment: u64,
+    /// The index after the last message from the store, and the store's revision then.
+    end: u64,
+    revision: u64,
+    write: Option<Write>,
+    jobs: Vec<PageJob>,
+    /// The loads that are left until `ready_at`.
+    loads: Cell<u32>,
+    ready_at: u64,
+    /// Whether the next write of fetched messages fails.
+    pub(super) fails_fetched_write: bool,
+    /// Until when it loads no page for other nodes.
+    pub(super) stalls_until: u64,
+    /// Since when it has had each message that can be read.
+    pub(super) since: BTreeMap<MessageId, u64>,
+    /// All messages that it has had, and those that it has dropped.
+    pub(super) ever: BTreeSet<MessageId>,
+    pub(super) dropped: BTreeSet<MessageId>,
+}
 
-            let is_lacking = |id: &&MessageId| !archive.ever.contains(id) && !node.holds(**id);
-            let mut lacking = self.checker.sent.keys().filter(is_lacking);
-            let (id, holder) = lacking.find_map(|id| Some((id, self.archived_at(member, *id)?)))?;
-            Some(format!("the history of node {} lacks {id}, which node {holder} has", member.id))
-        })
-    }
-
-    /// Records since when each member with an archive has been able to reach each other one.
-    pub(super) fn observe_archives(&mut self) {
-        let with_archives =
-            || self.members.iter().filter(|it| it.archive.is_some()).map(|it| it.id);
-        let pairs = with_archives().flat_map(|a| with_archives().map(move |b| (a, b)));
-        let known = &self.checker.observed.reachable_since;
-        let working = pairs.filter(|(a, b)| a != b && self.path_works(*a, *b));
-        self.checker.observed.reachable_since =
-            working.map(|pair| (pair, known.get(&pair).copied().unwrap_or(self.at))).collect();
-    }
-
-    /// Finds a reachable archive from which a member with one of its own should get a message.
-    pub(super) fn archived_at(&self, member: &Member, id: MessageId) -> Option<NodeId> {
-        let own = member.archive.as_ref()?;
-        let has_lasted =
-            |since: Option<&u64>, time| since.is_some_and(|it| it + nanos(time) <= self.at);
-        let supplies = |other: &&Member| {
-            let reachable_since = self.checker.observed.reachable_since.get(&(member.id, other.id));
-            other.archive.as_ref().is_some_and(|it| has_lasted(it.since.get(&id), HELD_FOR))
-                && has_lasted(reachable_since, REACHABLE_AFTER)
-                && self.path_works(member.id, other.id)
-        };
-
-        let holder = self.members.iter().find(supplies)?;
-        let is_too_old =
-            self.allowances.grant(Allowance::OlderThanHistory, self.would_drop(own, id));
-        (!is_too_old).then_some(holder.id)
-    }
-
-    /// Whether an archive has dropped this message or a later one, or the later ones would fill it.
-    fn would_drop(&self, archive: &Archive, id: MessageId) -> bool {
-        let sent = &self.checker.sent;
-        let later = sent.values().filter(|other| other.at >= sent[&id].at);
-        archive.dropped.range(id..).next().is_some_and(|it| it.origin == id.origin)
-            || later.map(|it| it.bytes + OVERHEAD_BYTES).sum::<usize>()
-                > archive.settings.bytes_max * 4 / 5
-    }
-
-    /// Checks a gap that the subscriber of a member with an archive has read.
-    pub(super) fn check_read_with_history(
-        &self,
-        member: &Member,
-        archive: &Archive,
-        subscriber: &Subscriber,
-        gap: &Gap,
-    ) -> Result<(), String> {
-        let observed = &self.checker.observed;
-        for (&id, sent) in self.checker.sent.range(gap.first..=gap.last) {
-            let is_left_out = subscriber.is_from_beginning && sent.at <= subscriber.subscribed_at;
-            if self.allowances.grant(Allowance::LeftToHistory, is_left_out) {
-                continue;
-            }
-
-            let has_had = archive.ever.contains(&id) || observed.has_ever_stored(member, id);
-            let error = match self.archived_at(member, id) {
-                _ if archive.since.contains_key(&id) => format!("its history has {id}"),
-                Some(holder) => format!("the history of node {holder} has {id}"),
-                None if has_had || observed.given_up_at(member, id).is_some() => continue,
-                None if self.may_refuse(member, id) => continue,
-                None => format!("has not given up {id}"),
-            };
-            return Err(format!("read a gap of {gap}, but {error}"));
+impl History {
+    pub(super) fn new(settings: HistorySettings) -> Self {
+        Self {
+            settings,
+            segments: BTreeMap::new(),
+            last_segment: 0,
+            end: 0,
+            revision: 0,
+            write: None,
+            jobs: Vec::new(),
+            loads: Cell::new(LOADS_PER_LATENCY),
+            ready_at: 0,
+            fails_fetched_write: false,
+            stalls_until: 0,
+            since: BTreeMap::new(),
+            ever: BTreeSet::new(),
+            dropped: BTreeSet::new(),
         }
-        Ok(())
     }
 
-    /// Whether a member with an archive may still get a message from there, or from another one.
-    pub(super) fn may_await_history(&self, member: &Member, id: MessageId) -> bool {
-        let may_supply = |other: &Member| {
-            let is_unknown = other.life != Life::Waiting && !self.path_works(member.id, other.id);
-            is_unknown
-                || other.archive.as_ref().is_some_and(|archive| archive.since.contains_key(&id))
-        };
-        let is_catching_up =
-            member.node.as_ref().is_some_and(|node| node.catch_up_wait().is_some());
-        member.archive.is_some() && (is_catching_up || self.members.iter().any(may_supply))
+    /// When its node has to run next.
+    pub(super) fn due(&self) -> Option<u64> {
+        let is_loading = self.loads.get() < LOADS_PER_LATENCY || !self.jobs.is_empty();
+        self.write
+            .iter()
+            .map(|write| write.ends_at)
+            .chain(is_loading.then_some(self.ready_at))
+            .min()
+    }
+
+    /// Makes the node run again soon, as after a load.
+    pub(super) fn wake(&self) {
+        self.loads.update(|loads| loads.min(LOADS_PER_LATENCY - 1));
+    }
+
+    /// Tells a node that has just been restored what its history has.
+    pub(super) fn on_start(&mut self, node: &mut Node, now: Now) {
+        for (number, segment) in &self.segments {
+            node.on_history_gained(now, segment.index.moved_to(*number), false);
+        }
+        self.report(node);
+    }
+
+    /// Ends the write in progress if it is half done, and loses it otherwise. A graceful stop saves all.
+    pub(super) fn on_stop(&mut self, at: u64, node: &mut Node, disk: &mut Disk, is_graceful: bool) {
+        self.jobs.clear();
+        let half = nanos(self.settings.latency) / 2;
+        if let Some(write) = self.write.take().filter(|it| is_graceful || it.ends_at <= at + half) {
+            self.apply(at, write, disk, |_, _| ());
+        }
+        if is_graceful {
+            let write = self.begin_write(at, node, disk);
+            self.apply(at, write, disk, |_, _| ());
+        }
+    }
+
+    /// Does what a driver's storage threads do.
+    pub(super) fn drive(&mut self, at: u64, now: Now, node: &mut Node, disk: &mut Disk) {
+        if let Some(write) = self.write.take_if(|write| write.ends_at <= at) {
+            if !write.fetched.is_empty() && std::mem::take(&mut self.fails_fetched_write) {
+                node.report_storage(Err("the disk has failed".into()));
+                self.report(node);
+                self.write = Some(self.begin_write(at, node, disk));
+                return;
+            }
+
+            node.report_storage(Ok(()));
+            self.apply(at, write, disk, |runs, is_fetched| {
+                node.on_history_gained(now, runs, is_fetched)
+            });
+            self.trim(at, node);
+            self.report(node);
+        }
+        let has_news = node.stored().end > self.end || node.store_revision() != self.revision;
+        if self.write.is_none() && (has_news || node.has_fetched()) {
+            let mut write = self.begin_write(at, node, disk);
+            write.fetched = Fetched::pack(node.take_fetched(now));
+            self.write = Some(write);
+        }
+
+        if self.ready_at <= at {
+            self.loads.set(LOADS_PER_LATENCY);
+            self.ready_at = at + nanos(self.settings.latency);
+            for mut job in std::mem::take(&mut self.jobs) {
+                // A page that is cut short is continued by the next.
+                let _ = job.run(self);
+                node.on_page_job(now, job);
+            }
+        }
+        if self.stalls_until <= at {
+            self.jobs.extend(std::iter::from_fn(|| node.next_page_job()));
+        }
+    }
+
+    fn report(&self, node: &mut Node) {
+        node.report_history_size(self.bytes() as u64, self.settings.bytes_max as u64);
+        node.on_write_ended(self.end);
+    }
+
+    fn bytes(&self) -> usize {
+        self.segments.values().map(|segment| segment.bytes).sum()
+    }
+
+    fn begin_write(&mut self, at: u64, node: &mut Node, disk: &Disk) -> Write {
+        let mut messages = Vec::new();
+        let first = self.end.max(node.stored().start);
+        let end = node.pack_messages(first, usize::MAX, usize::MAX, &mut messages);
+        let mut disk = disk.clone();
+        disk.save(node, at);
+
+        self.revision = node.store_revision();
+        Write {
+            ends_at: at + nanos(self.settings.latency),
+            disk,
+            end,
+            messages,
+            fetched: Vec::new(),
+        }
+    }
+
+    fn apply(
+        &mut self,
+        at: u64,
+        write: Write,
+        disk: &mut Disk,
+        mut on_runs: impl FnMut(Vec<Run>, bool),
+    ) {
+        let members = std::mem::take(&mut disk.members);
+        *disk = write.disk;
+        disk.members = members;
+        self.end = write.end;
+
+        let segment_bytes = self.settings.bytes_max / SEGMENTS;
+        for (mut packed, is_fetched) in [(&write.messages[..], false), (&write.fetched, true)] {
+            while let Some(last) =
+                unpack(packed).take_while(|it| it.start < segment_bytes / 4).last()
+            {
+                let block;
+                (block, packed) = packed.split_at(last.end);
+                on_runs(self.append(at, block, is_fetched), is_fetched);
+            }
+        }
+    }
+
+    fn append(&mut self, at: u64, block: &[u8], is_fetched: bool) -> Vec<Run> {
+        let open = self.segments.iter().rev().find(|(_, it)| it.is_fetched == is_fetched);
+        let open = open.filter(|(_, segment)| segment.bytes < self.settings.bytes_max / SEGMENTS);
+        let number = open.map_or(self.last_segment + 1, |(number, _)| *number);
+        self.last_segment = self.last_segment.max(number);
+
+        let runs = Runs::of(block);
+        let segment =
+            self.segments.entry(number).or_insert(Segment { is_fetched, ..Segment::default() });
+        segment.index.extend(runs.moved_to(segment.blocks.len() as u64));
+        segment.blocks.push(block.to_vec());
+        segment.bytes += block.len();
+
+        for id in runs.iter().flat_map(Run::ids) {
+            self.since.entry(id).or_insert(at);
+            self.ever.insert(id);
+        }
+        runs.moved_to(number).collect()
+    }
+
+    /// Drops segments in the order of a real history.
+    fn trim(&mut self, at: u64, node: &mut Node) {
+        while self.bytes() > self.settings.bytes_max {
+            let from_store = self.segments.iter().find(|(_, segment)| !segment.is_fetched);
+            let candidates = self.segments.iter().filter(|(_, it)| it.is_fetched).chain(from_store);
+            let oldest =
+                candidates.min_by_key(|(_, it)| it.index.iter().map(|run| run.last_stamp).max());
+            let Some((&number, segment)) = oldest else { break };
+
+            self.dropped.extend(segment.index.iter().flat_map(Run::ids));
+            self.segments.remove(&number);
+            node.on_segment_dropped(number);
+            self.recount(at);
+        }
+    }
+
+    /// Makes a block unreadable. `choice` selects it.
+    pub(super) fn damage(&mut self, at: u64, choice: usize) {
+        let mut blocks = Vec::from_iter(self.segments.values_mut().flat_map(|it| &mut it.blocks));
+        if let Some(index) = choice.checked_rem(blocks.len()) {
+            blocks[index].clear();
+            self.recount(at);
+        }
+    }
+
+    fn recount(&mut self, at: u64) {
+        let blocks = self.segments.values().flat_map(|segment| &segment.blocks);
+        let ids =
+            blocks.flat_map(|block| Vec::from_iter(Runs::of(block).iter().flat_map(Run::ids)));
+        self.since = ids.map(|id| (id, self.since.get(&id).copied().unwrap_or(at))).collect();
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::simulator::{Action, Application, History, Options};
-    use crate::topology::{self, Kind};
+impl Segments for History {
+    fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError> {
+        Ok(self.segments.get(&segment).ok_or(LoadError::Dropped)?.index.find(id))
+    }
 
-    /// Judges a gap that node 2 might report, since a correct node reports no wrong one.
-    #[test]
-    fn objects_to_a_gap_that_a_reachable_archive_could_fill() {
-        let graph = topology::build(Kind::Line, 2, 1).unwrap().0;
-        let mut simulation = Simulation::waiting(Options::new(&graph, 1));
-        let history = Some(History { bytes_max: 10_000, latency: Duration::from_millis(1) });
-        for node in [1, 2] {
-            simulation.set_application(node, Application { history, ..Application::default() });
-            simulation.start(node);
-        }
-
-        let id = simulation.send(1, "a message", 1).unwrap();
-        simulation.run_for(HELD_FOR).unwrap();
-        let mut judge = |action| {
-            simulation.act(&action);
-            simulation.run_for(REACHABLE_AFTER).unwrap();
-            simulation.archived_at(&simulation.members[1], id)
-        };
-        assert_eq!(judge(Action::Heal), Some(NodeId(1)));
-        assert_eq!(judge(Action::Partition(vec![(2, 2)])), None);
+    fn load(&self, segment: u64, block: u64) -> Result<Block, LoadError> {
+        let bytes = &self.segments.get(&segment).ok_or(LoadError::Dropped)?.blocks[block as usize];
+        self.loads.set(self.loads.get().checked_sub(1).ok_or(LoadError::Unavailable)?);
+        Ok(Block::new(bytes.clone(), std::slice::from_ref(&(0..bytes.len()))))
     }
 }

@@ -10,7 +10,7 @@ use gossip_protocol::{
 use rand::Rng;
 use rand::rngs::Xoshiro256PlusPlus;
 
-use super::archive::Archive;
+use super::history::History;
 
 /// The wall-clock time at which a simulation starts, 2026-01-01, in nanoseconds since the Unix
 /// epoch.
@@ -49,7 +49,7 @@ pub(super) struct Member {
     /// The last node that died here, as it was then.
     pub(super) dead: Option<Box<Node>>,
     /// Its history on disk, if it keeps one.
-    pub(super) archive: Option<Box<Archive>>,
+    pub(super) history: Option<Box<History>>,
     /// The fault injector for its outgoing datagrams; `None` if it has never had a rule.
     pub(super) faults: Option<Box<Faults>>,
     /// The node number that it runs under. This is `id`, unless the scenario simulates a duplicate
@@ -100,7 +100,7 @@ impl Member {
             life: Life::Waiting,
             node: None,
             dead: None,
-            archive: None,
+            history: None,
             faults: None,
             number: id,
             incarnation: 0,
@@ -144,7 +144,7 @@ impl Member {
         let delayed_datagram_due = self.faults.as_ref().and_then(|faults| faults.deadline());
         let deadline = Monotonic::earliest([self.node.as_ref()?.deadline(), delayed_datagram_due]);
         let deadline = deadline.map(|deadline| deadline.0.saturating_sub(self.clock_offset_ns));
-        deadline.into_iter().chain(self.archive.as_ref().and_then(|archive| archive.due())).min()
+        deadline.into_iter().chain(self.history.as_ref().and_then(|history| history.due())).min()
     }
 
     /// Sets the fault rules for its outgoing datagrams.

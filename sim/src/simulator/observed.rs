@@ -23,7 +23,7 @@ pub(super) struct Observed {
     pub(super) restored_after_jump_at: Option<u64>,
     /// The members whose wall clocks have jumped forward.
     pub(super) jumped: BTreeSet<NodeId>,
-    /// Since when the path between two members with archives has worked.
+    /// Since when the path between two members with histories has worked.
     pub(super) reachable_since: BTreeMap<(NodeId, NodeId), u64>,
     /// When the latest message was sent.
     last_sent_at: u64,

@@ -62,7 +62,7 @@ impl Simulation {
             return;
         }
 
-        self.observe_archives();
+        self.observe_histories();
         let mut outages = std::mem::take(&mut self.checker.outages);
         outages.left.retain(|node, _| self.member(*node).is_some_and(|it| it.life == Life::Left));
         for gone in self.members.iter().filter(|member| member.life == Life::Left) {

@@ -93,9 +93,9 @@ impl Simulation {
                         .is_some_and(|peer| peer.holds(*id) && peer.options().relaying)
             };
             let is_lacking = |id: &MessageId| {
-                let is_archived = member.archive.as_ref().is_some_and(|it| it.ever.contains(id));
+                let is_in_history = member.history.as_ref().is_some_and(|it| it.ever.contains(id));
                 let may_be_restored =
-                    is_archived || (has_disk && observed.has_ever_stored(member, *id));
+                    is_in_history || (has_disk && observed.has_ever_stored(member, *id));
                 observed.stored_at(member, *id).is_none()
                     && !may_be_restored
                     && (self.is_refused_last_write(member, *id) || !self.may_refuse(member, *id))

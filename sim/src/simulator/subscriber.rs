@@ -16,8 +16,8 @@ use gossip_protocol::{
 };
 
 use super::allowances::{self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, STALL_MIN, Tally};
-use super::archive::Archive;
 use super::bounds::{Bound, Miss};
+use super::history::History;
 use super::invariants::{Sent, Stamp, ValueEffect};
 use super::member::Member;
 use super::observed::GRACE;
@@ -40,7 +40,7 @@ pub(super) struct Reading<'a> {
     pub(super) tally: &'a Tally,
     /// Whether the node may have forgotten senders.
     pub(super) may_forget: bool,
-    pub(super) archive: Option<&'a Archive>,
+    pub(super) history: Option<&'a History>,
 }
 
 /// The consumer of one subscription. It outlives the node.
@@ -309,11 +309,11 @@ impl Subscriber {
                 subscription
             });
 
-            let batch = match reading.archive {
-                Some(archive) if subscription.is_replaying() => {
-                    archive.wake();
+            let batch = match reading.history {
+                Some(history) if subscription.is_replaying() => {
+                    history.wake();
                     let copy = |_, payload: &[u8]| payload.to_vec();
-                    let Ok(batch) = subscription.replay(now.wall, archive, copy) else {
+                    let Ok(batch) = subscription.replay(now.wall, history, copy) else {
                         return Ok(());
                     };
                     self.has_replayed = !subscription.is_replaying();

@@ -44,7 +44,7 @@ impl Simulation {
 
         let error = if waited < gap_timeout(member) && !is_costly() {
             format!("gave up {id} after at most {waited:?}")
-        } else if let Some(holder) = self.archived_at(member, id) {
+        } else if let Some(holder) = self.history_holder(member, id) {
             format!("gave up {id}, which the history of node {holder} has")
         } else if let Some(holder) = self.separated_holder(member, id).filter(|_| !is_costly()) {
             format!("gave up {id}, although its holder, node {holder}, was unreachable")
@@ -74,8 +74,8 @@ impl Simulation {
         subscriber: &Subscriber,
         gap: &Gap,
     ) -> Result<(), String> {
-        if let Some(archive) = &member.archive {
-            return self.check_read_with_history(member, archive, subscriber, gap);
+        if let Some(history) = &member.history {
+            return self.check_read_with_history(member, history, subscriber, gap);
         }
 
         for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {

@@ -257,7 +257,7 @@ impl Session<'_> {
             names::HIGHEST_STAMP => Fields::of(&node.inspect(Node::highest_stamp)?),
             names::FOLLOW_OPTIONS => {
                 self.follow_options = arguments(fields)?;
-                let has_history = node.inspect(Node::has_archive)?;
+                let has_history = node.inspect(Node::has_history)?;
                 Fields::of(&FollowSupport { has_history, reads_by_time: true, measures_lag: true })
             }
             names::FOLLOWERS => {

@@ -1,4 +1,4 @@
-//! Keeps the node's knowledge of its archive in step with the disk, and decides when that needs upkeep.
+//! Keeps the node's knowledge of its history in step with the disk, and decides when that needs upkeep.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::storage::{Changes, Upkeep};
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct HistoryUpkeep {
     /// When a write is due, to drop segments.
     pub(super) upkeep_at: Option<Monotonic>,
     /// See [`Changes::blocked_until`].
     blocked_until: Option<u64>,
     has_too_many_senders: bool,
-    /// Whether the archive has messages of a node that was replaced.
+    /// Whether the history has messages of a node that was replaced.
     pub(super) is_outdated: bool,
 }
 
-impl History {
+impl HistoryUpkeep {
     pub(super) fn upkeep(&self, now: Now, node: &Node) -> Upkeep {
         let excess_segments =
             if self.is_outdated { usize::MAX } else { self.has_too_many_senders.into() };
@@ -39,17 +39,17 @@ impl History {
             at.since(now.wall).clamp(SLOW_INTERVAL, EXPIRY_CHECK_INTERVAL)
         };
         self.upkeep_at = changes.expires_at.map(|at| now.monotonic + wait(at));
-        if !node.has_archive() {
+        if !node.has_history() {
             return;
         }
 
-        node.on_archived(now, changes.runs, false);
-        node.on_archived(now, changes.fetched_runs, true);
+        node.on_history_gained(now, changes.runs, false);
+        node.on_history_gained(now, changes.fetched_runs, true);
         changes.dropped.iter().for_each(|segment| node.on_segment_dropped(*segment));
-        node.report_archive_size(changes.bytes, changes.bytes_max);
+        node.report_history_size(changes.bytes, changes.bytes_max);
         node.on_write_ended(changes.end);
 
-        self.has_too_many_senders = node.has_too_many_archived_senders();
+        self.has_too_many_senders = node.has_too_many_history_senders();
         if self.has_too_many_senders && self.blocked_until.is_none() {
             self.upkeep_at = Some(now.monotonic + SLOW_INTERVAL);
         }

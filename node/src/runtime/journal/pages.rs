@@ -5,12 +5,12 @@ use std::sync::Weak;
 use std::thread;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use gossip_protocol::archive::PageJob;
+use gossip_protocol::history::PageJob;
 use gossip_protocol::{Node, Now};
 
 use crate::runtime::command_queue::CommandQueue;
 use crate::runtime::readers::pause_for_disk;
-use crate::storage::ArchiveReader;
+use crate::storage::HistoryReader;
 
 /// The node has at most one job for each member that it serves, which bounds the channels.
 #[derive(Debug)]
@@ -21,12 +21,12 @@ pub(super) struct Pages {
 
 impl Pages {
     /// The thread ends when the result is dropped.
-    pub(super) fn spawn(archive: ArchiveReader, queue: Weak<CommandQueue>) -> io::Result<Self> {
+    pub(super) fn spawn(history: HistoryReader, queue: Weak<CommandQueue>) -> io::Result<Self> {
         let (jobs, to_load) = unbounded::<PageJob>();
         let (done, loaded) = unbounded();
         let run = move || {
             for mut job in to_load {
-                if job.run(&archive).is_err() {
+                if job.run(&history).is_err() {
                     pause_for_disk();
                 }
                 if done.send(job).is_ok()

@@ -5,7 +5,7 @@ use std::sync::Weak;
 use std::thread::{self, JoinHandle};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use gossip_protocol::archive::Fetched;
+use gossip_protocol::history::Fetched;
 
 use crate::runtime::command_queue::CommandQueue;
 use crate::storage::{Batch, Changes, DataDir, StorageError};

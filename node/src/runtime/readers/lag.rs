@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use gossip_protocol::archive::FollowerLag;
+use gossip_protocol::history::FollowerLag;
 use gossip_protocol::{Node, Now, Subscription, Topic, Wall};
 use serde::{Deserialize, Serialize};
 

@@ -1,20 +1,20 @@
-//! Reads a subscription from the node's archive, on any thread but the loop's.
+//! Reads a subscription from the node's history, on any thread but the loop's.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use gossip_protocol::archive::Segments;
+use gossip_protocol::history::Segments;
 
 use super::{FURTHER_BATCHES_MAX, ItemFormat, Loan, SERVED_BYTES_MAX};
 use crate::payload_pool::SharedPayloads;
 use crate::raw_batch::RawBatch;
 use crate::runtime::clock::Clock;
 
-/// A node's archive.
-pub(crate) type Archive = Arc<dyn Segments + Send + Sync>;
+/// A node's history.
+pub(crate) type History = Arc<dyn Segments + Send + Sync>;
 
-/// Waits before another attempt to read the archive, which lacked memory or a file descriptor.
+/// Waits before another attempt to read the history, which lacked memory or a file descriptor.
 pub(crate) fn pause_for_disk() {
     thread::park_timeout(Duration::from_millis(50));
 }
@@ -22,7 +22,7 @@ pub(crate) fn pause_for_disk() {
 /// What a replay needs besides its subscription.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    pub(super) archive: Archive,
+    pub(super) history: History,
     pub(super) clock: Clock,
 }
 
@@ -51,16 +51,16 @@ impl Loan {
     }
 
     fn replay_batch(&mut self, disk: &Disk) -> RawBatch {
-        let (now, archive) = (disk.clock.now().wall, &*disk.archive);
+        let (now, history) = (disk.clock.now().wall, &*disk.history);
         let mut shared = SharedPayloads::new();
         let read = match (self.format, &self.pool) {
-            (ItemFormat::Encoded, _) => self.subscription.replay_encoded(now, archive),
+            (ItemFormat::Encoded, _) => self.subscription.replay_encoded(now, history),
             (ItemFormat::Plain, pool) => {
                 let copy = |stamp, payload: &[u8]| match pool {
                     Some(pool) => pool.copy(|_| false, stamp, payload, &mut shared),
                     None => payload.to_vec(),
                 };
-                self.subscription.replay(now, archive, copy).map(|batch| (Vec::new(), batch))
+                self.subscription.replay(now, history, copy).map(|batch| (Vec::new(), batch))
             }
         };
 

@@ -57,7 +57,7 @@ impl Broadcast {
         self.links.expects_more = self.catch_up.attempt().is_some_and(|it| it.is_new(fx.now));
 
         if !self.catch_up.is_done() {
-            self.update_history(fx);
+            self.update_first_catch_up(fx);
             self.owed = owed;
             self.send_owed(fx, members);
             return Vec::new();
@@ -66,10 +66,10 @@ impl Broadcast {
         if self.refusal().is_some() {
             self.catch_up = CatchUp::Refusing;
         }
-        self.history.knows_stamps = true;
-        self.history.was_alone = self.links.alive().next().is_none();
-        if !self.history.was_alone {
-            self.history.end.get_or_insert(self.store.messages.end);
+        self.first_catch_up.knows_stamps = true;
+        self.first_catch_up.was_alone = self.links.alive().next().is_none();
+        if !self.first_catch_up.was_alone {
+            self.first_catch_up.end.get_or_insert(self.store.messages.end);
         }
 
         let answers = owed.map(|owed| owed.answers).unwrap_or_default();
@@ -245,7 +245,7 @@ impl Broadcast {
             return false;
         }
 
-        if self.catch_up.is_done() && !self.history.was_alone {
+        if self.catch_up.is_done() && !self.first_catch_up.was_alone {
             self.vouch(fx, from, frame.began);
             return is_neighbour;
         }
@@ -266,7 +266,7 @@ impl Broadcast {
         let attempt = self.catch_up.attempt_mut().filter(|attempt| attempt.began == frame.began);
         let Some(attempt) = attempt else { return };
         attempt.on_lead(fx.now);
-        self.history.knows_stamps = true;
+        self.first_catch_up.knows_stamps = true;
         self.stamps.observe(fx.now, frame.stamp);
         if is_neighbour {
             attempt.on_claim(fx.now, from, true);

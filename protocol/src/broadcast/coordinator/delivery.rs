@@ -147,7 +147,7 @@ impl Broadcast {
             let stamp = self.store.restore_value(fx.config.node, fx.now, index, bytes.as_ref())?;
             self.stamps.observe(fx.now, stamp.time);
         }
-        // Values may have been appended to the log, so move the end of its restored part.
+        // Values may have been appended to the arrival queue, so move the end of its restored part.
         self.store.restored_end = self.store.messages.end;
         self.store.finish_restore(fx.now);
         self.store.refill_room(fx.now, &fx.config.limits, &mut fx.counters);

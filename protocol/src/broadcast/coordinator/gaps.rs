@@ -20,7 +20,7 @@
 //! | Silence does not count while an answer may be in a queue | `search.rs` |
 //! | Nor does it while the node is suspended, or is cut off | `search.rs` |
 //! | The gap waits while a member that may hold the message is unreachable, and then for one more search | `partition_wait.rs` |
-//! | On a node with an archive, it then waits until no other archive has the message | `ledger/archived.rs`, `coordinator/archive/round.rs` |
+//! | On a node with a history, it then waits until no other history has the message | `ledger/history.rs`, `coordinator/history/round.rs` |
 //!
 //! **What makes it shorter**
 //!

@@ -22,7 +22,7 @@
 use std::time::Duration;
 
 use super::Broadcast;
-use super::archive::Exchange;
+use super::history::Exchange;
 use crate::broadcast::downloads::{Download, Downloads, Revealed};
 use crate::broadcast::recovery::replies::send_lacks;
 use crate::broadcast::store::Store;

@@ -85,12 +85,12 @@ impl Entry {
         held.get(held.partition_point(|(_, last)| *last <= complete)).map(|(first, _)| *first)
     }
 
-    /// Returns the slot of a message in the log.
+    /// Returns the slot of a message in the arrival queue.
     pub(super) fn slot(&self, sequence: u64) -> Option<Slot> {
         self.search(sequence).ok().map(|index| Slot(self.slots[index].1))
     }
 
-    /// Iterates over the sequence numbers and slots of the messages in the log, from `first` on.
+    /// Iterates over the sequence numbers and slots of the messages in the arrival queue, from `first` on.
     pub(crate) fn slots_from(&self, first: u64) -> impl Iterator<Item = (u64, Slot)> {
         let (Ok(index) | Err(index)) = self.search(first);
         self.slots.range(index..).map(|(sequence, slot)| (*sequence, Slot(*slot)))

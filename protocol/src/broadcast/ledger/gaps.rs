@@ -306,7 +306,7 @@ impl Ledger {
 
     /// Gives up all that holds a message back, also among its sender's predecessors.
     pub(crate) fn give_up_before(&mut self, id: MessageId) {
-        self.archive.iter_mut().for_each(|archive| archive.has_given_up_early = true);
+        self.history.iter_mut().for_each(|history| history.has_given_up_early = true);
         let mut ids = vec![id];
         while let Some(id) = ids.pop() {
             let waits = self.successors_of(id.origin).take_while(|(successor, _)| *successor <= id);
@@ -327,8 +327,8 @@ impl Ledger {
     /// not restored yet. If it never reached the disk, it can still be fetched.
     pub(crate) fn restore_given_up(&mut self) {
         let mut saved = std::mem::take(&mut self.gaps.get_or_insert_default().saved);
-        if let Some(archive) = self.archive.as_mut().filter(|_| !saved.is_empty()) {
-            archive.has_given_up_early = true;
+        if let Some(history) = self.history.as_mut().filter(|_| !saved.is_empty()) {
+            history.has_given_up_early = true;
         }
         saved.sort_unstable_by_key(IdRange::first_id);
         saved.retain(|ids| {

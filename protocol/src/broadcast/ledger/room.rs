@@ -41,12 +41,12 @@ pub(super) struct Room {
 impl Ledger {
     /// Returns the most senders, and the most holes, that the ledger keeps.
     ///
-    /// This is `limit`, unless the stored or archived messages have very many senders. A peer may evict a
+    /// This is `limit`, unless the messages in memory or on disk have very many senders. A peer may evict a
     /// message a whole store later than this node. With 2.5 times their number, they fit in either
     /// half of the ledger, with some idle senders beside them.
     pub(crate) fn capacity(&self, limit: usize) -> usize {
-        let archived = self.archive.as_ref().map_or(0, |archive| archive.archived.senders());
-        limit.max(self.storing.max(archived) * 5 / 2)
+        let on_disk = self.history.as_ref().map_or(0, |history| history.on_disk.senders());
+        limit.max(self.storing.max(on_disk) * 5 / 2)
     }
 
     /// Returns whether senders and holes are within the capacity.
@@ -70,7 +70,7 @@ impl Ledger {
         }
 
         let idle = self.entries().filter(|(origin, entry)| entry.is_idle() && *origin != me);
-        let idle = idle.filter(|(origin, _)| !self.is_archived_sender(*origin));
+        let idle = idle.filter(|(origin, _)| !self.has_history_of(*origin));
         let mut idle: Vec<_> = idle.map(|(origin, entry)| (entry.version, origin)).collect();
         let unlisted = lowest(&mut idle, len - capacity.div_ceil(2));
         let version = unlisted.iter().map(|(version, _)| *version).max().unwrap_or(0);
@@ -91,7 +91,7 @@ impl Ledger {
     pub(super) fn forget(&mut self, origin: Origin) {
         self.give_up(origin, u64::MAX);
         self.abandon(IdRange::starting_at(MessageId { origin, sequence: 1 }), Wall(0));
-        self.archive.iter_mut().for_each(|archive| archive.forget(origin));
+        self.history.iter_mut().for_each(|history| history.forget(origin));
         let Some(entry) = self.entries.remove(origin) else { return };
         self.holes -= entry.holes();
         self.gaps.iter_mut().for_each(|gaps| _ = gaps.successors.dates.remove(&origin));

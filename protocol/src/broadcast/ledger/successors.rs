@@ -77,7 +77,7 @@ impl Ledger {
     /// Returns a number that changes whenever a sender may have become readable without a new message.
     pub(crate) fn ended_waits(&self) -> u64 {
         let successors = self.gaps.as_ref().map_or(0, |gaps| gaps.successors.ended);
-        self.gap_count() + successors + self.archive.as_ref().map_or(0, |archive| archive.version)
+        self.gap_count() + successors + self.history.as_ref().map_or(0, |history| history.version)
     }
 
     /// Ends the waits for a sender that has just changed, and in turn those for its successors.

@@ -160,7 +160,7 @@ impl Replies {
                     let form = Form::for_repair(fx, channel, &rumor);
 
                     if let Some(frame) = form::encode(fx, store, slot, form, is_repair) {
-                        // The record is in the log, or else kept as the retained value of a topic.
+                        // The record is in the arrival queue, or else kept as the retained value of a topic.
                         let has_payload = form.has_payload();
                         let count_repair = |it: &mut Record| {
                             it.repairs_sent = it.repairs_sent.saturating_add(1);

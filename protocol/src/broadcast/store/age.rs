@@ -97,9 +97,9 @@ impl Store {
         self.release_while(is_expired);
         self.expire_held_back(now, age_max);
 
-        // The log and the passed-over messages each expire from their oldest end.
-        let mut log = self.messages.first..self.messages.end;
-        let first_young = log.find(|index| !is_expired(self, Slot(*index)));
+        // The queue and the passed-over messages each expire from their oldest end.
+        let mut queue = self.messages.first..self.messages.end;
+        let first_young = queue.find(|index| !is_expired(self, Slot(*index)));
         self.expired_before = self.expired_before.max(first_young.unwrap_or(self.messages.end));
 
         let passed_over = self.kept.iter().flat_map(|kept| &kept.passed_over);

@@ -1,8 +1,8 @@
 //! Which message a full store evicts.
 //!
-//! **Messages leave the log in arrival order, but none is evicted while more than a quarter of the
+//! **Messages leave the queue in arrival order, but none is evicted while more than a quarter of the
 //! retention is older.** Such a message is *passed over*: it is [kept](super::kept), still counts
-//! against the limits, and goes once its stamp is the lowest in line. The log retains the
+//! against the limits, and goes once its stamp is the lowest in line. The queue retains the
 //! latest quarter of arrivals, so a late message has time to be relayed and read.
 //!
 //! For example, with room for 8, stamps arrive as 20, 1, 2, ..., 8. Then 20 is passed over and 1 is
@@ -15,7 +15,7 @@
 
 use std::collections::VecDeque;
 
-use super::log::Log;
+use super::arrival_queue::ArrivalQueue;
 use super::{Date, Record, Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::set::{Checksum, IdRange};
@@ -27,7 +27,7 @@ pub(crate) const RECENT_DIVISOR: u64 = 4;
 /// A [`Block`] takes at most this fraction of the retention, or has one message.
 const BLOCK_DIVISOR: u64 = 64;
 
-/// Finds the lowest quarter of the log's stamps without an index of all messages. Each message counts
+/// Finds the lowest quarter of the queue's stamps without an index of all messages. Each message counts
 /// with the lowest stamp in its block, so an error can only cause one more to be passed over.
 #[derive(Debug, Default)]
 pub(super) struct Stamps {
@@ -36,7 +36,7 @@ pub(super) struct Stamps {
     quartile: Option<u64>,
 }
 
-/// Consecutive messages of the log, up to the index `end`.
+/// Consecutive messages of the queue, up to the index `end`.
 #[derive(Clone, Copy, Debug)]
 struct Block {
     end: u64,
@@ -55,9 +55,9 @@ impl Block {
 }
 
 impl Stamps {
-    /// Returns a stamp below which the log has at most a quarter of the retention.
-    fn quartile(&mut self, log: &Log, limits: &Limits) -> u64 {
-        self.follow(log, limits);
+    /// Returns a stamp below which the queue has at most a quarter of the retention.
+    fn quartile(&mut self, queue: &ArrivalQueue, limits: &Limits) -> u64 {
+        self.follow(queue, limits);
         *self.quartile.get_or_insert_with(|| {
             let mut blocks = Vec::from(self.blocks.clone());
             blocks.sort_unstable_by_key(|block| block.lowest_stamp);
@@ -70,14 +70,14 @@ impl Stamps {
         })
     }
 
-    /// Drops the blocks that have left the log, and adds its new messages.
-    fn follow(&mut self, log: &Log, limits: &Limits) {
-        while self.blocks.pop_front_if(|block| block.end <= log.first).is_some() {
+    /// Drops the blocks that have left the queue, and adds its new messages.
+    fn follow(&mut self, queue: &ArrivalQueue, limits: &Limits) {
+        while self.blocks.pop_front_if(|block| block.end <= queue.first).is_some() {
             self.quartile = None;
         }
-        let next = self.blocks.back().map_or(log.first, |block| block.end);
+        let next = self.blocks.back().map_or(queue.first, |block| block.end);
         let block_max = Usage::fraction(limits, BLOCK_DIVISOR);
-        for (end, record) in (next + 1..).zip(log.iter_from(Slot(next))) {
+        for (end, record) in (next + 1..).zip(queue.iter_from(Slot(next))) {
             let new = Block { end, usage: Usage::of(record), lowest_stamp: record.stamp() };
             match self.blocks.back_mut() {
                 Some(last) if !last.plus(new).usage.exceeds(block_max) => *last = last.plus(new),
@@ -93,7 +93,7 @@ pub(crate) trait Peers {
     /// Whether a neighbour may still have to fetch a message.
     fn may_lack(&self, record: &Record) -> bool;
 
-    /// A message has left the log. It `stays` if neighbours can go on fetching it.
+    /// A message has left the queue. It `stays` if neighbours can go on fetching it.
     fn on_left_log(&mut self, record: &Record, stays: bool);
 }
 
@@ -141,7 +141,7 @@ impl Store {
                     self.end_wait(now, id);
                 }
                 if needs_room {
-                    // The room is saved, and this move may leave the log as it is.
+                    // The room is saved, and this move may leave the queue as it is.
                     self.revision += u64::from(!is_in_log);
                     self.enter_room(now, slot, limits, counters);
                 } else if is_deferred {
@@ -195,14 +195,14 @@ impl Store {
             self.ledger.evict(ids, last);
         }
 
-        // What has left the log counts as acknowledged, because nothing waits for it.
+        // What has left the queue counts as acknowledged, because nothing waits for it.
         if self.acknowledged_before < self.messages.first {
             self.acknowledged_before = self.messages.first;
             self.acknowledged_bytes = self.evicted_bytes;
         }
     }
 
-    /// Applies the rule. The slot is the first in the log, the oldest in line or one in the waiting room.
+    /// Applies the rule. The slot is the first in the queue, the oldest in line or one in the waiting room.
     fn next_step(
         &mut self,
         now: Monotonic,
@@ -247,16 +247,16 @@ impl Store {
         Some((Slot(slot), Step::Evict))
     }
 
-    /// Whether the log has only the latest arrival, or fits a quarter.
+    /// Whether the queue has only the latest arrival, or fits a quarter.
     fn is_log_short(&self, limits: &Limits) -> bool {
-        let log = Usage::new(self.messages.len(), self.log_bytes);
-        log.messages <= 1 || !log.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
+        let queue = Usage::new(self.messages.len(), self.queue_bytes);
+        queue.messages <= 1 || !queue.exceeds(Usage::fraction(limits, RECENT_DIVISOR))
     }
 
     fn pop_log(&mut self) -> Option<Record> {
         let record = self.messages.pop_first()?;
-        self.log_bytes -= record.bytes();
-        self.left_log_bytes += record.bytes() as u64;
+        self.queue_bytes -= record.bytes();
+        self.left_queue_bytes += record.bytes() as u64;
         self.evicted_bytes += record.in_flight_bytes();
         self.trim_large_offsets();
         Some(record)

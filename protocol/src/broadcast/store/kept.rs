@@ -1,6 +1,6 @@
 //! The messages that stay stored after their turn to be evicted.
 //!
-//! A *kept* message has left the log. It is no longer relayed, but keeps its slot, so repair and
+//! A *kept* message has left the queue. It is no longer relayed, but keeps its slot, so repair and
 //! subscriptions still find it. It is in one of three states:
 //!
 //! - It was [passed over](super::eviction), and still counts against the limits.
@@ -69,7 +69,7 @@ impl Own {
 }
 
 impl Store {
-    /// Keeps a message that has left the log, but is not to be evicted yet.
+    /// Keeps a message that has left the queue, but is not to be evicted yet.
     pub(super) fn pass_over(&mut self, slot: Slot, mut record: Record) {
         record.copies.stop_awaiting();
         let kept = self.kept.get_or_insert_default();
@@ -78,10 +78,11 @@ impl Store {
         kept.records.insert(slot.0, record);
     }
 
-    /// Whether more of the retention has been passed over than is in the log.
+    /// Whether more of the retention has been passed over than is in the queue.
     pub(crate) fn is_mostly_passed_over(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| {
-            kept.passed_over.len() > self.messages.len() || kept.passed_over_bytes > self.log_bytes
+            kept.passed_over.len() > self.messages.len()
+                || kept.passed_over_bytes > self.queue_bytes
         })
     }
 
@@ -204,7 +205,7 @@ impl Store {
         self.kept.get_or_insert_default().spared_from = slot.0 + 1;
     }
 
-    /// Iterates over the slots of the kept messages, and of the retained values in the log.
+    /// Iterates over the slots of the kept messages, and of the retained values in the queue.
     pub(crate) fn lasting_slots(&self) -> impl Iterator<Item = Slot> {
         let kept = self.kept.iter().flat_map(|kept| kept.records.keys());
         kept.map(|slot| Slot(*slot)).chain(self.value_slots(self.messages.first))

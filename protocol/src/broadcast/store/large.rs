@@ -71,7 +71,7 @@ impl Store {
 
     /// Adds a newly stored message to `offsets` if it is large.
     pub(super) fn track_large(&mut self, slot: Slot, rumor: &Rumor<'_>) {
-        // `offsets` covers only the log. A retained value restored from disk may have an older
+        // `offsets` covers only the queue. A retained value restored from disk may have an older
         // slot.
         if rumor.payload.len() > MEDIUM_BYTES_MAX && slot.0 >= self.messages.first {
             let large = self.large.get_or_insert_default();
@@ -86,8 +86,8 @@ impl Store {
         }
     }
 
-    /// Drops the oldest entry of `offsets` if its message has left the log. Call this for each
-    /// message that leaves the log.
+    /// Drops the oldest entry of `offsets` if its message has left the queue. Call this for each
+    /// message that leaves the queue.
     pub(super) fn trim_large_offsets(&mut self) {
         if let Some(large) = &mut self.large {
             large.offsets.pop_front_if(|(index, _)| *index < self.messages.first);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::{Arrival, Date, Record, SentCopies, Slot, Store};
-use crate::broadcast::archive::{Abandoned, Archive, Saved};
+use crate::broadcast::history::{Abandoned, History, Saved};
 use crate::config::RELAYS_MAX;
 use crate::datagram::extension::{Head, Unsent};
 use crate::datagram::{codec, path};
@@ -94,7 +94,7 @@ impl Store {
 
         let details: Details<'_> = (incarnations.to_vec(), self.lacking_heads().collect());
         let given_up: GivenUp = self.ledger.given_up().collect();
-        let abandoned = self.ledger.archive.as_deref().map(Archive::save_abandoned);
+        let abandoned = self.ledger.history.as_deref().map(History::save_abandoned);
 
         codec::encode(&(
             evicted,
@@ -138,8 +138,8 @@ impl Store {
             self.ledger.horizon_mut().cover(low, high, horizon_stamp);
         }
         self.ledger.gaps.get_or_insert_default().saved = given_up;
-        if let Some(archive) = &mut self.ledger.archive {
-            archive.restore_abandoned(abandoned);
+        if let Some(history) = &mut self.ledger.history {
+            history.restore_abandoned(abandoned);
         }
         self.restore_room(room);
 
@@ -181,7 +181,7 @@ impl Store {
         Ok(arrival.rumor.stamp())
     }
 
-    /// Adds a kept message or retained value that was at `index` of the log, unless its id is known,
+    /// Adds a kept message or retained value that was at `index` of the queue, unless its id is known,
     /// and returns its stamp.
     pub(crate) fn restore_value(
         &mut self,
@@ -212,11 +212,11 @@ impl Store {
             let date = Date::new(rumor.id.sequence, rumor.sent_at, now, rumor.age());
             self.ledger.evict(IdRange::one(rumor.id), date);
         } else if index >= self.messages.first || self.at(slot).is_some() {
-            // The value reached the disk before the log did, so its old slot may belong to another
+            // The value reached the disk before the queue did, so its old slot may belong to another
             // message. Append it.
             self.insert(&arrival, SentCopies::default());
         } else {
-            // It had already left the log. Keep it under its old slot.
+            // It had already left the queue. Keep it under its old slot.
             self.stored_checksum = self.stored_checksum.plus(Checksum::of(rumor.id));
             self.track_predecessor(now, rumor);
             self.ledger.insert(now, IdRange::one(rumor.id), slot, stamp.time);

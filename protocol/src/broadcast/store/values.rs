@@ -1,7 +1,7 @@
 //! Retained values: for each topic, the message with the highest stamp among those that were sent
 //! to be retained.
 //!
-//! Such a message enters the log like any other. When its turn to be evicted comes, it is *kept*
+//! Such a message enters the queue like any other. When its turn to be evicted comes, it is *kept*
 //! instead (see `kept`), until a higher stamp replaces it. A topic is cleared by a *marker*, an empty
 //! value that is retained like any other.
 //!
@@ -64,7 +64,7 @@ pub(super) struct Values {
     overdue: BTreeMap<String, (Stamp, Monotonic)>,
     /// The heads of `unknown` that are being fetched although the ledger has their ids as gone.
     accepted_again: BTreeSet<MessageId>,
-    /// Their heads that were dropped for their size. A log must not have a message twice, so these
+    /// Their heads that were dropped for their size. A queue must not have a message twice, so these
     /// are not fetched again.
     dropped: BTreeSet<MessageId>,
     /// The heads of `unknown` whose value exceeds this node's limits.
@@ -302,7 +302,7 @@ impl Store {
     }
 
     /// Removes a topic. Its value becomes an ordinary message, and is evicted if it has left the
-    /// log.
+    /// queue.
     fn remove_value(&mut self, topic: &str) {
         let old = self.values.as_mut().and_then(|it| it.by_topic.remove_entry(topic));
         let Some((topic, old)) = old else { return };

@@ -261,7 +261,7 @@ impl Store {
 
     /// Call this after a restore, in which messages only seem to wait for those not yet loaded.
     ///
-    /// Releases are not saved, so all that has left the log counts as just released.
+    /// Releases are not saved, so all that has left the queue counts as just released.
     pub(crate) fn finish_restore(&mut self, now: Monotonic) {
         self.ledger.restore_given_up();
         self.ledger.take_released();

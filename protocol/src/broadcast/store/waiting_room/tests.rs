@@ -244,7 +244,7 @@ fn move_from_the_line_to_the_room_asks_for_a_save() {
 
 #[test]
 fn expired_message_gives_up_its_hole_and_can_still_be_read() {
-    // The messages are in the log, or in the room already.
+    // The messages are in the queue, or in the room already.
     for others in [0, 200] {
         let mut fixture = Fixture::with_hole(5, others);
         fixture.now = fixture.now + SECOND * 2;

@@ -1,4 +1,4 @@
-//! Answers the members that fetch from this node's archive. Each has one stream of pages at a time.
+//! Answers the members that fetch from this node's history. Each has one stream of pages at a time.
 //!
 //! The driver loads a page apart from the node, as a [`PageJob`].
 
@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::broadcast::archive::{
-    Archive, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken, pack,
+use crate::broadcast::history::{
+    History, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken, pack,
 };
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::Transport;
@@ -184,7 +184,7 @@ impl Streams {
         &mut self,
         now: Wall,
         expiry: Wall,
-        archive: &Archive,
+        history: &History,
     ) -> Option<PageJob> {
         let active = self.0.values().filter(|stream| stream.remaining.is_some()).count();
         let window = WINDOW_BYTES * WINDOWS / active.max(WINDOWS);
@@ -192,10 +192,10 @@ impl Streams {
 
         if stream.replay.has_ended() {
             let remaining = stream.remaining.iter().flat_map(|remaining| remaining.ids().iter());
-            let archived = remaining.flat_map(|ids| archive.archived.ids().common_with(ids));
+            let on_disk = remaining.flat_map(|ids| history.on_disk.ids().common_with(ids));
             let mut senders = BTreeSet::new();
-            let first = archived.filter(|ids| senders.insert(ids.origin));
-            stream.replay = Replay::new(first.filter_map(|ids| archive.lead(ids)).collect());
+            let first = on_disk.filter(|ids| senders.insert(ids.origin));
+            stream.replay = Replay::new(first.filter_map(|ids| history.lead(ids)).collect());
         }
 
         let is_last = stream.replay.has_ended();
@@ -223,18 +223,18 @@ impl Streams {
     }
 }
 
-/// Lists the newest segments that an archive of `bytes_max` would keep.
+/// Lists the newest segments that a history of `bytes_max` would keep.
 pub(super) fn catalogue(
     fx: &Effects,
     store: &Store,
     bytes_max: u64,
     age_max: Option<Duration>,
 ) -> Catalogue {
-    let Some(archive) = &store.ledger.archive else { return Catalogue::default() };
+    let Some(history) = &store.ledger.history else { return Catalogue::default() };
     let expiry = age_max.map(|age| fx.wall - age).unwrap_or_default();
 
     let mut segments = BTreeMap::<u64, (u64, u64)>::new();
-    for run in archive.runs.iter() {
+    for run in history.runs.iter() {
         let (newest, bytes) = segments.entry(run.place).or_default();
         *newest = run.last_stamp.max(*newest);
         *bytes += run.bytes;
@@ -249,7 +249,7 @@ pub(super) fn catalogue(
     });
     let fitting = BTreeSet::from_iter(fitting);
     let runs =
-        archive.runs.iter().filter(|run| fitting.contains(&run.place) && run.newest >= expiry);
+        history.runs.iter().filter(|run| fitting.contains(&run.place) && run.newest >= expiry);
     let offered: IdSet = runs.map(|run| run.ids).collect();
 
     let mut ranges = Vec::new();
@@ -257,7 +257,7 @@ pub(super) fn catalogue(
         ranges.extend(store.held().missing_in(ids).map(|ids| (ids, false)));
         ranges.extend(store.held().common_with(ids).map(|ids| (ids, true)));
     }
-    ranges.sort_by_cached_key(|(ids, _)| archive.run_from(ids.first_id()).map(|it| it.first_stamp));
+    ranges.sort_by_cached_key(|(ids, _)| history.run_from(ids.first_id()).map(|it| it.first_stamp));
     ranges.drain(..ranges.len().saturating_sub(CATALOGUE_RANGES_MAX));
     Catalogue { ranges }
 }

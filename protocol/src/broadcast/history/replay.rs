@@ -1,9 +1,9 @@
-//! Reads archived messages in the order of their stamps, apart from the node.
+//! Reads the messages of the history in the order of their stamps, apart from the node.
 //!
 //! The node names a [`Lead`] for each sender: its next messages, as far as one segment has them. The
 //! replay merges those, and ends where a sender goes on elsewhere. The node then makes the next one.
 //!
-//! An archive is in the order of arrival, so senders may lie far apart in it. Once the blocks in use
+//! A history is in the order of arrival, so senders may lie far apart in it. Once the blocks in use
 //! take [`CACHE_BYTES`], the senders in other blocks wait until those are used up. Each sender stays
 //! in order, and no block is loaded again and again.
 

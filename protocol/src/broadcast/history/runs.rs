@@ -1,4 +1,4 @@
-//! The index of an archive, at both of its levels: which block of a segment has a message, and which
+//! The index of a history, at both of its levels: which block of a segment has a message, and which
 //! segment.
 
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub struct Run {
     pub place: u64,
     /// No message has a stamp outside these two.
     pub(crate) first_stamp: u64,
-    /// The higher one, by which archives decide what to drop first.
+    /// The higher one, by which histories decide what to drop first.
     pub last_stamp: u64,
     /// When the oldest message was sent, by this node's clock.
     pub oldest: Wall,

@@ -1,4 +1,4 @@
-//! Fetches all that one member's archive has and this one lacks: first its catalogue, and then the
+//! Fetches all that one member's history has and this one lacks: first its catalogue, and then the
 //! messages, oldest first.
 //!
 //! A page is acknowledged when the driver takes it, so the disk sets the pace.
@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::sources::Conditions;
-use crate::broadcast::archive::{Saved, pack, unpack};
+use crate::broadcast::history::{Saved, pack, unpack};
 use crate::broadcast::store::Store;
 use crate::broadcast::transport::chunk_set::ChunkSet;
 use crate::datagram::annotation::Annotation;
@@ -32,7 +32,7 @@ const SILENCE_MIN: Duration = Duration::from_secs(5);
 /// The most pages that arrive at a time. An honest source has fewer bytes in flight than they can hold.
 const PAGES_MAX: usize = 4_096;
 
-/// Messages from another archive, which the driver has to add to its own. Not a stable API.
+/// Messages from another history, which the driver has to add to its own. Not a stable API.
 #[derive(Debug)]
 pub struct Fetched {
     page: Vec<u8>,
@@ -259,7 +259,7 @@ impl Download {
 
     fn on_catalogue(&mut self, fx: &Effects, store: &Store, catalogue: &Catalogue) {
         let ledger = &store.ledger;
-        let Some(archive) = &ledger.archive else { return };
+        let Some(history) = &ledger.history else { return };
 
         for &(ids, is_held) in catalogue.ranges.iter().filter(|(ids, _)| ids.last().is_some()) {
             // Repair fetches what the source holds, unless this node is done with it or its neighbours lack it.
@@ -271,9 +271,9 @@ impl Download {
             };
             let ids = IdRange::spanning(ids.origin, 1, last).and_then(|it| it.common_with(ids));
 
-            let lacking = ids.into_iter().flat_map(|ids| archive.archived.ids().missing_in(ids));
-            let lacking = lacking.flat_map(|ids| archive.declined.ids().missing_in(ids));
-            let lacking = lacking.flat_map(|ids| archive.writing.ids().missing_in(ids));
+            let lacking = ids.into_iter().flat_map(|ids| history.on_disk.ids().missing_in(ids));
+            let lacking = lacking.flat_map(|ids| history.declined.ids().missing_in(ids));
+            let lacking = lacking.flat_map(|ids| history.writing.ids().missing_in(ids));
             self.unrequested.extend(lacking.flat_map(|ids| ledger.held().missing_in(ids)));
         }
         self.wanted = self.unrequested.iter().copied().collect();

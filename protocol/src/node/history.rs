@@ -1,13 +1,13 @@
-//! The node's interface for a driver that keeps an [archive](crate::broadcast::archive). None of it is a
+//! The node's interface for a driver that keeps a [history](crate::broadcast::history). None of it is a
 //! stable API.
 //!
 //! Each write of the driver takes [packed messages](Node::pack_messages), and
 //! [what was fetched](Node::take_fetched). When it has ended, the driver reports the
-//! [new runs](Node::on_archived), any [dropped segments](Node::on_segment_dropped), and then
+//! [new runs](Node::on_history_gained), any [dropped segments](Node::on_segment_dropped), and then
 //! [that end](Node::on_write_ended).
 
 use super::Node;
-use crate::broadcast::archive::Run;
+use crate::broadcast::history::Run;
 use crate::broadcast::store::Usage;
 use crate::broadcast::{Fetched, PageJob};
 use crate::ids::MessageId;
@@ -17,14 +17,14 @@ use crate::time::{Now, Wall};
 
 #[doc(hidden)]
 impl Node {
-    /// Call this before [`Node::restore`], and report the archive's runs after that.
-    pub fn keep_archive(&mut self) {
-        self.broadcast.keep_archive();
+    /// Call this before [`Node::restore`], and report the history's runs after that.
+    pub fn keep_history(&mut self) {
+        self.broadcast.keep_history();
     }
 
     #[must_use]
-    pub fn has_archive(&self) -> bool {
-        self.broadcast.store.ledger.archive.is_some()
+    pub fn has_history(&self) -> bool {
+        self.broadcast.store.ledger.history.is_some()
     }
 
     /// Appends the [stored](Node::stored) messages from the index `first` on, until one of the limits is
@@ -45,14 +45,14 @@ impl Node {
         self.broadcast.has_fetched()
     }
 
-    /// Takes the messages that have arrived from another archive, and asks for more.
+    /// Takes the messages that have arrived from another history, and asks for more.
     pub fn take_fetched(&mut self, now: Now) -> Vec<Fetched> {
         self.fx.set_time(now);
         self.broadcast.take_fetched(&mut self.fx)
     }
 
-    /// Records what the archive has gained. The place of each run is its segment.
-    pub fn on_archived(
+    /// Records what the history has gained. The place of each run is its segment.
+    pub fn on_history_gained(
         &mut self,
         now: Now,
         runs: impl IntoIterator<Item = Run>,
@@ -60,11 +60,11 @@ impl Node {
     ) {
         self.fx.set_time(now);
         for run in runs {
-            self.broadcast.on_archived(&self.fx, run);
-            if let Some(archive) =
-                self.broadcast.store.ledger.archive.as_mut().filter(|_| are_fetched)
+            self.broadcast.on_history_gained(&self.fx, run);
+            if let Some(history) =
+                self.broadcast.store.ledger.history.as_mut().filter(|_| are_fetched)
             {
-                archive.fetched_messages += run.ids.more + 1;
+                history.fetched_messages += run.ids.more + 1;
             }
         }
     }
@@ -79,18 +79,18 @@ impl Node {
         self.broadcast.on_write_ended(&self.fx, saved_end);
     }
 
-    /// Records the size of the archive, and the size up to which it may grow.
-    pub fn report_archive_size(&mut self, bytes: u64, bytes_max: u64) {
-        if let Some(archive) = &mut self.broadcast.store.ledger.archive {
-            (archive.bytes, archive.bytes_max) = (bytes, bytes_max);
+    /// Records the size of the history, and the size up to which it may grow.
+    pub fn report_history_size(&mut self, bytes: u64, bytes_max: u64) {
+        if let Some(history) = &mut self.broadcast.store.ledger.history {
+            (history.bytes, history.bytes_max) = (bytes, bytes_max);
         }
     }
 
-    /// Returns whether the driver should drop a segment, because the archive has too many senders.
+    /// Returns whether the driver should drop a segment, because the history has too many senders.
     #[must_use]
-    pub fn has_too_many_archived_senders(&self) -> bool {
-        let archive = self.broadcast.store.ledger.archive.as_ref();
-        archive.is_some_and(|archive| archive.exceeds(self.fx.config.limits.ledger_max()))
+    pub fn has_too_many_history_senders(&self) -> bool {
+        let history = self.broadcast.store.ledger.history.as_ref();
+        history.is_some_and(|history| history.exceeds(self.fx.config.limits.ledger_max()))
     }
 
     /// Returns a page that another member waits for. Run it, and pass it to [`Node::on_page_job`].
@@ -105,20 +105,15 @@ impl Node {
 
     /// Learns what a subscription's replay has not found. Call it before the next [`Node::read`].
     pub fn on_replayed(&mut self, subscription: &mut Subscription) {
-        for loss in subscription.take_archive_losses() {
-            self.broadcast.store.ledger.on_archive_loss(self.fx.wall, loss);
+        for loss in subscription.take_history_losses() {
+            self.broadcast.store.ledger.on_history_loss(self.fx.wall, loss);
         }
     }
 
-    /// Returns whether the archive has this message.
+    /// Returns whether the history has this message.
     #[must_use]
-    pub fn has_archived(&self, id: MessageId) -> bool {
-        self.broadcast
-            .store
-            .ledger
-            .archive
-            .as_ref()
-            .is_some_and(|it| it.archived.ids().contains(id))
+    pub fn has_in_history(&self, id: MessageId) -> bool {
+        self.broadcast.store.ledger.history.as_ref().is_some_and(|it| it.on_disk.ids().contains(id))
     }
 
     /// Returns how many messages a subscription has yet to pass after its last read, on any topic, and

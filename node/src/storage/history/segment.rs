@@ -18,7 +18,7 @@ const ZEROS: [u8; 4_096] = [0; _];
 pub(super) enum Source {
     /// The node's store, in the order of their indexes.
     Store,
-    /// Another node's archive.
+    /// Another node's history.
     Fetch,
 }
 

@@ -1,7 +1,7 @@
-//! The members that may have an archive, and which of them a [round](super::round) has yet to hear from.
+//! The members that may have a history, and which of them a [round](super::round) has yet to hear from.
 //!
 //! Members are asked directly, because every neighbour may be new or have no disk. A probe finds out whether
-//! one has an archive. A silent one is awaited as in a [partition](super::super::gaps), unless it is known to
+//! one has a history. A silent one is awaited as in a [partition](super::super::gaps), unless it is known to
 //! have none.
 
 use std::collections::BTreeMap;
@@ -15,11 +15,11 @@ use crate::effects::Effects;
 use crate::ids::{NodeId, PeerAddr};
 use crate::time::Monotonic;
 
-/// A round asks further members until this many have an archive, or have yet to answer.
-const ARCHIVES_MAX: usize = 64;
+/// A round asks further members until this many have a history, or have yet to answer.
+const HISTORIES_MAX: usize = 64;
 /// The most members that it asks in all. Each takes a place in the table of sessions.
 const MEMBERS_MAX: usize = 256;
-/// Subscriptions wait this long for an archive that answers but sends nothing, and for a node that cannot
+/// Subscriptions wait this long for a history that answers but sends nothing, and for a node that cannot
 /// fetch.
 pub(super) const STALL_MAX: Duration = Duration::from_secs(300);
 /// The probes to a silent member slow down from the first interval to the second.
@@ -69,7 +69,7 @@ struct Source {
     question: Option<Question>,
     is_reachable: bool,
     /// Its last answer, if it has given one.
-    has_archive: Option<bool>,
+    has_history: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -77,9 +77,9 @@ struct Question {
     /// Since when the member has been asked in vain, also in earlier rounds.
     since: Monotonic,
     probed_at: Option<Monotonic>,
-    /// When it answered that it has an archive. The first to answer is the nearest.
+    /// When it answered that it has a history. The first to answer is the nearest.
     answered_at: Option<Monotonic>,
-    /// Whether its archive has stalled for so long that this round does not try it again.
+    /// Whether its history has stalled for so long that this round does not try it again.
     has_stalled: bool,
 }
 
@@ -90,8 +90,8 @@ impl Question {
 }
 
 impl Source {
-    fn may_have_archive(&self) -> bool {
-        self.has_archive != Some(false)
+    fn may_have_history(&self) -> bool {
+        self.has_history != Some(false)
     }
 
     /// Returns until when its answer is awaited. `is_seeking` says whether subscriptions wait too.
@@ -102,13 +102,13 @@ impl Source {
         is_seeking: bool,
     ) -> Option<Monotonic> {
         let since = self.question.as_ref()?.since;
-        let may_have_sought = is_seeking && self.may_have_archive();
+        let may_have_sought = is_seeking && self.may_have_history();
         let absence = if may_have_sought { conditions.partition_wait } else { Duration::ZERO };
         // By then, a member that has just failed has its verdict.
         let answer = conditions.gap_timeout * 2;
 
         match presence {
-            Presence::Linked | Presence::Listed if self.has_archive == Some(true) => {
+            Presence::Linked | Presence::Listed if self.has_history == Some(true) => {
                 Some(since + STALL_MAX)
             }
             Presence::Linked | Presence::Listed => Some(since + answer),
@@ -155,9 +155,9 @@ impl Sources {
         let mut others = conditions.members.map(Reachability::others).unwrap_or_default();
         others.sort_unstable_by_key(|node| node.0.wrapping_sub(fx.config.node.0));
 
-        let mut archives = self.0.values().filter(|source| source.may_have_archive()).count();
+        let mut histories = self.0.values().filter(|source| source.may_have_history()).count();
         for node in conditions.links.alive().map(|link| link.node).chain(others) {
-            let is_full = archives >= ARCHIVES_MAX || self.0.len() >= MEMBERS_MAX;
+            let is_full = histories >= HISTORIES_MAX || self.0.len() >= MEMBERS_MAX;
             let is_reachable = conditions.is_reachable(node);
             if self.0.contains_key(&node) || (is_full && !is_reachable) {
                 continue;
@@ -166,16 +166,16 @@ impl Sources {
             if is_full {
                 let is_linked = |node| conditions.presence(node) == Presence::Linked;
                 let gives_way = |other: &NodeId, source: &mut Source| {
-                    let is_useless = !source.may_have_archive() && !is_linked(*other);
+                    let is_useless = !source.may_have_history() && !is_linked(*other);
                     !source.is_reachable || (is_useless && is_linked(node))
                 };
                 let Some((_, removed)) = self.0.extract_if(.., gives_way).next() else { break };
-                archives -= usize::from(removed.may_have_archive());
+                histories -= usize::from(removed.may_have_history());
             }
 
             let question = Some(Question::new(now));
-            self.0.insert(node, Source { question, is_reachable, has_archive: None });
-            archives += 1;
+            self.0.insert(node, Source { question, is_reachable, has_history: None });
+            histories += 1;
         }
     }
 
@@ -210,19 +210,19 @@ impl Sources {
     }
 
     /// Returns whether the answer was to an open question.
-    pub(super) fn on_answer(&mut self, now: Monotonic, from: NodeId, has_archive: bool) -> bool {
+    pub(super) fn on_answer(&mut self, now: Monotonic, from: NodeId, has_history: bool) -> bool {
         let Some(source) = self.0.get_mut(&from) else { return false };
         let Some(question) = source.question.as_mut().filter(|it| !it.has_stalled) else {
             return false;
         };
 
         question.answered_at.get_or_insert(now);
-        source.has_archive = Some(has_archive);
-        source.question.take_if(|_| !has_archive);
+        source.has_history = Some(has_history);
+        source.question.take_if(|_| !has_history);
         true
     }
 
-    /// Returns the archive to download from next.
+    /// Returns the history to download from next.
     pub(super) fn nearest(&self) -> Option<NodeId> {
         let answered_at = |source: &Source| source.question.as_ref()?.answered_at;
         let answered = self.0.iter().filter_map(|(node, it)| Some((answered_at(it)?, *node)));

@@ -1,4 +1,4 @@
-//! Opens an archive without changing it.
+//! Opens a history without changing it.
 //!
 //! A start reads the summary of each segment. It verifies only the segments that were not sealed, and those
 //! with messages for the node's store. Damage to those messages is an error. Any other leaves a hole, which
@@ -8,22 +8,22 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use gossip_protocol::archive::unpack;
+use gossip_protocol::history::unpack;
 
 use super::index::{Scan, Summary};
 use super::segment::Writer;
-use super::{Archive, Segment, SegmentId, Source};
+use super::{History, Segment, SegmentId, Source};
 use crate::storage::error::ErrorCause;
 use crate::storage::volume::Volume;
 
-impl Archive {
+impl History {
     /// Also returns the store's messages from the start of `stored` on, of which there must be at least those.
     pub(in crate::storage) fn open(
         volume: Arc<dyn Volume>,
         stored: Range<u64>,
     ) -> Result<(Self, Vec<Vec<u8>>), ErrorCause> {
         let files = BTreeMap::from_iter(volume.list()?);
-        let mut archive = Self::empty(volume, stored.start);
+        let mut history = Self::empty(volume, stored.start);
         let mut messages = Vec::new();
         let mut end = stored.end;
 
@@ -31,20 +31,20 @@ impl Archive {
             match SegmentId::of_file(name) {
                 Some(id) if *name == id.name() => {
                     let index_bytes = files.get(&id.index_name()).copied().unwrap_or(0);
-                    let segment = archive.recover(id, file_bytes, index_bytes, &mut messages)?;
+                    let segment = history.recover(id, file_bytes, index_bytes, &mut messages)?;
                     end = end.max(segment.end);
-                    archive.segments.insert(id, segment);
+                    history.segments.insert(id, segment);
                 }
-                Some(id) if !files.contains_key(&id.name()) => archive.litter.push(name.clone()),
+                Some(id) if !files.contains_key(&id.name()) => history.litter.push(name.clone()),
                 _ => {}
             }
         }
 
-        archive.last = archive.segments.keys().next_back().copied();
-        if archive.end < end {
-            return Err(missing(archive.end));
+        history.last = history.segments.keys().next_back().copied();
+        if history.end < end {
+            return Err(missing(history.end));
         }
-        Ok((archive, messages))
+        Ok((history, messages))
     }
 
     fn recover(
@@ -113,5 +113,5 @@ impl Archive {
 }
 
 fn missing(index: u64) -> ErrorCause {
-    ErrorCause::corrupt(format!("message {index} of the log is damaged or missing"))
+    ErrorCause::corrupt(format!("message {index} of the history is damaged or missing"))
 }

@@ -1,4 +1,4 @@
-//! Decides how large the archive may be, so that it never fills a disk.
+//! Decides how large the history may be, so that it never fills a disk.
 //!
 //! The *floor* is the space that it leaves free. Below the floor it keeps the size that it has had, and so
 //! another program that fills the disk for a while does not erase the history.
@@ -9,7 +9,7 @@ use crate::storage::volume::Space;
 const FLOOR_PERCENT: u64 = 15;
 const FLOOR_BYTES_MAX: u64 = 4 << 30;
 
-/// A segment is this fraction of the archive, within the two limits.
+/// A segment is this fraction of the history, within the two limits.
 const SEGMENTS: u64 = 16;
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 const SEGMENT_BYTES_MAX: u64 = 32 << 20;
@@ -19,7 +19,7 @@ pub(super) struct Room {
     configured: u64,
     /// The result of the last [`Room::measure`].
     limit: u64,
-    /// The size that the archive has earned: its largest, unless it has shrunk for another reason than that.
+    /// The size that the history has earned: its largest, unless it has shrunk for another reason than that.
     peak: u64,
     /// What was dropped because the disk was full, and has not been written again.
     debt: u64,
@@ -36,7 +36,7 @@ impl Room {
         self.limit
     }
 
-    /// Updates the limit for an archive of `bytes`.
+    /// Updates the limit for a history of `bytes`.
     pub(super) fn measure(&mut self, bytes: u64, space: Space) {
         let floor = (space.total / 100 * FLOOR_PERCENT).min(FLOOR_BYTES_MAX);
         let above_floor = bytes.saturating_add(space.free).saturating_sub(floor);
@@ -46,7 +46,7 @@ impl Room {
         self.has_warned &= self.limit < self.configured;
     }
 
-    /// Returns the size of a full segment, in an archive that must hold `bytes` whatever its limit.
+    /// Returns the size of a full segment, in a history that must hold `bytes` whatever its limit.
     pub(super) fn segment_bytes(&self, bytes: u64) -> u64 {
         (self.limit.max(bytes) / SEGMENTS).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
     }

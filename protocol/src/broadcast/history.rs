@@ -1,5 +1,5 @@
-//! What a node knows of its *archive*: the log of messages on its driver's disk, which outlasts their
-//! eviction from memory. Users know its contents as the node's history.
+//! What a node knows of its *history*: the messages on its driver's disk, which outlast their
+//! eviction from memory.
 //!
 //! The driver writes *segments*, and says which [runs](Run) each has. It reads them only for a
 //! [`Replay`], on another thread, so the node never waits for the disk.
@@ -8,9 +8,9 @@
 //!
 //! | State | Meaning | A subscription |
 //! |---|---|---|
-//! | Archived | A segment has it | Replays it |
-//! | Abandoned | No reachable archive had it, or this one has dropped or declined it | Gets a gap |
-//! | Sought | Neither; other archives are being asked | Waits |
+//! | On disk | A segment has it | Replays it |
+//! | Abandoned | No reachable history had it, or this one has dropped or declined it | Gets a gap |
+//! | Sought | Neither; other histories are being asked | Waits |
 
 use std::collections::BTreeMap;
 
@@ -29,18 +29,18 @@ pub use replay::{LoadError, Segments};
 pub use runs::{Run, Runs};
 pub(crate) use saved::Saved;
 
-/// The runs that an archive may have for each range that the ledger keeps.
+/// The runs that a history may have for each range that the ledger keeps.
 const RUNS_PER_RANGE: usize = 4;
 
-/// The abandoned ids, the declined ones, and [`Archive::abandoned_by`]. These bytes outlive releases.
+/// The abandoned ids, the declined ones, and [`History::abandoned_by`]. These bytes outlive releases.
 pub(crate) type Abandoned = (Vec<IdRange>, Vec<IdRange>, Vec<(Origin, Wall)>);
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Archive {
+pub(crate) struct History {
     /// The place of each is its segment.
     pub(crate) runs: Runs,
     /// The ids of `runs`.
-    pub(crate) archived: IdSet,
+    pub(crate) on_disk: IdSet,
     /// The ids in the write that is in progress.
     pub(crate) writing: IdSet,
     /// The index after the last saved message of the store, and whether any before it was not saved.
@@ -59,7 +59,7 @@ pub(crate) struct Archive {
     pub(crate) has_new_holes: bool,
     /// Whether a hole was given up without its timeout: to free the messages behind it, or by an earlier start.
     pub(crate) has_given_up_early: bool,
-    /// The messages that could not be read back, and those that came from other archives.
+    /// The messages that could not be read back, and those that came from other histories.
     pub(crate) damaged_messages: u64,
     pub(crate) fetched_messages: u64,
     /// The size of the segments, and the size up to which they may grow.
@@ -67,10 +67,10 @@ pub(crate) struct Archive {
     pub(crate) bytes_max: u64,
 }
 
-impl Archive {
+impl History {
     pub(crate) fn add(&mut self, run: Run) {
         self.runs.add(run);
-        self.archived.extend([run.ids]);
+        self.on_disk.extend([run.ids]);
         self.abandoned.subtract(run.ids);
         self.declined.subtract(run.ids);
     }
@@ -78,15 +78,15 @@ impl Archive {
     /// Removes ids that one segment no longer has. Another may still have them.
     pub(crate) fn remove(&mut self, segment: u64, ids: IdRange) {
         self.runs.remove(segment, ids);
-        self.archived.subtract(ids);
+        self.on_disk.subtract(ids);
         let others = self.runs.overlapping(ids).filter_map(|run| run.ids.common_with(ids));
-        self.archived.extend(others);
+        self.on_disk.extend(others);
         self.version += 1;
     }
 
-    /// Whether the archive has more senders or runs than a node with this limit on ranges tracks.
+    /// Whether the history has more senders or runs than a node with this limit on ranges tracks.
     pub(crate) fn exceeds(&self, ranges_max: usize) -> bool {
-        self.archived.senders() > ranges_max / 2 || self.runs.len() > ranges_max * RUNS_PER_RANGE
+        self.on_disk.senders() > ranges_max / 2 || self.runs.len() > ranges_max * RUNS_PER_RANGE
     }
 
     /// Returns how many messages were abandoned that it would still take.
@@ -94,10 +94,10 @@ impl Archive {
         self.abandoned.count().saturating_sub(self.declined.count())
     }
 
-    /// Iterates over the parts of `range` that are neither archived nor abandoned.
+    /// Iterates over the parts of `range` that are neither on disk nor abandoned.
     pub(crate) fn unsettled(&self, range: IdRange) -> impl Iterator<Item = IdRange> {
-        let unarchived = self.archived.ids().missing_in(range);
-        unarchived.flat_map(|ids| self.abandoned.ids().missing_in(ids))
+        let unsaved = self.on_disk.ids().missing_in(range);
+        unsaved.flat_map(|ids| self.abandoned.ids().missing_in(ids))
     }
 
     /// Returns the first of `range`'s ids, as far as one segment has them.
@@ -112,12 +112,12 @@ impl Archive {
     }
 
     fn run_with(&self, id: MessageId) -> Option<&Run> {
-        self.archived.ids().contains(id).then(|| self.runs.with(id)).flatten()
+        self.on_disk.ids().contains(id).then(|| self.runs.with(id)).flatten()
     }
 
     /// Returns a run that has this message, or else its sender's next one.
     pub(crate) fn run_from(&self, id: MessageId) -> Option<&Run> {
-        let next = self.archived.ids().common_with(IdRange::starting_at(id)).next()?;
+        let next = self.on_disk.ids().common_with(IdRange::starting_at(id)).next()?;
         self.runs.with(next.first_id())
     }
 
@@ -143,7 +143,7 @@ impl Archive {
         self.abandoned_by.extend(times);
     }
 
-    /// Forgets a sender that has no archived message.
+    /// Forgets a sender that has no saved message.
     pub(crate) fn forget(&mut self, origin: Origin) {
         let all = IdRange::starting_at(MessageId { origin, sequence: 1 });
         self.abandoned.subtract(all);

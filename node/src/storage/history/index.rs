@@ -6,8 +6,8 @@
 use std::io;
 use std::ops::Range;
 
-use gossip_protocol::archive::{Runs, unpack};
 use gossip_protocol::codec;
+use gossip_protocol::history::{Runs, unpack};
 
 use super::SegmentId;
 use super::frame::{self, Frame, HEADER_BYTES, Header};

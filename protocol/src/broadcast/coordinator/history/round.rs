@@ -1,18 +1,18 @@
-//! Decides when to ask other archives, and when a sought message is abandoned.
+//! Decides when to ask other histories, and when a sought message is abandoned.
 //!
-//! A *round* compares this archive with each of its [sources](super::sources), one after the other. There is
-//! one when the node has caught up. After that, **rounds repeat for as long as the archive lacks anything:**
+//! A *round* compares this history with each of its [sources](super::sources), one after the other. There is
+//! one when the node has caught up. After that, **rounds repeat for as long as the history lacks anything:**
 //! at once when ids become sought, and otherwise at growing intervals. So a missed event only delays a fetch.
 //!
-//! Sought ids are abandoned by a round that has begun after all waiting has ended. The wait is for archives
+//! Sought ids are abandoned by a round that has begun after all waiting has ended. The wait is for histories
 //! to write what they have just received, and for members that are silent.
 
 use std::time::Duration;
 
 use super::download::{Download, Fetched};
 use super::sources::{Conditions, STALL_MAX, Sources};
-use crate::broadcast::archive::Archive;
 use crate::broadcast::coordinator::Presence;
+use crate::broadcast::history::History;
 use crate::broadcast::ledger::Ledger;
 use crate::broadcast::store::Store;
 use crate::datagram::transfer::Chunk;
@@ -44,7 +44,7 @@ pub(super) struct Round {
     /// Whether the driver is writing what it has taken from the download, and when it last took any.
     is_writing: bool,
     fetched_at: Monotonic,
-    /// Whether the last download was cut short, so that a member has had more than this archive.
+    /// Whether the last download was cut short, so that a member has had more than this history.
     lacks_offered: bool,
     /// When the latest round began, and whether one has ended, since the node was last unable to fetch.
     began: Option<Monotonic>,
@@ -70,11 +70,11 @@ impl Round {
             && self.download.as_ref().is_none_or(|download| download.wanted().is_empty())
     }
 
-    /// Returns how many messages are known to be missing from the archive.
-    pub(super) fn missing(&self, archive: &Archive) -> u64 {
+    /// Returns how many messages are known to be missing from the history.
+    pub(super) fn missing(&self, history: &History) -> u64 {
         let wanted = self.download.iter().flat_map(|download| download.wanted().ids().iter());
         let ids = self.sought.ids().iter().chain(wanted);
-        ids.flat_map(|ids| archive.archived.ids().missing_in(ids)).collect::<IdSet>().count()
+        ids.flat_map(|ids| history.on_disk.ids().missing_in(ids)).collect::<IdSet>().count()
     }
 
     pub(super) fn has_fetched(&self) -> bool {
@@ -117,8 +117,8 @@ impl Round {
         }
     }
 
-    pub(super) fn on_answer(&mut self, fx: &Effects, from: NodeId, has_archive: bool) {
-        if self.sources.on_answer(fx.now, from, has_archive) {
+    pub(super) fn on_answer(&mut self, fx: &Effects, from: NodeId, has_history: bool) {
+        if self.sources.on_answer(fx.now, from, has_history) {
             self.timer.at(fx.now);
         }
     }
@@ -146,7 +146,7 @@ impl Round {
             self.abort_download(now);
         }
 
-        let has_new_holes = ledger.archive.as_ref().is_some_and(|archive| archive.has_new_holes);
+        let has_new_holes = ledger.history.as_ref().is_some_and(|history| history.has_new_holes);
         if can_fetch && self.began.is_none() {
             self.timer.at(now);
         } else if has_new_holes
@@ -190,7 +190,7 @@ impl Round {
     /// Adds the ids that have become sought, and returns whether there are any.
     fn scan(&mut self, ledger: &mut Ledger) -> bool {
         let scans_all =
-            ledger.archive.as_mut().is_some_and(|it| std::mem::take(&mut it.has_new_holes));
+            ledger.history.as_mut().is_some_and(|it| std::mem::take(&mut it.has_new_holes));
         let version = std::mem::replace(&mut self.scanned_version, ledger.version);
         let changed = ledger
             .entries()
@@ -213,14 +213,14 @@ impl Round {
         // A full waiting room cuts the gap timeout short to free memory. A wait for the disk takes none.
         let is_awaited = |ids: IdRange| ids.last_id().is_some_and(|id| ledger.awaits_up_to(id));
         let has_yet_to_time_out = self.doomed.ids().iter().any(is_awaited)
-            | ledger.archive.as_mut().is_some_and(|it| std::mem::take(&mut it.has_given_up_early));
+            | ledger.history.as_mut().is_some_and(|it| std::mem::take(&mut it.has_given_up_early));
         let wait = if has_yet_to_time_out { conditions.gap_timeout } else { conditions.reaction() };
         (self.decides_from, self.doomed_at, self.deciding_rounds) = (now + wait, now, 0);
     }
 
-    /// Whether another archive could still have something to offer.
+    /// Whether another history could still have something to offer.
     fn lacks_any(&self, ledger: &Ledger) -> bool {
-        let has_abandoned = ledger.archive.as_ref().is_some_and(|it| it.unobtainable() > 0);
+        let has_abandoned = ledger.history.as_ref().is_some_and(|it| it.unobtainable() > 0);
         !self.has_ended || self.lacks_offered || !self.sought.is_empty() || has_abandoned
     }
 
@@ -253,7 +253,7 @@ impl Round {
             return;
         }
         if let Some(peer) = self.sources.nearest() {
-            let bytes_max = store.ledger.archive.as_ref().map_or(0, |archive| archive.bytes_max);
+            let bytes_max = store.ledger.history.as_ref().map_or(0, |history| history.bytes_max);
             let token = &mut self.last_token;
             self.download = Some(Download::begin(fx, peer, token, bytes_max, conditions));
             return;
@@ -304,11 +304,11 @@ impl Round {
 
     /// Makes subscriptions wait again for abandoned messages that the source has offered.
     fn seek_offered(&mut self, ledger: &mut Ledger) {
-        let (Some(download), Some(archive)) = (&self.download, &mut ledger.archive) else { return };
+        let (Some(download), Some(history)) = (&self.download, &mut ledger.history) else { return };
         let offered =
-            download.wanted().ids().iter().flat_map(|ids| archive.abandoned.ids().common_with(ids));
-        for ids in Vec::from_iter(offered.flat_map(|ids| archive.declined.ids().missing_in(ids))) {
-            archive.abandoned.subtract(ids);
+            download.wanted().ids().iter().flat_map(|ids| history.abandoned.ids().common_with(ids));
+        for ids in Vec::from_iter(offered.flat_map(|ids| history.declined.ids().missing_in(ids))) {
+            history.abandoned.subtract(ids);
             self.sought.extend([ids]);
         }
     }
@@ -326,8 +326,8 @@ impl Round {
 }
 
 fn still_sought(ids: &IdSet, ledger: &Ledger) -> IdSet {
-    let Some(archive) = &ledger.archive else { return IdSet::default() };
-    let unsettled = ids.ids().iter().flat_map(|ids| archive.unsettled(ids));
+    let Some(history) = &ledger.history else { return IdSet::default() };
+    let unsettled = ids.ids().iter().flat_map(|ids| history.unsettled(ids));
     let unheld = unsettled.flat_map(|ids| ledger.held().missing_in(ids));
     unheld.filter(|ids| ledger.entry(ids.origin).is_some()).collect()
 }

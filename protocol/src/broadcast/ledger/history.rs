@@ -1,26 +1,26 @@
-//! Keeps the ledger and the [`Archive`](crate::broadcast::archive::Archive) in step.
+//! Keeps the ledger and the [`History`](crate::broadcast::history::History) in step.
 //!
-//! An archived id is known. A node with an archive gives up a missing message as any other does, which
+//! An id in the history is known. A node with a history gives up a missing message as any other does, which
 //! frees the messages behind it. But it reports the gap only once the message is *abandoned* too, because
-//! another archive may have it.
+//! another history may have it.
 
 use super::{Date, Ledger};
-use crate::broadcast::archive::{Cause, Loss, Run};
+use crate::broadcast::history::{Cause, Loss, Run};
 use crate::datagram::extension::Unsent;
 use crate::ids::Origin;
 use crate::ids::set::{Checksum, IdRange};
 use crate::time::{Now, Wall};
 
 impl Ledger {
-    /// Records messages that the archive has gained. Returns how many of them were unknown.
-    pub(crate) fn on_archived(&mut self, now: Now, run: Run) -> u64 {
+    /// Records messages that the history has gained. Returns how many of them were unknown.
+    pub(crate) fn on_history_gained(&mut self, now: Now, run: Run) -> u64 {
         let is_all_held = self.held().missing_in(run.ids).next().is_none();
-        let Some(archive) = &mut self.archive else { return 0 };
-        archive.add(run);
+        let Some(history) = &mut self.history else { return 0 };
+        history.add(run);
         if is_all_held {
             return 0;
         }
-        archive.version += 1;
+        history.version += 1;
 
         let unknown = Vec::from_iter(self.known().missing_in(run.ids));
         for ids in &unknown {
@@ -37,9 +37,9 @@ impl Ledger {
 
     /// Records that the driver has dropped a segment. What is older than its messages is not fetched either.
     pub(crate) fn on_segment_dropped(&mut self, segment: u64) {
-        let Some(archive) = &mut self.archive else { return };
-        let runs = Vec::from_iter(archive.runs.iter().filter(|run| run.place == segment).copied());
-        runs.iter().for_each(|run| archive.remove(segment, run.ids));
+        let Some(history) = &mut self.history else { return };
+        let runs = Vec::from_iter(history.runs.iter().filter(|run| run.place == segment).copied());
+        runs.iter().for_each(|run| history.remove(segment, run.ids));
 
         for Run { ids, newest, .. } in runs {
             self.decline(IdRange { first: 1, more: ids.first + ids.more - 1, ..ids }, newest);
@@ -47,42 +47,42 @@ impl Ledger {
     }
 
     /// Records that a replay has not found messages.
-    pub(crate) fn on_archive_loss(&mut self, now: Wall, Loss { segment, ids, cause }: Loss) {
-        let Some(archive) = &mut self.archive else { return };
+    pub(crate) fn on_history_loss(&mut self, now: Wall, Loss { segment, ids, cause }: Loss) {
+        let Some(history) = &mut self.history else { return };
         // Another replay may have reported them already.
-        let Some(run) = archive.runs.in_place(segment, ids) else { return };
-        archive.remove(segment, ids);
+        let Some(run) = history.runs.in_place(segment, ids) else { return };
+        history.remove(segment, ids);
 
         match cause {
             Cause::Damaged => {
-                archive.damaged_messages += ids.more + 1;
-                archive.has_new_holes = true;
+                history.damaged_messages += ids.more + 1;
+                history.has_new_holes = true;
             }
             Cause::Expired(before) => self.decline(ids, before.min(run.newest)),
             Cause::Dropped => self.decline(ids, now.min(run.newest)),
         }
     }
 
-    /// Abandons those of `ids` that are not archived, and never fetches them.
+    /// Abandons those of `ids` that are not on disk, and never fetches them.
     pub(crate) fn decline(&mut self, ids: IdRange, sent_by: Wall) {
         self.abandon(ids, sent_by);
-        if let Some(archive) = &mut self.archive {
-            archive.declined.extend(archive.archived.ids().missing_in(ids));
+        if let Some(history) = &mut self.history {
+            history.declined.extend(history.on_disk.ids().missing_in(ids));
         }
     }
 
-    /// Ends the wait of subscriptions for those of `ids` that are not archived, and reports the ones that
+    /// Ends the wait of subscriptions for those of `ids` that are not on disk, and reports the ones that
     /// were given up.
     pub(crate) fn abandon(&mut self, ids: IdRange, sent_by: Wall) {
-        let Some(archive) = &mut self.archive else { return };
-        let new = Vec::from_iter(archive.unsettled(ids));
+        let Some(history) = &mut self.history else { return };
+        let new = Vec::from_iter(history.unsettled(ids));
         if new.is_empty() {
             return;
         }
 
-        archive.abandoned.extend(new.iter().copied());
-        archive.version += 1;
-        let time = archive.abandoned_by.entry(ids.origin).or_default();
+        history.abandoned.extend(new.iter().copied());
+        history.version += 1;
+        let time = history.abandoned_by.entry(ids.origin).or_default();
         *time = sent_by.max(*time);
 
         let given_up = self.entry(ids.origin).map_or(0, |entry| entry.given_up);
@@ -93,27 +93,27 @@ impl Ledger {
         }
     }
 
-    /// Reports ids that have just been given up, unless another archive may have them.
+    /// Reports ids that have just been given up, unless another history may have them.
     pub(super) fn report_given_up(&mut self, ids: IdRange) {
         let gaps = self.gaps.get_or_insert_default();
-        let Some(archive) = &mut self.archive else { return gaps.report(ids) };
-        archive.version += 1;
-        archive.abandoned.ids().common_with(ids).for_each(|ids| gaps.report(ids));
+        let Some(history) = &mut self.history else { return gaps.report(ids) };
+        history.version += 1;
+        history.abandoned.ids().common_with(ids).for_each(|ids| gaps.report(ids));
     }
 
     /// Iterates over a sender's sought ids. They include awaited ones that a peer has evicted.
     pub(crate) fn sought(&self, origin: Origin) -> impl Iterator<Item = IdRange> {
-        let archive_and_entry = self.archive.as_deref().zip(self.entry(origin));
-        archive_and_entry.into_iter().flat_map(move |(archive, entry)| {
+        let history_and_entry = self.history.as_deref().zip(self.entry(origin));
+        history_and_entry.into_iter().flat_map(move |(history, entry)| {
             let unawaited = entry.complete_up_to().max(entry.evicted).min(entry.highest);
             let ids = IdRange::spanning(origin, 1, unawaited).into_iter();
-            let unsettled = ids.flat_map(|ids| archive.unsettled(ids));
+            let unsettled = ids.flat_map(|ids| history.unsettled(ids));
             let unheld = unsettled.flat_map(|ids| self.held().missing_in(ids));
-            unheld.flat_map(|ids| archive.writing.ids().missing_in(ids))
+            unheld.flat_map(|ids| history.writing.ids().missing_in(ids))
         })
     }
 
-    pub(super) fn is_archived_sender(&self, origin: Origin) -> bool {
-        self.archive.as_ref().is_some_and(|archive| archive.archived.has_sender(origin))
+    pub(super) fn has_history_of(&self, origin: Origin) -> bool {
+        self.history.as_ref().is_some_and(|history| history.on_disk.has_sender(origin))
     }
 }

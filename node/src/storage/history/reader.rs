@@ -1,11 +1,11 @@
-//! Reads the archive on any thread, while it is being written.
+//! Reads the history on any thread, while it is being written.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex};
 
 use gossip_protocol::MessageId;
-use gossip_protocol::archive::{Block, LoadError, Run, Segments};
+use gossip_protocol::history::{Block, LoadError, Run, Segments};
 use rustix::io::Errno;
 
 use super::index::Index;
@@ -16,9 +16,9 @@ use crate::sync::lock;
 /// The indexes of sealed segments stay in memory up to this many runs, of about 130 bytes.
 const CACHED_RUNS_MAX: usize = 100_000;
 
-/// A handle for reading a node's archive.
+/// A handle for reading a node's history.
 #[derive(Clone, Debug)]
-pub(crate) struct ArchiveReader {
+pub(crate) struct HistoryReader {
     volume: Arc<dyn Volume>,
     indexes: Arc<Mutex<Indexes>>,
 }
@@ -46,7 +46,7 @@ impl Indexes {
 }
 
 /// The writer's side.
-impl ArchiveReader {
+impl HistoryReader {
     pub(super) fn new(volume: Arc<dyn Volume>) -> Self {
         Self { volume, indexes: Arc::default() }
     }
@@ -76,7 +76,7 @@ impl ArchiveReader {
     }
 }
 
-impl ArchiveReader {
+impl HistoryReader {
     fn with_index<T>(
         &self,
         segment: SegmentId,
@@ -112,7 +112,7 @@ impl ArchiveReader {
     }
 }
 
-impl Segments for ArchiveReader {
+impl Segments for HistoryReader {
     fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError> {
         self.with_index(SegmentId(segment), |index| index.runs.find(id))
     }

@@ -1,4 +1,4 @@
-//! The *archive*: the node's messages in a log of segment files, which outlasts their eviction from memory.
+//! The *history*: the node's messages in segment files, which outlast their eviction from memory.
 //!
 //! A commit appends [frames](frame) to one [`segment`], and syncs once. A full segment is *sealed*, and gets an
 //! [`index`]. So is one that a failure or an earlier start has left, so nothing is ever written behind the
@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::Wall;
-use gossip_protocol::archive::{Run, Runs, unpack};
+use gossip_protocol::history::{Run, Runs, unpack};
 
 use self::frame::HEADER_BYTES;
 use self::index::{BLOCK_BYTES, Index};
-pub(crate) use self::reader::ArchiveReader;
+pub(crate) use self::reader::HistoryReader;
 use self::room::Room;
 use self::segment::{SegmentId, Source, Writer};
 use super::volume::{Volume, ignoring};
@@ -42,7 +42,7 @@ pub(crate) struct Upkeep {
     pub(crate) excess_segments: usize,
 }
 
-/// What has happened to the archive, and its state afterwards.
+/// What has happened to the history, and its state afterwards.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     /// The runs that it has gained, each with its segment as its place.
@@ -91,9 +91,9 @@ struct Part<'a> {
 }
 
 #[derive(Debug)]
-pub(super) struct Archive {
+pub(super) struct History {
     volume: Arc<dyn Volume>,
-    reader: ArchiveReader,
+    reader: HistoryReader,
     segments: BTreeMap<SegmentId, Segment>,
     last: Option<SegmentId>,
     /// The indexes of the messages that the next start needs.
@@ -106,11 +106,11 @@ pub(super) struct Archive {
     litter: Vec<String>,
 }
 
-impl Archive {
-    /// Returns an archive without segments, whose next message has the index `first`.
+impl History {
+    /// Returns a history without segments, whose next message has the index `first`.
     pub(super) fn empty(volume: Arc<dyn Volume>, first: u64) -> Self {
         Self {
-            reader: ArchiveReader::new(Arc::clone(&volume)),
+            reader: HistoryReader::new(Arc::clone(&volume)),
             volume,
             segments: BTreeMap::new(),
             last: None,
@@ -123,7 +123,7 @@ impl Archive {
         }
     }
 
-    pub(super) fn reader(&self) -> ArchiveReader {
+    pub(super) fn reader(&self) -> HistoryReader {
         self.reader.clone()
     }
 
@@ -160,7 +160,7 @@ impl Archive {
 }
 
 /// Writing.
-impl Archive {
+impl History {
     /// Appends packed messages of the store, from the index `first` on. Those that it has are skipped, so
     /// a call that has failed can be repeated.
     pub(super) fn append(&mut self, first: u64, packed: &[u8]) -> io::Result<()> {
@@ -172,7 +172,7 @@ impl Archive {
         self.write(Source::Store, self.end, &packed[known.map_or(0, |last| last.end)..])
     }
 
-    /// Appends packed messages from another archive.
+    /// Appends packed messages from another history.
     pub(super) fn append_fetched(&mut self, packed: &[u8]) -> io::Result<()> {
         self.write(Source::Fetch, 0, packed)
     }
@@ -291,7 +291,7 @@ impl Archive {
 }
 
 /// Dropping.
-impl Archive {
+impl History {
     /// Drops what has expired or is unwanted, and makes room for `incoming` bytes.
     pub(super) fn trim(&mut self, upkeep: Upkeep, incoming: u64) -> io::Result<()> {
         self.upkeep = upkeep;
@@ -350,7 +350,7 @@ impl Archive {
         bytes
     }
 
-    /// Forgets a segment, and returns the bytes that [`Archive::sweep`] will free.
+    /// Forgets a segment, and returns the bytes that [`History::sweep`] will free.
     fn drop_segment(&mut self, id: SegmentId) -> u64 {
         self.reader.remove(id);
         self.changes.dropped.push(id.0);
@@ -371,7 +371,7 @@ impl Archive {
     }
 }
 
-/// Returns whether an archive would give a file this name.
+/// Returns whether a history would give a file this name.
 pub(super) fn is_own_file(name: &str) -> bool {
     SegmentId::of_file(name).is_some()
 }

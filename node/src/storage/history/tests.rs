@@ -1,4 +1,4 @@
-//! The archive never returns a wrong message, never drops a synced one in silence, and keeps to its room.
+//! The history never returns a wrong message, never drops a synced one in silence, and keeps to its room.
 
 mod volume;
 
@@ -6,7 +6,7 @@ use std::assert_matches;
 use std::ops::Range;
 
 use gossip_protocol::MessageId;
-use gossip_protocol::archive::{LoadError, Segments, pack};
+use gossip_protocol::history::{LoadError, Segments, pack};
 use gossip_protocol::testing::{block_messages, saved_message};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -34,26 +34,26 @@ fn packed(indexes: Range<u64>) -> Vec<u8> {
     packed
 }
 
-fn open(volume: &Memory, first: u64, limit: u64) -> Result<(Archive, Vec<Vec<u8>>), ErrorCause> {
-    let (mut archive, messages) = Archive::open(Arc::new(volume.clone()), first..first)?;
-    archive.set_limit(limit);
-    Ok((archive, messages))
+fn open(volume: &Memory, first: u64, limit: u64) -> Result<(History, Vec<Vec<u8>>), ErrorCause> {
+    let (mut history, messages) = History::open(Arc::new(volume.clone()), first..first)?;
+    history.set_limit(limit);
+    Ok((history, messages))
 }
 
 /// Appends as a data directory does, for a store that holds only these messages.
-fn commit(archive: &mut Archive, indexes: Range<u64>, upkeep: Upkeep) -> io::Result<()> {
+fn commit(history: &mut History, indexes: Range<u64>, upkeep: Upkeep) -> io::Result<()> {
     let packed = packed(indexes.clone());
-    archive.repair()?;
-    archive.on_pruned(indexes.start);
-    archive.trim(upkeep, packed.len() as u64)?;
-    archive.append(indexes.start, &packed)
+    history.repair()?;
+    history.on_pruned(indexes.start);
+    history.trim(upkeep, packed.len() as u64)?;
+    history.append(indexes.start, &packed)
 }
 
 /// Returns which of these messages can be read, and checks that each is intact.
-fn readable(archive: &Archive, indexes: Range<u64>) -> Vec<u64> {
-    let reader = archive.reader();
+fn readable(history: &History, indexes: Range<u64>) -> Vec<u64> {
+    let reader = history.reader();
     let mut found = BTreeMap::new();
-    for segment in archive.segments.keys() {
+    for segment in history.segments.keys() {
         for block in (0..).map_while(|block| reader.load(segment.0, block).ok()) {
             for (id, bytes) in block_messages(&block) {
                 assert!(bytes == message(id.sequence - 1), "{id} is wrong");
@@ -71,11 +71,11 @@ fn readable(archive: &Archive, indexes: Range<u64>) -> Vec<u64> {
 }
 
 /// Makes commits of random sizes until one fails. Returns the end of those that have succeeded.
-fn fill(archive: &mut Archive, rng: &mut Xoshiro256PlusPlus, commits: usize) -> u64 {
-    let mut end = archive.end();
+fn fill(history: &mut History, rng: &mut Xoshiro256PlusPlus, commits: usize) -> u64 {
+    let mut end = history.end();
     for _ in 0..commits {
         let count = [1, 1, 3, 20, 70][rng.random_range(0..5)];
-        let result = archive.repair().and_then(|()| archive.append(end, &packed(end..end + count)));
+        let result = history.repair().and_then(|()| history.append(end, &packed(end..end + count)));
         if result.is_err() {
             break;
         }
@@ -91,16 +91,16 @@ fn crash_at_each_step(seeds: Range<u64>) {
         let (mut volume, mut synced) = (Memory::default(), 0);
 
         for changes in [step, rng.random_range(0..20), rng.random_range(0..40), 0] {
-            let (mut archive, messages) = open(&volume, 0, 1 << 20).unwrap();
+            let (mut history, messages) = open(&volume, 0, 1 << 20).unwrap();
             assert!(messages.len() as u64 >= synced, "seed {seed}, step {step}");
             assert!(messages.iter().zip(0..).all(|(it, index)| *it == message(index)));
-            assert_eq!(readable(&archive, 0..archive.end()).len(), messages.len());
+            assert_eq!(readable(&history, 0..history.end()).len(), messages.len());
 
             // The disk fails twice, because it may also recover without a restart.
             for changes in [changes, rng.random_range(0..8)] {
                 volume.state().changes_left = Some(changes);
-                let before = archive.end();
-                synced = Some(fill(&mut archive, &mut rng, 8))
+                let before = history.end();
+                synced = Some(fill(&mut history, &mut rng, 8))
                     .filter(|end| *end > before)
                     .unwrap_or(synced);
             }
@@ -125,13 +125,13 @@ fn synced_messages_survive_many_crashes() {
 #[test]
 fn a_flipped_bit_is_harmless_or_noticed() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
+    let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
     for indexes in [0..1, 1..4, 4..5] {
-        archive.append(indexes.start, &packed(indexes)).unwrap();
+        history.append(indexes.start, &packed(indexes)).unwrap();
     }
-    archive.close().unwrap();
+    history.close().unwrap();
     for indexes in [5..7, 7..8] {
-        archive.append(indexes.start, &packed(indexes)).unwrap();
+        history.append(indexes.start, &packed(indexes)).unwrap();
     }
 
     let mut files = volume.files();
@@ -153,8 +153,8 @@ fn a_flipped_bit_is_harmless_or_noticed() {
         assert!(volume.files() == damaged);
 
         // As history, they cost one commit at most.
-        let (archive, _) = open(&volume, 8, 1 << 20).unwrap();
-        let count = readable(&archive, 0..8).len();
+        let (history, _) = open(&volume, 8, 1 << 20).unwrap();
+        let count = readable(&history, 0..8).len();
         assert!(
             if is_harmless { count == 8 } else { (5..8).contains(&count) },
             "{name} {at}: {count}"
@@ -165,8 +165,8 @@ fn a_flipped_bit_is_harmless_or_noticed() {
 #[test]
 fn a_payload_cannot_imitate_a_frame() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
-    archive.append(0, &packed(0..1)).unwrap();
+    let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
+    history.append(0, &packed(0..1)).unwrap();
 
     // Even a copy of the segment itself, in a commit whose header is lost.
     let (name, bytes) = volume.files().pop_first().unwrap();
@@ -180,30 +180,30 @@ fn a_payload_cannot_imitate_a_frame() {
 #[test]
 fn keeps_the_newest_messages_up_to_its_limit() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 0, 1_024 * KIB).unwrap();
+    let (mut history, _) = open(&volume, 0, 1_024 * KIB).unwrap();
     for first in (0..3_000).step_by(30) {
-        commit(&mut archive, first..first + 30, Upkeep::default()).unwrap();
+        commit(&mut history, first..first + 30, Upkeep::default()).unwrap();
         assert!(volume.state().used() <= 1_025 * KIB);
     }
 
-    let kept = readable(&archive, 0..3_000);
+    let kept = readable(&history, 0..3_000);
     assert!(kept.iter().copied().eq(kept[0]..3_000) && volume.state().used() > 900 * KIB);
-    let dropped = archive.take_changes().dropped[0];
-    assert_matches!(archive.reader().load(dropped, 0), Err(LoadError::Dropped));
+    let dropped = history.take_changes().dropped[0];
+    assert_matches!(history.reader().load(dropped, 0), Err(LoadError::Dropped));
 }
 
 #[test]
 fn stops_at_the_floor_and_outlasts_a_spike() {
     let volume = Memory::default();
     volume.state().total = Some(2_000 * KIB);
-    let (mut archive, _) = open(&volume, 0, 1 << 30).unwrap();
+    let (mut history, _) = open(&volume, 0, 1 << 30).unwrap();
     let mut first = 0;
-    let mut stream = |archive: &mut Archive, commits| {
+    let mut stream = |history: &mut History, commits| {
         for _ in 0..commits {
             let indexes = first..first + 30;
-            let has_room = commit(archive, indexes.clone(), Upkeep::default()).is_ok();
+            let has_room = commit(history, indexes.clone(), Upkeep::default()).is_ok();
             if has_room
-                || archive.free_space() && commit(archive, indexes, Upkeep::default()).is_ok()
+                || history.free_space() && commit(history, indexes, Upkeep::default()).is_ok()
             {
                 first += 30;
             }
@@ -211,15 +211,15 @@ fn stops_at_the_floor_and_outlasts_a_spike() {
         (volume.state().used() / KIB, first)
     };
 
-    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 3_000));
+    assert_matches!(stream(&mut history, 100), (1_550..=1_701, 3_000));
     volume.state().taken = 280 * KIB;
-    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 6_000));
+    assert_matches!(stream(&mut history, 100), (1_550..=1_701, 6_000));
 
     // A program that takes whatever is freed gets one segment.
     volume.state().taken = 2_000 * KIB;
-    assert_matches!(stream(&mut archive, 100), (1_400.., 6_000));
+    assert_matches!(stream(&mut history, 100), (1_400.., 6_000));
     volume.state().taken = 0;
-    assert_matches!(stream(&mut archive, 100), (1_550..=1_701, 9_000));
+    assert_matches!(stream(&mut history, 100), (1_550..=1_701, 9_000));
 }
 
 /// Short commits write zeros ahead, which `trim` does not expect.
@@ -227,47 +227,47 @@ fn stops_at_the_floor_and_outlasts_a_spike() {
 fn short_commits_do_not_creep_through_the_floor() {
     let volume = Memory::default();
     volume.state().total = Some(600 * KIB);
-    let (mut archive, _) = open(&volume, 0, 1 << 30).unwrap();
+    let (mut history, _) = open(&volume, 0, 1 << 30).unwrap();
     for first in (0..6_000).step_by(3) {
-        commit(&mut archive, first..first + 3, Upkeep::default()).unwrap();
+        commit(&mut history, first..first + 3, Upkeep::default()).unwrap();
     }
-    assert!(archive.take_changes().bytes_max <= 510 * KIB);
+    assert!(history.take_changes().bytes_max <= 510 * KIB);
 }
 
 #[test]
 fn old_fetched_history_is_dropped_before_newer_messages() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 5_000, 1_024 * KIB).unwrap();
-    commit(&mut archive, 5_000..5_500, Upkeep::default()).unwrap();
+    let (mut history, _) = open(&volume, 5_000, 1_024 * KIB).unwrap();
+    commit(&mut history, 5_000..5_500, Upkeep::default()).unwrap();
     for first in (0..2_000).step_by(50) {
-        commit(&mut archive, 5_500..5_500, Upkeep::default()).unwrap();
-        archive.append_fetched(&packed(first..first + 50)).unwrap();
+        commit(&mut history, 5_500..5_500, Upkeep::default()).unwrap();
+        history.append_fetched(&packed(first..first + 50)).unwrap();
     }
 
-    let (archive, _) = open(&volume, 5_500, 0).unwrap();
-    assert_eq!(readable(&archive, 5_000..5_500).len(), 500);
-    assert_matches!(readable(&archive, 0..2_000)[..], [1_000..2_000, .., 1_999]);
+    let (history, _) = open(&volume, 5_500, 0).unwrap();
+    assert_eq!(readable(&history, 5_000..5_500).len(), 500);
+    assert_matches!(readable(&history, 0..2_000)[..], [1_000..2_000, .., 1_999]);
 }
 
 #[test]
 fn expired_messages_leave_the_disk_within_an_eighth_of_the_age() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 0, 1 << 20).unwrap();
+    let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
     let at = |second| Upkeep {
         now: Wall(second * SECOND),
         age_max: Some(Duration::from_secs(80)),
         excess_segments: 0,
     };
     for index in 0..200 {
-        commit(&mut archive, index..index + 1, at(index)).unwrap();
+        commit(&mut history, index..index + 1, at(index)).unwrap();
     }
-    assert_matches!(readable(&archive, 0..200)[..], [109..=120, .., 199]);
+    assert_matches!(readable(&history, 0..200)[..], [109..=120, .., 199]);
 
     // Without traffic, it says when to come back.
     let mut now = 200;
-    while let Some(time) = archive.take_changes().expires_at {
+    while let Some(time) = history.take_changes().expires_at {
         now = time.0 / SECOND;
-        commit(&mut archive, 200..200, at(now)).unwrap();
+        commit(&mut history, 200..200, at(now)).unwrap();
     }
     assert_eq!((now, volume.files().len()), (279, 0));
 }
@@ -275,12 +275,12 @@ fn expired_messages_leave_the_disk_within_an_eighth_of_the_age() {
 #[test]
 fn keeps_what_the_next_start_needs_whatever_the_limit() {
     let volume = Memory::default();
-    let (mut archive, _) = open(&volume, 0, 0).unwrap();
-    archive.append(0, &packed(0..500)).unwrap();
-    archive.on_pruned(200);
-    archive.trim(Upkeep::default(), 0).unwrap();
+    let (mut history, _) = open(&volume, 0, 0).unwrap();
+    history.append(0, &packed(0..500)).unwrap();
+    history.on_pruned(200);
+    history.trim(Upkeep::default(), 0).unwrap();
 
-    assert_matches!(archive.take_changes().blocked_until, Some(201..500));
-    assert_matches!(readable(&archive, 0..500)[..], [1..=200, .., 499]);
+    assert_matches!(history.take_changes().blocked_until, Some(201..500));
+    assert_matches!(readable(&history, 0..500)[..], [1..=200, .., 499]);
     assert_eq!(open(&volume, 200, 0).unwrap().1.len(), 300);
 }

@@ -13,7 +13,7 @@ const CHUNK: u64 = 64;
 
 /// Messages, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct ArrivalQueue {
     chunks: VecDeque<VecDeque<Record>>,
     /// The index of the oldest message.
     pub(crate) first: u64,
@@ -21,7 +21,7 @@ pub(crate) struct Log {
     pub(crate) end: u64,
 }
 
-impl Log {
+impl ArrivalQueue {
     /// Returns the number of messages.
     pub(crate) fn len(&self) -> usize {
         usize::try_from(self.end - self.first).unwrap_or(usize::MAX)
@@ -106,26 +106,26 @@ mod tests {
 
     #[test]
     fn lookup_across_push_and_pop() {
-        let mut log = Log::default();
+        let mut queue = ArrivalQueue::default();
         let (mut first, mut end) = (0, 0);
         for (pushes, pops) in [(1, 1), (200, 10), (3, 150), (64, 40), (0, 66), (130, 129), (1, 2)] {
             for _ in 0..pushes {
-                assert_eq!(log.push(record(end)), Slot(end));
+                assert_eq!(queue.push(record(end)), Slot(end));
                 end += 1;
             }
             for _ in 0..pops {
                 assert_eq!(
-                    log.pop_first().map(|record| record.id.sequence),
+                    queue.pop_first().map(|record| record.id.sequence),
                     (first < end).then_some(first)
                 );
                 first = end.min(first + 1);
             }
-            assert_eq!((log.first, log.end, log.len() as u64), (first, end, end - first));
+            assert_eq!((queue.first, queue.end, queue.len() as u64), (first, end, end - first));
             for number in 0..end + 2 {
                 let held = (first..end).contains(&number);
-                let sequence = log.get(Slot(number)).map(|record| record.id.sequence);
+                let sequence = queue.get(Slot(number)).map(|record| record.id.sequence);
                 assert_eq!(sequence, held.then_some(number));
-                assert_eq!(log.get_mut(Slot(number)).is_some(), held);
+                assert_eq!(queue.get_mut(Slot(number)).is_some(), held);
             }
         }
     }
