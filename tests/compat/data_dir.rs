@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
-use gossip_node::{Builder, Handle, Item, Key, NodeId, StartAt};
+use gossip_node::{Builder, Handle, Item, Key, Limits, NodeId, StartAt};
 use gossip_protocol::Wall;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
@@ -32,14 +32,36 @@ fn open(lab: &Lab, compressed: &[u8]) -> Handle {
     start(lab)
 }
 
-/// Starts node 7 on the directory `data`.
-fn start(lab: &Lab) -> Handle {
-    let path = lab.directory().join("data");
+/// Unpacks a whole directory of format 2 from `stored` as the lab's directory `data`.
+pub(crate) fn unpack_directory(lab: &Lab, name: &str) {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/stored").join(name);
+    let data = lab.directory().join("data");
+    fs::create_dir_all(data.join("log")).unwrap();
+    File::create(data.join("gossip-format-2")).unwrap();
+
+    let log = fs::read_dir(stored.join("log")).unwrap().map(|entry| entry.unwrap().path());
+    for file in log.chain([stored.join("gossip.redb.gz")]) {
+        let name = file.strip_prefix(&stored).unwrap().with_extension("");
+        unpack(&fs::read(&file).unwrap(), &data.join(name));
+    }
+}
+
+/// Configures node 7 on the directory `data`.
+fn builder(lab: &Lab) -> Builder {
     // With a number and no seed, the node contacts none of the stored peers.
     let builder = Builder::new(Key([1; 32])).listen(([127, 0, 0, 1], 0).into());
+    builder.number(NodeId(7)).data_dir(lab.directory().join("data"))
+}
+
+fn start(lab: &Lab) -> Handle {
     // Without a neighbour, a missing message holds back later ones for 60 gap timeouts.
-    let builder = builder.gap_timeout(Duration::from_millis(10));
-    builder.number(NodeId(7)).data_dir(&path).spawn().unwrap()
+    builder(lab).gap_timeout(Duration::from_millis(10)).spawn().unwrap()
+}
+
+fn with_waiting_room(lab: &Lab) -> Builder {
+    unpack_directory(lab, "data-dir-fb6ab70c");
+    // The stored member 8 never returns to take messages over.
+    builder(lab).handover_timeout(Duration::ZERO)
 }
 
 fn text(item: Item) -> String {
@@ -65,15 +87,7 @@ fn replay(node: &Handle, count: usize) -> Vec<String> {
 #[test]
 fn format_2_opens_intact() {
     let lab = Lab::new();
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/stored/data-dir-2");
-    let data = lab.directory().join("data");
-    fs::create_dir_all(data.join("log")).unwrap();
-    File::create(data.join("gossip-format-2")).unwrap();
-    let log = fs::read_dir(stored.join("log")).unwrap().map(|entry| entry.unwrap().path());
-    for file in log.chain([stored.join("gossip.redb.gz")]) {
-        let name = file.strip_prefix(&stored).unwrap().with_extension("");
-        unpack(&fs::read(&file).unwrap(), &data.join(name));
-    }
+    unpack_directory(&lab, "data-dir-2");
 
     let node = start(&lab);
     let mut expected = vec!["red".to_owned()];
@@ -81,6 +95,40 @@ fn format_2_opens_intact() {
     expected.extend(["apple".into(), "pear".into()]);
     assert_eq!(replay(&node, expected.len()), expected);
     assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
+}
+
+#[test]
+fn messages_of_a_waiting_room_open_intact() {
+    let lab = Lab::new();
+    let node = with_waiting_room(&lab).gap_timeout(Duration::from_millis(10));
+    let node = node.partition_wait(Duration::ZERO).discovery_time(Duration::from_millis(10));
+    let node = node.spawn().unwrap();
+
+    let own = ["apple", "pear", "plum"];
+    let mut fetched = vec!["red".to_owned(), "gap of 8".to_owned()];
+    fetched.extend((9..=40).map(|number| number.to_string()));
+
+    // Only each sender's order is promised.
+    let items = replay(&node, own.len() + fetched.len()).into_iter();
+    let (of_7, of_8): (Vec<_>, Vec<_>) = items.partition(|text| own.contains(&text.as_str()));
+    assert_eq!(of_7, own);
+    assert_eq!(of_8, fetched);
+    assert_eq!(node.retained("colour").unwrap()[0].payload, b"red");
+}
+
+#[test]
+fn waiting_room_is_as_full_as_it_was() {
+    let lab = Lab::new();
+    let node = with_waiting_room(&lab).limits(Limits { messages_max: 32, ..Limits::default() });
+    let node = node.gap_timeout(Duration::from_mins(1)).spawn().unwrap();
+    let overflows = || node.statistics().unwrap().get("limit_waiting_room_gaps").unwrap();
+    assert_eq!(history(&node), ["red", "apple", "pear", "plum"], "the others still wait");
+
+    // Four messages may wait in the room, which has three. Each send moves another one there.
+    node.send("", "quince").unwrap();
+    assert_eq!(overflows(), 0);
+    node.send("", "sloe").unwrap();
+    assert_eq!(overflows(), 1);
 }
 
 #[test]

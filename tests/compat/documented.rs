@@ -70,12 +70,13 @@ mod node {
 
     fn builder(keys: Keys) -> Fallible {
         let _ = Builder::new(keys).join(["seed:7000"]).tag("role", "db").data_dir("data");
-        let _ = Builder::new(Key([1; 32])).listen("127.0.0.1:0".parse()?);
+        let _ = Builder::new(Key([1; 32])).listen("127.0.0.1:0".parse()?).adopt_data_dir("0a1b");
         let _: Handle = Builder::from_key_file("cluster.key")?.encrypt().spawn()?;
         exist!(Builder::batch, Builder::gap_timeout, Builder::partition_wait, Builder::spreading);
         exist!(Builder::min_members, Builder::discovery_time, Builder::commit_interval);
         exist!(Builder::control_port, Builder::metrics, Builder::clock_skew_secs);
-        exist!(Builder::spawn_async, Limits::message_bytes_max);
+        exist!(Builder::spawn_async, Builder::encryption, Builder::spool_bytes_max);
+        exist!(Limits::message_bytes_max);
         let _ = Limits { messages_max: 1_600, ..Limits::default() };
         Ok(())
     }
@@ -134,7 +135,7 @@ mod node {
     fn errors(error: &Error, shutdown: &ShutdownError) {
         let _ = matches!(error, Error::Refused(Refused::Full) | Error::Unconfirmed { .. });
         let _ = matches!(error, Error::Storage(StorageFailure { ids, .. }) if ids.is_empty());
-        let _ = matches!(error, Error::NotCaughtUp);
+        let _ = matches!(error, Error::NotCaughtUp | Error::TooFewMembers { .. });
         let _ = matches!(shutdown, ShutdownError::Undelivered(_));
     }
 

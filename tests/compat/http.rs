@@ -6,6 +6,7 @@ use flate2::read::GzDecoder;
 use minreq::{Method, Request, Response};
 use serde_json::{Value, json};
 
+use crate::data_dir::unpack_directory;
 use crate::harness::{Lab, Lines, TEST_TIMEOUT, finish};
 
 /// `stored/README.md` describes these.
@@ -17,6 +18,8 @@ const CURSOR_FILE_0_1_9: &str = include_str!("stored/cursor-4b124732.json");
 const DATABASE_0_2_0: &[u8] = include_bytes!("stored/data-dir-54e73e1d.redb.gz");
 const CURSOR_0_2_0: &str = include_str!("stored/http-cursor-54e73e1d.json");
 const CURSOR_FILE_0_2_0: &str = include_str!("stored/cursor-54e73e1d.json");
+const CURSOR_0_3_0: &str = include_str!("stored/http-cursor-fb6ab70c.json");
+const CURSOR_FILE_0_3_0: &str = include_str!("stored/cursor-fb6ab70c.json");
 
 /// Sends a request such as `GET /v1/members`, with the token in the lab's `api.token`.
 pub(crate) fn request(lab: &Lab, port: u16, line: &str, body: &str) -> Response {
@@ -38,7 +41,15 @@ fn with_stored_node(database: &[u8], check: impl FnOnce(&Lab, &dyn Fn(&str, &str
     File::create(path.join("gossip-format-1")).unwrap();
     let mut file = File::create(path.join("gossip.redb")).unwrap();
     std::io::copy(&mut GzDecoder::new(database), &mut file).unwrap();
+    with_node(&lab, check);
+}
+
+/// Like [`with_stored_node`], for the lab's directory `data`.
+fn with_node(lab: &Lab, check: impl FnOnce(&Lab, &dyn Fn(&str, &str) -> Value)) {
+    // The key of the directories that remember theirs.
+    let key = lab.directory().join("node.key");
     lab.ok("new-key node.key");
+    fs::write(key, "01".repeat(32)).unwrap();
     lab.ok("new-key api.token");
     let port = lab.ports_origin() + 2;
     let line = format!(
@@ -51,7 +62,7 @@ fn with_stored_node(database: &[u8], check: impl FnOnce(&Lab, &dyn Fn(&str, &str
     log.next("the node to start");
     lab.ok("check-node --caught-up --timeout 40s");
 
-    check(&lab, &|line, body| request(&lab, port, line, body).json().unwrap());
+    check(lab, &|line, body| request(lab, port, line, body).json().unwrap());
     lab.ok("stop-network");
     finish(node).ok("run-node");
 }
@@ -103,5 +114,20 @@ fn cursors_of_0_2_0_resume_in_its_data_directory() {
             items.into_iter().partition(|it| it["event"] == "gap");
         assert_eq!(Vec::from_iter(gaps.iter().map(|gap| &gap["count"])), [1]);
         assert_eq!(texts(&messages.into()), json!(["pear", "plum"]));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn cursors_of_0_3_0_resume_in_its_data_directory() {
+    let lab = Lab::new();
+    unpack_directory(&lab, "data-dir-fb6ab70c");
+    with_node(&lab, |lab, ask| {
+        assert_eq!(ask("GET /v1/members", "")["members"][0]["tags"]["zone"], "b");
+        assert_eq!(texts(&ask("POST /v1/reads", CURSOR_0_3_0)["items"]), json!(["plum"]));
+
+        fs::write(lab.directory().join("cursor"), CURSOR_FILE_0_3_0).unwrap();
+        let next = lab.json("follow-messages 7 --topic fruit --cursor cursor -n 1");
+        assert_eq!(next["text"], "pear");
     });
 }

@@ -127,10 +127,19 @@ fn released_folders_keep_their_figures_and_conditions() {
 }
 
 #[test]
-fn folder_of_0_2_0_combines_with_new_runs() {
-    let lab = lab_with("../releases/54e73e1d");
-    lab.ok("run-experiment part-1/experiment.toml --shard 2/2 --out new");
-    assert_eq!(lab.json("merge-results part-1 new --out all")["run_count"], 4);
+fn folders_since_0_2_0_combine_with_new_runs() {
+    for release in ["54e73e1d", "fb6ab70c"] {
+        let lab = lab_with(&format!("../releases/{release}"));
+        lab.ok("run-experiment part-1/experiment.toml --shard 2/2 --out new");
+        assert_eq!(lab.json("merge-results part-1 new --out all")["run_count"], 4, "{release}");
+    }
+}
+
+#[test]
+fn folder_with_a_mapped_column_keeps_its_conditions() {
+    let results = lab_with("columns-fb6ab70c").json("merge-results results --out merged");
+    assert_eq!(results["cases"][0]["figures"]["last_delivery_us"]["mean"], 40_000.0);
+    assert!(results["description"].to_string().contains("40.0 ms per hop"), "{results}");
 }
 
 #[test]

@@ -50,9 +50,9 @@ struct Output {
     names: BTreeSet<String>,
 }
 
-const RELEASES: [&str; 12] = [
+const RELEASES: [&str; 13] = [
     "d697a66", "577b404", "dc9e2ea", "9194e42", "e09dd798", "75a20af1", "9dce3985", "ef19f55b",
-    "a8b69d2e", "3e25d850", "4b124732", "54e73e1d",
+    "a8b69d2e", "3e25d850", "4b124732", "54e73e1d", "fb6ab70c",
 ];
 
 #[test]

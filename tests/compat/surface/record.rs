@@ -14,7 +14,7 @@ use crate::harness::{Lab, finish};
 const VALUES: &str = "1 4 info 1s 1% 1.1 1/2 2-3 flood on auto dot fixed everybody aligned quiet \
                       simulated push-sum message skip 127.0.0.1:7001 2@127.0.0.1:7002 \
                       comma 1,2 yes utf-8 now 50Mbit 1%/s paths-max=2 probes=3 ms shared . \
-                      a=unused";
+                      a=unused 1GiB";
 
 /// How often the script runs for a release. Some events depend on timing, so only the output that
 /// all runs share is recorded.

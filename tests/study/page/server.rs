@@ -144,17 +144,22 @@ fn browser_variable_is_a_list_of_commands() {
 }
 
 #[test]
-fn released_link_has_the_same_deliveries() {
-    let (lab, released) = (Lab::new(), released_run());
-    let encoded = released["link"].as_str().unwrap().strip_prefix("#v1.").unwrap();
-    let runs: Value =
-        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(encoded).unwrap()).unwrap();
-    let request = json!({ "ask": "events", "run": runs[0], "until": 8_000_000 });
-    let answer = Served::start(&lab, "open-playground").ask(&request);
-    let received =
-        answer["events"].as_array().unwrap().iter().filter(|it| it["event"] == "received");
-    let deliveries: Value = received.map(|it| json!([it["at"], it["id"], it["path"]])).collect();
-    assert_eq!(deliveries, released["deliveries"]);
+fn released_links_have_the_same_deliveries() {
+    let lab = Lab::new();
+    let served = Served::start(&lab, "open-playground");
+    let format_2 = include_str!("../../compat/releases/fb6ab70c/playground.json");
+
+    for released in [released_run(), serde_json::from_str(format_2).unwrap()] {
+        let encoded = released["link"].as_str().unwrap().strip_prefix("#v1.").unwrap();
+        let runs: Value =
+            serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(encoded).unwrap()).unwrap();
+        let answer = served.ask(&json!({ "ask": "events", "run": runs[0], "until": 8_000_000 }));
+        let received =
+            answer["events"].as_array().unwrap().iter().filter(|it| it["event"] == "received");
+        let deliveries: Value =
+            received.map(|it| json!([it["at"], it["id"], it["path"]])).collect();
+        assert_eq!(deliveries, released["deliveries"]);
+    }
 }
 
 /// The message must pass the healed faults, keep its delay, and stop at the crashed node.
