@@ -722,6 +722,9 @@ local features = {
 }
 
 local function say_capabilities(e)
+  if e.features.history then return "serves history" end
+  if e.features.value == UInt64.new(0) then return "serves no history" end
+  -- Only releases up to 0.3.0 set the other bits.
   local more = e.features.signals and ", and custom signals" or ""
   if e.features.clocks then more = more .. ", and clocks" end
   if e.features.receipts then more = more .. ", and receipts" end

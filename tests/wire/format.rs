@@ -291,7 +291,7 @@ const ECHO: &str = "16 00";
 const ADVERTISED: &str = "0f 01 09 00 cb007109 fb581b 01";
 /// Node 9 asks which extensions the receiver supports.
 const CAPABILITY_PROBE: &str = "0b 01 09 00 00000000 00";
-const CAPABILITIES: &str = "17 00 03 fbff03";
+const CAPABILITIES: &str = "17 00 01 00";
 const UNKNOWN_EXTENSION: &str = "17 63 02 abcd";
 // A survey's requests, and two responses that report failures.
 const REQUEST: &str = "17 01 08 02 08 09 07 05 00 01 00";

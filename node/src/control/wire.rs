@@ -295,14 +295,14 @@ pub struct FollowOptions {
     pub reports_unknown: bool,
 }
 
-/// What a node offers its followers. Releases up to 0.2.0 offer none of it.
+/// What a node offers its followers.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct FollowSupport {
     /// Whether it keeps messages on disk after their eviction.
     pub has_history: bool,
-    /// Whether it understands [`Cursor::sent_from`](gossip_protocol::Cursor::sent_from).
-    pub reads_by_time: bool,
-    /// Whether it takes [`names::UNHANDLED`].
+    /// Always true. Without it, the last release's commands refuse to follow from a time.
+    pub(super) reads_by_time: bool,
+    /// Always true. Without it, the last release's commands do not send [`names::UNHANDLED`].
     pub(super) measures_lag: bool,
 }
 

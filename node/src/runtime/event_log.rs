@@ -53,7 +53,7 @@ fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
         };
     }
     match *event {
-        Event::Accepted { .. } | Event::Delivered { .. } => {}
+        Event::Accepted { .. } | Event::Delivered { .. } | Event::MessageStuck { .. } => {}
         Event::PeerAlive { node } => log_peer!(info, node, "a neighbour is alive"),
         Event::PeerSuspected { node } => log_peer!(info, node, "a neighbour is silent"),
         Event::PeerDead { node } => log_peer!(warn, node, "declared a neighbour dead"),
@@ -62,9 +62,6 @@ fn log(event: &Event, addr_of: &dyn Fn(NodeId) -> Option<SocketAddr>) {
         Event::LinkDropped { node } => log_peer!(info, node, "dropped a link"),
         Event::LinkBroken { node } => {
             log_peer!(warn, node, "dropped the link to a peer that is alive but unreachable");
-        }
-        Event::MessageStuck { id, node } => {
-            log_peer!(warn, node, %id, "cannot deliver a message; retrying with backoff");
         }
         Event::LimitHit { ref limit } => {
             let advice = LimitAdvice::of(limit);

@@ -18,10 +18,8 @@ use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::Stamp;
 use crate::time::{Monotonic, Wall};
 
-/// The feature bits in [`Extension::Capabilities`]. The last release requires all ten, and ignores
-/// higher ones.
-pub(crate) const FEATURES: u64 = 0x3ff;
-/// The further bit of a node that answers [`Extension::WantHistory`].
+/// The bit in [`Extension::Capabilities`] of a node that answers [`Extension::WantHistory`]. Bits 0
+/// to 9 are retired.
 pub(crate) const KEEPS_HISTORY: u64 = 1 << 10;
 
 /// The maximum number of nodes on a route, including both ends.

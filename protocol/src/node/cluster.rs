@@ -9,7 +9,7 @@ use super::{Node, SummaryCause};
 use crate::broadcast::strategy::is_registered_tag;
 use crate::config::{ClusterOptions, Config};
 use crate::datagram::discovery::Discovery;
-use crate::datagram::extension::{Extension, FEATURES, Response};
+use crate::datagram::extension::{Extension, Response};
 use crate::datagram::header::{self, Dropped};
 use crate::datagram::members::TableFrame;
 use crate::effects::Effects;
@@ -181,11 +181,10 @@ impl Node {
         self.fx.sessions.addr_of(node).map(|addr| PeerAddr { node, addr })
     }
 
-    /// Replies to a probe on behalf of its own sender. The last release sends that to each neighbour,
-    /// and drops one that gives an ordinary answer.
+    /// Replies to a probe on behalf of its own sender, which asks whether this node serves history.
     pub(super) fn on_capability_probe(&mut self, from: NodeId) {
         if let Some(from) = self.peer_addr(from) {
-            let features = FEATURES | self.broadcast.features(&self.fx);
+            let features = self.broadcast.features(&self.fx);
             self.fx.send_extension(from, &Extension::Capabilities(features));
         }
     }

@@ -2,9 +2,8 @@
 //!
 //! Stamps tell a cursor's own network from a recreated one, and its losses from history. A cursor
 //! has no stamp after a gap, or before its first message, so it then also keeps the time of that
-//! read. This *read time* travels as the position `0.0`, which earlier releases take for the removal
-//! of a sender that does not exist. The time at which a [`StartAt::Time`](super::StartAt::Time) began
-//! travels in the same way.
+//! read. This *read time* travels as the position `0.0`, which belongs to no sender. The time at
+//! which a [`StartAt::Time`](super::StartAt::Time) began travels in the same way.
 
 use std::collections::BTreeMap;
 

@@ -34,9 +34,8 @@ pub(crate) fn words(event: &Event, payload: Payload<'_>) -> String {
         Event::LinkBroken { node } => {
             format!("dropped its link to node {node}, which is alive but unreachable")
         }
-        Event::MessageStuck { id, node } => {
-            format!("cannot deliver {id} to node {node}; retrying with backoff")
-        }
+        // No node reports this.
+        Event::MessageStuck { .. } => String::new(),
         Event::LimitHit { limit } => match LimitAdvice::of(limit) {
             Some(LimitAdvice { meaning, action }) => {
                 format!("reached a limit: {limit} ({meaning}. Action: {action})")

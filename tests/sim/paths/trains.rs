@@ -1,6 +1,6 @@
 //! A burst is encrypted once where that is safe, and a path that harms trains does not harm the stream.
 
-use gossip_protocol::Encryption;
+use gossip_protocol::Encryption::{self, Off, Required};
 
 use super::*;
 use crate::harness::security;
@@ -8,12 +8,12 @@ use crate::harness::security;
 const MESSAGES: u32 = 2_000;
 const BYTES: usize = 3_000;
 
-/// Three encrypting hosts, of which the first `upgraded` have AES.
-fn start(Setup { options, hosts }: Setup, upgraded: u32) -> Simulation {
+/// Three hosts. If they encrypt, node 1 uses AES with node 2 and ChaCha20 with node 3.
+fn start(Setup { options, hosts }: Setup, encryption: Encryption) -> Simulation {
     let mut simulation = Simulation::on_hosts(options, hosts);
     for node in 1..=3 {
-        let mut security = security(Encryption::Required);
-        security.has_fast_aes = node <= upgraded;
+        let mut security = security(encryption);
+        security.has_fast_aes = node <= 2;
         simulation.set_security(node, &security).unwrap();
         simulation.start(node);
     }
@@ -34,22 +34,24 @@ fn stream(simulation: &mut Simulation, messages: u32, bytes: usize) -> (Duration
 }
 
 #[test]
-fn only_a_burst_between_near_upgraded_hosts_goes_in_trains() {
-    let trains = |rtt, upgraded, messages| {
-        stream(&mut start(Setup::new(Kind::Full, 3, rtt), upgraded), messages, BYTES).1
+fn only_an_encrypted_burst_between_near_hosts_goes_in_trains() {
+    let trains = |rtt, encryption, messages| {
+        stream(&mut start(Setup::new(Kind::Full, 3, rtt), encryption), messages, BYTES).1
     };
-    assert!(trains(LAN, 3, 500) >= 30);
+    // One peer's share of the stream takes fewer than 30.
+    let to_both_peers = trains(LAN, Required, 500);
+    assert!(to_both_peers >= 40, "{to_both_peers}");
 
-    assert_eq!(trains(LAN, 3, 1), 0, "a lone message");
-    assert_eq!(trains(millis(30), 3, 500), 0, "distant hosts");
-    assert_eq!(trains(LAN, 1, 500), 0, "peers that may not know trains");
+    assert_eq!(trains(LAN, Required, 1), 0, "a lone message");
+    assert_eq!(trains(millis(30), Required, 500), 0, "distant hosts");
+    assert_eq!(trains(LAN, Off, 500), 0, "clear text");
 }
 
 #[test]
 #[ignore = "slow"]
 fn clean_path_needs_no_repair() {
     for bytes in [100, 1_200, 16_000] {
-        let mut simulation = start(Setup::new(Kind::Full, 3, LAN), 3);
+        let mut simulation = start(Setup::new(Kind::Full, 3, LAN), Required);
         let (_, trains) = stream(&mut simulation, 10_000.min(10_000_000 / bytes as u32), bytes);
         assert!(trains > 10, "{trains} trains of {bytes} bytes");
         assert_eq!(simulation.counters().datagrams_lost, 0);
@@ -61,8 +63,8 @@ fn clean_path_needs_no_repair() {
 #[ignore = "slow"]
 fn stream_falls_back_to_parts_under_loss_and_resumes_afterwards() {
     for loss in [0.001, 0.01] {
-        let [with_trains, without] = [3, 0].map(|upgraded| {
-            let mut simulation = start(Setup::new(Kind::Full, 3, LAN), upgraded);
+        let [with_trains, without] = [Required, Off].map(|encryption| {
+            let mut simulation = start(Setup::new(Kind::Full, 3, LAN), encryption);
             simulation.set_hosts(|hosts| hosts.packet_loss = loss);
             let (took, trains) = stream(&mut simulation, MESSAGES, BYTES);
 
@@ -71,8 +73,8 @@ fn stream_falls_back_to_parts_under_loss_and_resumes_afterwards() {
             let (_, later_trains) = stream(&mut simulation, 500, BYTES);
             println!("loss {loss}: {took:?} with {trains} trains, and {later_trains} afterwards");
             // Without loss, the stream takes at least 200 trains.
-            assert!(trains < 100 && (trains > 0) == (upgraded > 0));
-            assert_eq!(later_trains > 0, upgraded > 0);
+            assert!(trains < 100 && (trains > 0) == (encryption == Required));
+            assert_eq!(later_trains > 0, encryption == Required);
             took
         });
         assert!(with_trains < without * 3 / 2);
@@ -85,7 +87,7 @@ fn stream_falls_back_to_parts_under_loss_and_resumes_afterwards() {
 fn path_that_drops_every_train_only_delays_the_stream() {
     let mut setup = Setup::new(Kind::Full, 3, LAN);
     (setup.hosts.mtu, setup.hosts.drop_fragments) = (1_195, true);
-    let mut simulation = start(setup, 3);
+    let mut simulation = start(setup, Required);
 
     let (took, trains) = stream(&mut simulation, MESSAGES, BYTES);
     println!("{took:?} with {trains} trains");

@@ -43,7 +43,7 @@ const RELAYED: &str = "00 08 01 01 fd15cd853dfe9c9717 03 00 02 02 08 09 06 62616
 const HAVE: &str = "01 01 08 01 01 00";
 
 /// Frames from node 9, each with the text that follows "node 9" in the Info column.
-const INFO_TEXTS: [(&str, &str); 73] = [
+const INFO_TEXTS: [(&str, &str); 75] = [
     (RELAYED, "passes on 8.1 “banana”, hop 2 (8 ➜ 9)"),
     (
         "00 08 02 01 fd15cd853dfe9c9717 03 01 fb2c01 03 08 00 09 06 62616e616e61",
@@ -92,6 +92,8 @@ const INFO_TEXTS: [(&str, &str); 73] = [
         "advertises its address and tells of node 12",
     ),
     ("0b 01 09 00 00000000 00", "asks for capabilities"),
+    ("17 00 01 00", "serves no history"),
+    ("17 00 03 fb0004", "serves history"),
     ("17 00 01 01", "supports queries"),
     ("17 00 01 07", "supports queries and chunks, and custom signals"),
     ("17 00 01 0f", "supports queries and chunks, and custom signals, and clocks"),

@@ -99,7 +99,7 @@ fn initiates_and_confirms_key_exchange() {
     }
 }
 
-/// Node 8 offers AES. Node 10 makes no offer, like release 0.2.0.
+/// Node 8 offers AES. Node 10 makes no offer, as on a processor without the instructions.
 #[test]
 fn chooses_aes_if_offered_and_relays_between_ciphers() {
     let mut fixture = Fixture::with_aes();
@@ -147,7 +147,7 @@ fn joins_the_pieces_of_a_train_in_any_order() {
     assert_eq!(fixture.node.counters().dropped_replayed, 1);
 }
 
-/// Release 0.2.0 ignores the offer, and answers without a choice.
+/// A responder without the instructions for AES answers without a choice.
 #[test]
 fn offers_aes_and_follows_the_response() {
     for chooses_aes in [true, false] {

@@ -236,7 +236,7 @@ impl Client {
         Ok(())
     }
 
-    /// The last release does not know the request, and sends without waiting for members.
+    /// Reads the empty reply to the announcement. The send's own reply says how the wait ended.
     pub(super) fn skip_announcement_reply(&mut self) -> Result<(), Error> {
         if self.sends.announcement == Announcement::Written {
             let Reply::Named(_) = self.connection.read()? else {

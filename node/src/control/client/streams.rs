@@ -112,9 +112,7 @@ impl Follower {
 
     /// Tells the node how many of the items that were read are waiting, if that has changed.
     pub fn report(&mut self, unhandled: Unhandled) {
-        if self.support.measures_lag
-            && std::mem::replace(&mut self.unhandled, unhandled) != unhandled
-        {
+        if std::mem::replace(&mut self.unhandled, unhandled) != unhandled {
             let call =
                 Call::Named { name: names::UNHANDLED.into(), fields: Fields::of(&unhandled) };
             // `read` reports the error.

@@ -36,8 +36,7 @@
 //!   the rate of a simulated 570 kbit/s radio link, one run in ten has a p90 above 600 ms, where
 //!   the median run has 170 ms (`scripts/test narrow_radio`).
 //! - **A mobile link.** A stream keeps its window through a dip (see `reserve`), which queues up to a second
-//!   of it in front of other traffic. A peer of 0.2.0 does not show that late answers were queued on their
-//!   way back (see `way_back`), so the window then shrinks although the path there is free.
+//!   of it in front of other traffic.
 //! - **Varying delay.** A stream takes about ten RTTs to reach its rate. An RTT that varies by more
 //!   than about half, or varies on a lossy path, can still slow it.
 //! - **Beside a bulk TCP flow.** A transfer can take one CUBIC cycle, 5 to 10 s, to start competing

@@ -3,7 +3,7 @@
 //! As in LEDBAT (RFC 6817, section 3), the peer stamps an answer with its own clock. The clocks' offset is
 //! unknown, but it is the same in the lowest one-way delay, so it drops out of the excess over that.
 //!
-//! A node requests those timestamps while it streams to another site. 0.2.0 ignores the request.
+//! A node requests those timestamps while it streams to another site.
 
 use std::time::Duration;
 

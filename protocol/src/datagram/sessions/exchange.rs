@@ -12,7 +12,7 @@
 //!
 //! An initiation offers AES if its sender has the instructions, and the response chooses it if the
 //! responder has them too. The session's tag covers both, so nobody on the path can change the
-//! [`Cipher`]. Release 0.2.0 ignores the offer.
+//! [`Cipher`].
 //!
 //! The session's counter is the AEAD nonce. No nonce is reused with a key, because the counter
 //! never decreases and keys never leave their session.

@@ -151,10 +151,6 @@ impl Ciphers {
         Some(Box::new(Self { id, sending, receiving, schedules }))
     }
 
-    pub(crate) fn is_aes(&self) -> bool {
-        !self.schedules.0.is_empty()
-    }
-
     /// Encrypts `frames` in place and returns the tag. No counter may be used twice.
     pub(crate) fn encrypt(&self, counter: u64, frames: &mut [u8]) -> [u8; TAG_BYTES] {
         scrubbed::<AEAD_STACK_BYTES, _>(|| match &self.schedules.0[..] {

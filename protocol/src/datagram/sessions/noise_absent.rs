@@ -34,10 +34,6 @@ pub(crate) fn respond(
 }
 
 impl Ciphers {
-    pub(crate) fn is_aes(&self) -> bool {
-        match self.never {}
-    }
-
     pub(crate) fn encrypt(&self, _: u64, _: &mut [u8]) -> [u8; TAG_BYTES] {
         match self.never {}
     }

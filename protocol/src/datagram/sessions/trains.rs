@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use super::Sessions;
 use super::exchange::Exchange;
-use super::noise::Ciphers;
 use crate::config::Config;
 use crate::datagram::header::Dropped;
 use crate::datagram::outbox::{Outputs, REMOTE_BYTES_MAX};
@@ -13,14 +12,13 @@ use crate::ids::PeerAddr;
 use crate::time::Monotonic;
 
 impl Sessions {
-    /// Whether the peer can join a train, and its path suits one.
+    /// Whether the session with the peer is encrypted, and its path suits a train.
     pub(super) fn takes_trains(&mut self, index: usize, now: Monotonic) -> bool {
         let entry = &mut self.peers[index];
         let is_suitable = entry.rtt.is_near() && entry.loss.allows_trains(now);
 
-        // Every release that agrees to AES also knows trains.
         let exchange = entry.sending().and_then(|session| session.exchange());
-        is_suitable && exchange.and_then(Exchange::ciphers).is_some_and(Ciphers::is_aes)
+        is_suitable && exchange.and_then(Exchange::ciphers).is_some()
     }
 
     /// Like [`Sessions::seal`], but cuts a datagram that exceeds a packet into pieces.

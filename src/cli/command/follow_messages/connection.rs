@@ -133,17 +133,6 @@ impl Target {
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
         let follower = client.follow(self.args.topics.start().cloned(), &self.start, options);
-        let follower = follower.map_err(|error| Error::no_answer(node, &error))?;
-
-        let has_time =
-            matches!(&self.start, StartAt::Cursor(cursor) if cursor.sent_from().is_some());
-        if has_time && !follower.support().reads_by_time {
-            return Err(Error::failed(
-                format!("cannot follow node {node} from a time"),
-                "it runs an earlier release",
-                "restart the node with this release",
-            ));
-        }
-        Ok(follower)
+        follower.map_err(|error| Error::no_answer(node, &error))
     }
 }

@@ -390,7 +390,7 @@ impl Sending<'_> {
         if let Some(found) = restart.wait(&self.record, node)? {
             (self.record, self.node, *client, self.limit) = found;
             // A node without a data directory does not know its earlier start yet. If this fails, so
-            // will the next send, unless the node is only too old for the request.
+            // will the next send.
             let _ = self.last.map(|id| client.continue_after(id));
             output::note(&format!("sending through node {} again", self.node));
         }
